@@ -161,7 +161,7 @@ async function homeOf(
   tell: (event: SagaEvent) => void,
 ): Promise<Home | undefined> {
   if (!isEmbedded(source)) return undefined;
-  const failed = (error: unknown): void => tell({ type: "journal-failed", doing: "place its tablet", error });
+  const failed = (error: unknown): void => tell({ type: "journal-failed", operation: "place its tablet", error });
   return new NodeHome((await source.status()).id, source.keyspace, clock, failed);
 }
 
@@ -196,13 +196,13 @@ function warner(): (event: SagaEvent) => void {
   let last = "";
   return (event) => {
     warn(event);
-    if (event.type !== "journal-failed" || event.doing !== "write") return;
+    if (event.type !== "journal-failed" || event.operation !== "write") return;
     const { error } = event;
     if (error instanceof AlthingError && error.retry !== "never" && error.code !== "DISK_FULL") return;
-    const why = error instanceof Error ? error.message : String(error);
-    if (why !== last)
-      process.emitWarning(`The runs of this process wait until their journal can be written: ${why}`, "AlthingSaga");
-    last = why;
+    const reason = error instanceof Error ? error.message : String(error);
+    if (reason !== last)
+      process.emitWarning(`The runs of this process wait until their journal can be written: ${reason}`, "AlthingSaga");
+    last = reason;
   };
 }
 
@@ -213,17 +213,17 @@ function warn(event: SagaEvent): void {
     process.emitWarning(`This process has ${event.runs} runs, and takes no more: ${next}`, "AlthingSaga");
   }
   if (event.type === "heartbeat-thread-failed") {
-    const why = event.error instanceof Error ? event.error.message : String(event.error);
+    const reason = event.error instanceof Error ? event.error.message : String(event.error);
     process.emitWarning(
-      `Steps must not block the event loop, because the heartbeat thread failed: ${why}`,
+      `Steps must not block the event loop, because the heartbeat thread failed: ${reason}`,
       "AlthingSaga",
     );
   }
   if (event.type === "journal-corrupt")
-    process.emitWarning(`The journal has a corrupt row: ${event.what}`, "AlthingSaga");
+    process.emitWarning(`The journal has a corrupt row: ${event.message}`, "AlthingSaga");
   const state = needsPerson[event.type];
   if (state === undefined || !("run" in event)) return;
-  process.emitWarning(`The run ${event.run} of the saga ${event.saga} ${state}: ${event.why}`, "AlthingSaga");
+  process.emitWarning(`The run ${event.run} of the saga ${event.saga} ${state}: ${event.reason}`, "AlthingSaga");
 }
 
 const needsPerson: Readonly<Partial<Record<SagaEvent["type"], string>>> = {

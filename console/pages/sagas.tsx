@@ -186,8 +186,8 @@ interface TimelineProps {
 
 /** A Gantt chart with one bar per operation. */
 function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JSX.Element {
-  const first = Math.min(...rows.map(({ beganMs }) => beganMs));
-  const ends = rows.map(({ beganMs, endedMs }) => endedMs ?? (isOver ? beganMs : Date.now()));
+  const first = Math.min(...rows.map(({ startedMs }) => startedMs));
+  const ends = rows.map(({ startedMs, endedMs }) => endedMs ?? (isOver ? startedMs : Date.now()));
   const span = Math.max(1, Math.max(...ends) - first);
   return (
     <div class="scroll">
@@ -204,21 +204,24 @@ function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JS
         </thead>
         <tbody>
           {rows.map((row, i) => {
-            const left = (100 * (row.beganMs - first)) / span;
-            const width = (100 * Math.max(0, (ends[i] ?? first) - row.beganMs)) / span;
+            const left = (100 * (row.startedMs - first)) / span;
+            const width = (100 * Math.max(0, (ends[i] ?? first) - row.startedMs)) / span;
             return (
               <tr key={row.path}>
                 <th scope="row">{row.path}</th>
                 <td>
                   <State tone={toneOf(row)}>{statusText(row)}</State>
                 </td>
-                <td class="axis" title={`${formatTime(row.beganMs)}, ${formatMs((ends[i] ?? first) - row.beganMs)}`}>
+                <td
+                  class="axis"
+                  title={`${formatTime(row.startedMs)}, ${formatMs((ends[i] ?? first) - row.startedMs)}`}
+                >
                   <i class={toneOf(row)} style={{ left: `${left}%`, width: `${width}%` }} />
                 </td>
-                <td class="number">{row.endedMs === undefined ? "" : formatMs(row.endedMs - row.beganMs)}</td>
-                <td class="wrap">{row.why}</td>
+                <td class="number">{row.endedMs === undefined ? "" : formatMs(row.endedMs - row.startedMs)}</td>
+                <td class="wrap">{row.reason}</td>
                 <td class="actions">
-                  {row.type === "signal" && row.state === "open" && row.why !== undefined && (
+                  {row.type === "signal" && row.state === "open" && row.reason !== undefined && (
                     <>
                       <button
                         type="button"

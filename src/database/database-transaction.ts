@@ -6,11 +6,11 @@
  */
 import { assert } from "../base/assert.ts";
 import { AlthingError } from "../base/errors.ts";
+import { checkKnownOptions, checkNoOptions } from "../base/known-options.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import { isEmptyRange, type KeyRange, prefixRange, successor } from "../keyspace/key-range.ts";
 import { type RowLockStrength, rowLockStrengths } from "../txn/tablet-protocol.ts";
 import type { TransactionStep } from "../txn/transaction-service.ts";
-import { checkKnownOptions, checkNoOptions } from "../base/known-options.ts";
 import { encodeSpan, type Key, type KeyForm, KeySequence, type Span, textOfKey } from "./database-key.ts";
 import { keyIn, partsIn, type Reach } from "./own-rows.ts";
 import type { Answer, TransactionCalls } from "./transaction-calls.ts";
@@ -78,7 +78,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
   }
 
   /** The run of the function, from 1. It runs again after a conflict with another transaction. */
-  get run(): number {
+  get attempt(): number {
     return this.#calls.run;
   }
 

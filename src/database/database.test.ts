@@ -52,7 +52,7 @@ describe("transaction()", () => {
       const all = Array.from({ length: 50 }, () =>
         counters.transaction(
           async (tx) => {
-            runs.push(tx.run);
+            runs.push(tx.attempt);
             await increment(tx);
           },
           { isolation },
@@ -130,9 +130,9 @@ describe("transaction()", () => {
       const runs: number[] = [];
       await cluster.until(
         db.transaction(async (tx) => {
-          runs.push(tx.run);
+          runs.push(tx.attempt);
           await tx.get("b");
-          if (tx.run === 1) await db.put("a", 1); // another transaction
+          if (tx.attempt === 1) await db.put("a", 1); // another transaction
           await tx.get("a", { lock: "update" }).catch(swallow);
           tx.put("b", 1);
         }),
@@ -204,7 +204,7 @@ describe("waiting for locks", () => {
         async (tx) => {
           await tx.get(first, { lock: "update" });
           met[i]?.open();
-          if (tx.run === 1) await met[1 - i]?.opened;
+          if (tx.attempt === 1) await met[1 - i]?.opened;
           await tx.get(first === "a" ? "z" : "a", { lock: "update" });
           tx.put(first, i);
         },
@@ -467,7 +467,7 @@ describe("scan()", () => {
       db.transaction(async (tx) => {
         const found = await collected(tx.scan({ prefix: ["seat"] }));
         counts.push(found.length);
-        if (tx.run === 1) await db.put(["seat", 7], "taken");
+        if (tx.attempt === 1) await db.put(["seat", 7], "taken");
         tx.put("free", 10 - found.length);
       }),
     );
@@ -556,7 +556,7 @@ describe("the caller's deadline", () => {
       db.transaction(
         async (tx) => {
           await tx.get("a");
-          await db.put("a", tx.run);
+          await db.put("a", tx.attempt);
           tx.put("b", 1);
         },
         { timeoutMs: 300, maxAttempts: 1_000 },

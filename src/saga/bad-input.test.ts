@@ -18,7 +18,7 @@ async function begin(program: (ctx: SagaContext) => Promise<unknown>, kind: Jour
   return { rig, engine, run, failure };
 }
 
-const parked = (why: string) => ({ code: "SAGA_PARKED", message: expect.stringContaining(why) });
+const parked = (reason: string) => ({ code: "SAGA_PARKED", message: expect.stringContaining(reason) });
 
 describe.each(journalKinds)("the %s journal takes", (kind) => {
   it("a reason that was cut in the middle of a character", async () => {
@@ -59,7 +59,7 @@ describe("parks a run at once, because no other attempt would help", () => {
   it.each([
     ["cannot be stored", circle],
     ["at most", "x".repeat(2_000_001)],
-  ])("when the result of a transaction is wrong (%s), and commits nothing", async (why, wrong) => {
+  ])("when the result of a transaction is wrong (%s), and commits nothing", async (reason, wrong) => {
     let isRepaired = false;
     const { rig, run, failure } = await begin(
       (ctx) =>
@@ -70,7 +70,7 @@ describe("parks a run at once, because no other attempt would help", () => {
         }),
       "database",
     );
-    expect(await failure()).toMatchObject(parked(why));
+    expect(await failure()).toMatchObject(parked(reason));
     isRepaired = true;
     await rig.until(run.resume());
     expect(await rig.until(run.result())).toBe(1);
@@ -96,9 +96,9 @@ it("a service that never answers makes its run stuck, and somebody is told once"
   const options = { timeoutMs: 100, retry: { maxDelayMs: 100 } };
   const { rig, run, failure } = await begin((ctx) => ctx.http("ask", "https://bank.example/", options));
   await rig.clock.advance(5_000);
-  const why = expect.stringContaining('the step "ask" failed 10 times: no answer within 100 ms');
-  expect(await rig.until(run.status())).toMatchObject({ status: "stuck", note: why });
-  expect(rig.events).toEqual([{ type: "run-stuck", run: run.id, saga: "tested", why }]);
+  const reason = expect.stringContaining('the step "ask" failed 10 times: no answer within 100 ms');
+  expect(await rig.until(run.status())).toMatchObject({ status: "stuck", note: reason });
+  expect(rig.events).toEqual([{ type: "run-stuck", run: run.id, saga: "tested", reason }]);
   await rig.until(run.cancel());
   expect(await failure()).toMatchObject({ code: "SAGA_ABORTED" });
 });

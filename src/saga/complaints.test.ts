@@ -183,8 +183,8 @@ it("somebody is told when the attempts of a step are over, and why (restate 5079
   const engine = await rig.engine([call]);
   const run = await rig.until(engine.start(call, undefined));
   await rig.failureOf(run.result());
-  const why = 'the step "call" failed 3 times: 503';
-  expect(rig.events).toContainEqual({ type: "run-ended", run: run.id, saga: "call", status: "aborted", why });
+  const reason = 'the step "call" failed 3 times: 503';
+  expect(rig.events).toContainEqual({ type: "run-ended", run: run.id, saga: "call", status: "aborted", reason });
 });
 
 it("a step that waits for its own run is told so, and the run is parked (restate 5196)", async () => {

@@ -28,13 +28,13 @@ import {
 export type JsonValue = string | undefined;
 
 export type Entry =
-  /** The step may begin as soon as this is durable. `owes`: it has a compensation. `isChild`: it is another run. */
+  /** The step may begin as soon as this is durable. `owes`: it has a compensation. `child`: it is another run. */
   | {
       readonly type: "step";
       readonly path: string;
       readonly owes?: true;
-      readonly isPivot?: true;
-      readonly isChild?: true;
+      readonly pivot?: true;
+      readonly child?: true;
       /** Of its retry rule, if it has a limit. Crash recovery needs it before the replay. */
       readonly maxAttempts?: number;
     }
@@ -51,13 +51,13 @@ export type Entry =
       readonly path: string;
       readonly attempt: number;
       readonly dueMs: number;
-      readonly why: string;
+      readonly reason: string;
     }
   /** `message`: the id of the signal that was received. */
   | { readonly type: "done"; readonly path: string; readonly message?: string; readonly data?: JsonValue }
   | { readonly type: "failed"; readonly path: string; readonly failure: Failure }
-  /** `isUntouched`: no attempt has begun, so there is nothing to compensate. */
-  | { readonly type: "cancelled"; readonly path: string; readonly isUntouched?: true }
+  /** `notStarted`: no attempt has begun, so there is nothing to compensate. */
+  | { readonly type: "cancelled"; readonly path: string; readonly notStarted?: true }
   /** From here on, everything is compensated. */
   | { readonly type: "unwinding"; readonly failure: Failure }
   | {
@@ -65,10 +65,10 @@ export type Entry =
       readonly path: string;
       readonly attempt: number;
       readonly dueMs: number;
-      readonly why: string;
+      readonly reason: string;
     }
-  /** `isSkipped`: a person decided that it needs no compensation, or has made it by hand. */
-  | { readonly type: "undone"; readonly path: string; readonly isSkipped?: true }
+  /** `skipped`: a person decided that it needs no compensation, or has made it by hand. */
+  | { readonly type: "undone"; readonly path: string; readonly skipped?: true }
   /**
    * The program begins anew with `data` as its input. Nothing before this is replayed or compensated. `number`: its place among all entries of the run;
    * those before it may be deleted. `received`: ids of signals, so that they are not received again.
@@ -80,7 +80,7 @@ export type Entry =
       readonly data: JsonValue;
     }
   /** A person has to look. A replay goes on where it was. */
-  | { readonly type: "parked"; readonly why: string }
+  | { readonly type: "parked"; readonly reason: string }
   | { readonly type: "ended" };
 
 /** With the wall time at which it was recorded. People read it; nothing depends on it. */
@@ -112,9 +112,9 @@ const isFailure = objectOf({
   message: isString,
 });
 const flag = optional(oneOf(true));
-const retry = { path: isString, attempt: isCount, dueMs: isNumber, why: isString };
+const retry = { path: isString, attempt: isCount, dueMs: isNumber, reason: isString };
 const shapes: Readonly<Record<Entry["type"], Shape>> = {
-  step: { path: isString, owes: flag, isPivot: flag, isChild: flag, maxAttempts: optional(isNumber) },
+  step: { path: isString, owes: flag, pivot: flag, child: flag, maxAttempts: optional(isNumber) },
   sleep: { path: isString, untilMs: isNumber },
   signal: { path: isString, untilMs: optional(isNumber) },
   value: { path: isString },
@@ -122,12 +122,12 @@ const shapes: Readonly<Record<Entry["type"], Shape>> = {
   retry,
   done: { path: isString, message: optional(isString) },
   failed: { path: isString, failure: isFailure },
-  cancelled: { path: isString, isUntouched: flag },
+  cancelled: { path: isString, notStarted: flag },
   unwinding: { failure: isFailure },
   "undo-retry": retry,
-  undone: { path: isString, isSkipped: flag },
+  undone: { path: isString, skipped: flag },
   checkpoint: { number: (number) => isCount(number) && Number(number) < 2 ** 30, received: arrayOf(isString) },
-  parked: { why: isString },
+  parked: { reason: isString },
   ended: {},
 };
 const checks = new Map<unknown, Check>(Object.entries(shapes).map(([type, shape]) => [type, objectOf(shape)]));

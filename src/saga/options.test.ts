@@ -14,7 +14,7 @@ const also = <T extends object>(options: T): T => ({ ...options, größe: 1 });
 const nothing = (): undefined => undefined;
 const pool = { connect: () => Promise.reject(new Error("it must not connect")) };
 const waits = saga("waits", (ctx) => ctx.signal("never"));
-const WHY = "there is no option größe";
+const REASON = "there is no option größe";
 
 it.each<[string, (ctx: SagaContext) => Promise<unknown>, string?]>([
   ["step", (ctx) => ctx.step("a", nothing, unknown)],
@@ -31,10 +31,10 @@ it.each<[string, (ctx: SagaContext) => Promise<unknown>, string?]>([
   ["signal", (ctx) => ctx.signal("a", unknown)],
   ["approve", (ctx) => ctx.approve("a", unknown)],
   ["map", (ctx) => ctx.map([1], (c) => c.sleep(1), unknown)],
-])("ctx.%s parks the run before it begins anything", async (_, program, why = WHY) => {
+])("ctx.%s parks the run before it begins anything", async (_, program, expected = REASON) => {
   const { status, reason, entries } = await rehearse(saga("tested", program), undefined);
   expect([status, entries.map(({ type }) => type)]).toEqual(["parked", ["parked"]]);
-  expect(reason).toContain(why);
+  expect(reason).toContain(expected);
 });
 
 it.each([
@@ -85,7 +85,7 @@ it.each<[string, (engine: SagaEngine) => unknown]>([
 ])("%s fails with REQUEST_INVALID", async (_, call) => {
   const engine = await new SagaRig().engine([]);
   const called = Promise.resolve(engine).then(call);
-  await expect(called).rejects.toMatchObject({ code: "REQUEST_INVALID", message: expect.stringContaining(WHY) });
+  await expect(called).rejects.toMatchObject({ code: "REQUEST_INVALID", message: expect.stringContaining(REASON) });
   expect(await engine.list()).toEqual([]);
 });
 

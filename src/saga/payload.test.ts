@@ -45,8 +45,8 @@ it.each([
   [{ a: [new Map()] }, "an instance of Map (at a.0)"],
   [{ at: new Date(0), f: () => 1 }, "a function (at f)"],
   [[new Date(0), undefined], "undefined (at 1)"],
-])("encodePayload() rejects what would be read back differently: %j", (given, why) => {
-  expect(() => encodePayload(given)).toThrow(why);
+])("encodePayload() rejects what would be read back differently: %j", (given, reason) => {
+  expect(() => encodePayload(given)).toThrow(reason);
 });
 
 it("the rows of a query keep their count, at any depth", () => {

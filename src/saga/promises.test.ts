@@ -60,9 +60,9 @@ it("a compensation that fails is repeated without end, and after ten attempts so
   await rig.until(run.cancel());
   while (attempts < 10) await rig.clock.advance(100);
   await rig.clock.advance(100);
-  const why = expect.stringContaining('the compensation of "flight" failed 10 times: the airline is closed');
-  expect(await rig.until(run.status())).toMatchObject({ status: "stuck", note: why });
-  expect(rig.events).toContainEqual({ type: "run-stuck", run: run.id, saga: "trip", why });
+  const reason = expect.stringContaining('the compensation of "flight" failed 10 times: the airline is closed');
+  expect(await rig.until(run.status())).toMatchObject({ status: "stuck", note: reason });
+  expect(rig.events).toContainEqual({ type: "run-stuck", run: run.id, saga: "trip", reason });
   expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_ABORTED" });
   expect(attempts).toBe(12);
   expect(rig.events.filter(({ type }) => type === "run-stuck")).toHaveLength(1);
@@ -160,8 +160,8 @@ describe("what no journal can hold does not keep the other runs of the process w
       depth === 0 ? "leaf" : await ctx.child("long name ".repeat(12), tree, depth - 1),
     );
     const { rig } = await open(tree);
-    const why = expect.stringContaining("Cannot start the saga tree as a child");
-    expect(rig.events).toContainEqual(expect.objectContaining({ type: "run-parked", why }));
+    const reason = expect.stringContaining("Cannot start the saga tree as a child");
+    expect(rig.events).toContainEqual(expect.objectContaining({ type: "run-parked", reason }));
   });
 });
 
@@ -226,9 +226,9 @@ it("whoever waits for a run that no process has room for hears why, once", async
   const run = await rig.until(engine.start(known, undefined));
   run.result().catch(() => undefined); // when the test ends
   await rig.clock.advance(90_000);
-  const why = "no process has taken it that has registered known, version 1, and has room";
+  const reason = "no process has taken it that has registered known, version 1, and has room";
   expect(rig.events).toEqual([
     { type: "worker-full", runs: 1 },
-    { type: "run-unserved", run: run.id, saga: "known", why },
+    { type: "run-unserved", run: run.id, saga: "known", reason },
   ]);
 });

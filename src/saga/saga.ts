@@ -97,9 +97,9 @@ export async function checkedInput<I>(saga: Saga<I, unknown>, input: I): Promise
   if (saga.schema === undefined) return input;
   const result = await saga.schema["~standard"].validate(input);
   if (result.issues === undefined) return result.value;
-  const why = result.issues.map((issue) => issue.message).join("; ");
-  throw invalid(`start the saga ${saga.name}`, `its input is wrong: ${why}`);
+  const reason = result.issues.map((issue) => issue.message).join("; ");
+  throw invalid(`start the saga ${saga.name}`, `its input is wrong: ${reason}`);
 }
 
-const invalid = (doing: string, why: string): AlthingError =>
-  new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${why}`);
+const invalid = (doing: string, reason: string): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${reason}`);

@@ -4,14 +4,14 @@ import type { RecordedEntry } from "./entry.ts";
 export interface TimelineRow {
   readonly path: string;
   readonly type: "step" | "sleep" | "signal";
-  readonly beganMs: number;
+  readonly startedMs: number;
   /** undefined: it is under way, or waits. */
   readonly endedMs: number | undefined;
   readonly state: "open" | "done" | "failed" | "cancelled";
   /** Attempts that have failed. */
   readonly failures: number;
   /** The last error of the step or of its compensation, or the time until which a sleep or a signal waits. */
-  readonly why: string | undefined;
+  readonly reason: string | undefined;
   readonly untilMs: number | undefined;
   /** `none`: the step has no compensation. `owed`: it will be undone if the run is. */
   readonly undo: "none" | "owed" | "failing" | "done" | "skipped";
@@ -32,11 +32,11 @@ function begun(entry: Extract<RecordedEntry, { readonly type: "step" | "sleep" |
   return {
     path: entry.path,
     type: entry.type,
-    beganMs: entry.atMs,
+    startedMs: entry.atMs,
     endedMs: undefined,
     state: "open",
     failures: 0,
-    why: entry.type === "signal" && entry.question !== "" ? entry.question : undefined,
+    reason: entry.type === "signal" && entry.question !== "" ? entry.question : undefined,
     untilMs: entry.type === "step" ? undefined : entry.untilMs,
     undo: entry.type === "step" && entry.owes === true ? "owed" : "none",
   };
@@ -47,7 +47,7 @@ function change(row: Row | undefined, entry: RecordedEntry): void {
   switch (entry.type) {
     case "retry":
       row.failures = entry.attempt;
-      row.why = entry.why;
+      row.reason = entry.reason;
       row.untilMs = entry.dueMs;
       return;
     case "done":
@@ -56,17 +56,17 @@ function change(row: Row | undefined, entry: RecordedEntry): void {
       row.state = entry.type;
       row.endedMs = entry.atMs;
       row.untilMs = undefined;
-      row.why = entry.type === "failed" ? entry.failure.message : undefined;
-      if (entry.type === "cancelled" && entry.isUntouched === true) row.undo = "none";
+      row.reason = entry.type === "failed" ? entry.failure.message : undefined;
+      if (entry.type === "cancelled" && entry.notStarted === true) row.undo = "none";
       return;
     case "undo-retry":
       row.undo = "failing";
-      row.why = entry.why;
+      row.reason = entry.reason;
       row.untilMs = entry.dueMs;
       return;
     case "undone":
-      row.undo = entry.isSkipped === true ? "skipped" : "done";
-      row.why = undefined;
+      row.undo = entry.skipped === true ? "skipped" : "done";
+      row.reason = undefined;
       row.untilMs = undefined;
       return;
     default:

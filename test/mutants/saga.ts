@@ -65,7 +65,7 @@ export const sagaMutants: readonly Mutant[] = [
     edits: [
       {
         file: machine,
-        find: "for (const operation of open) if (operation.isPivot) return undefined; // S5",
+        find: "for (const operation of open) if (operation.pivot) return undefined; // S5",
         replace: "void open;",
       },
     ],

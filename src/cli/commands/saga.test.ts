@@ -86,7 +86,7 @@ test("ends a run whose compensation a person has made by hand", async () => {
   expect((await run("cancel", "t2", "the customer left")).code).toBe(0);
   const steps = async (): Promise<unknown> => (await json("show", "t2"))[0];
   const isFailing = {
-    steps: [{ path: "flight", undo: "failing", why: "the airline is closed" }, { undo: "done" }, {}],
+    steps: [{ path: "flight", undo: "failing", reason: "the airline is closed" }, { undo: "done" }, {}],
   };
   await expect.poll(steps).toMatchObject(isFailing);
   expect(await run("skip", "t2", "train")).toMatchObject({

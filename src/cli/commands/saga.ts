@@ -268,16 +268,16 @@ function recordOf({
   };
 }
 
-function cellsOf({ path, beganMs, endedMs, state, failures, undo, why, untilMs }: TimelineRow): readonly string[] {
+function cellsOf({ path, startedMs, endedMs, state, failures, undo, reason, untilMs }: TimelineRow): readonly string[] {
   const tries = failures === 0 ? "" : `, failed ${failures} ${failures === 1 ? "time" : "times"}`;
   const until = untilMs === undefined ? "" : `until ${showTime(untilMs)}`;
   return [
     path,
-    showTime(beganMs),
-    endedMs === undefined ? "" : `${Math.max(0, endedMs - beganMs)} ms`,
+    showTime(startedMs),
+    endedMs === undefined ? "" : `${Math.max(0, endedMs - startedMs)} ms`,
     `${state}${tries}`,
     undo === "none" ? "" : undo,
-    [until, why ?? ""].filter((text) => text !== "").join(": "),
+    [until, reason ?? ""].filter((text) => text !== "").join(": "),
   ];
 }
 

@@ -40,7 +40,7 @@ export async function withSagas(
   const { journal, address, close } = await openJournal(context, options, random);
   const participants = new Participants(new NodeOutbound({ allowPrivate }), clock);
   const onEvent = (event: SagaEvent): void => {
-    if (event.type === "run-stuck") context.output.note(`${event.run} is stuck: ${event.why}`);
+    if (event.type === "run-stuck") context.output.note(`${event.run} is stuck: ${event.reason}`);
   };
   const standby = sagas.length === 0 ? undefined : standbyHeartbeat(address, onEvent);
   const engine = new SagaEngine(

@@ -114,9 +114,9 @@ describe("RemoteTransactions", () => {
     await cluster.until(db.put("a", 1));
     const runs: number[] = [];
     const total = db.transaction(async (tx) => {
-      runs.push(tx.run);
+      runs.push(tx.attempt);
       const value = await tx.get("a");
-      if (tx.run === 1) link.sessions[1] = undefined;
+      if (tx.attempt === 1) link.sessions[1] = undefined;
       return (value ?? 0) + ((await tx.get("z")) ?? 0);
     });
     expect([await cluster.until(total), runs]).toEqual([1, [1, 2]]);
@@ -186,7 +186,7 @@ describe("RemoteTransactions", () => {
       const before = (await tx.get("a", { lock: "update" })) ?? 0;
       await new Promise<void>((resolve) => void cluster.link.clock.timer(30_000, resolve));
       tx.put("a", before + 1);
-      return tx.run;
+      return tx.attempt;
     });
     expect(await cluster.until(slow)).toBe(1);
     const endless = db.transaction(async (tx) => {

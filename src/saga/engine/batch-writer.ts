@@ -137,7 +137,7 @@ export class BatchWriter {
           this.#host.fenced();
           return new Set();
         }
-        this.#host.tell({ type: "journal-failed", doing: "write", error });
+        this.#host.tell({ type: "journal-failed", operation: "write", error });
         await sleep(this.#ports.clock, FAILURE_PAUSE_MS);
       }
     }

@@ -43,8 +43,8 @@ export class Children {
     const { length } = utf8(id.id);
     // A write with a longer key would keep all runs of the process waiting.
     if (length > ID_BYTES_MAX) {
-      const why = `the names on the way to it have ${length} bytes, and at most ${ID_BYTES_MAX} are allowed`;
-      throw new Mistake(`Cannot start the saga ${saga.name} as a child: ${why}`);
+      const reason = `the names on the way to it have ${length} bytes, and at most ${ID_BYTES_MAX} are allowed`;
+      throw new Mistake(`Cannot start the saga ${saga.name} as a child: ${reason}`);
     }
     const stopped = new Deferred<never>();
     const stop = (): void => stopped.reject(new Error("nobody waits for it here any more"));
@@ -74,7 +74,7 @@ export class Children {
         await sleep(clock, PARKED_PAUSE_MS);
       } catch (error) {
         if (hasCode(error, "NOT_FOUND") || !isWanted()) break;
-        this.#tell({ type: "journal-failed", doing: "cancel a child", error });
+        this.#tell({ type: "journal-failed", operation: "cancel a child", error });
         await sleep(clock, FAILURE_PAUSE_MS);
       }
     }

@@ -35,7 +35,7 @@ function deliver(run: LiveRun, { id, type, name, data, sentMs }: InboxMessage): 
       return;
     case "pause":
     case "corrupt":
-      run.tell({ type, message: id, why: name });
+      run.tell({ type, message: id, reason: name });
       return;
     case "retry":
       run.tell({ type: "hurry", message: id });

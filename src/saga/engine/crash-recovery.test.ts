@@ -80,12 +80,12 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     world.start();
     await rig.when(() => rig.events.some(({ type }) => type === "run-parked"));
     expect(world.crashes).toBe(crashes);
-    const why = expect.stringContaining(`crashed or hung repeatedly in ${where}`);
-    expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message: why });
+    const reason = expect.stringContaining(`crashed or hung repeatedly in ${where}`);
+    expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message: reason });
     for (const id of ["b", "z"]) await rig.until(client.run(id).signal("end"));
     for (const id of others) await rig.until(client.run(id).result());
     expect(rig.events.filter(({ type }) => type === "run-parked")).toEqual([
-      { type: "run-parked", run: "p", saga: "poison", why },
+      { type: "run-parked", run: "p", saga: "poison", reason },
     ]);
     isRepaired = true;
     await rig.until(run.resume());

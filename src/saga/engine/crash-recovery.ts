@@ -194,7 +194,7 @@ function inFlight(all: readonly Entry[]): { readonly steps: readonly string[]; r
 function retryDueMs(entries: readonly Entry[]): number {
   const due = new Map<string, number>();
   for (const entry of entries) {
-    if (entry.type === "retry" && entry.why.startsWith(TIMED_OUT)) due.set(entry.path, entry.dueMs);
+    if (entry.type === "retry" && entry.reason.startsWith(TIMED_OUT)) due.set(entry.path, entry.dueMs);
     else if ("path" in entry) due.delete(entry.path);
   }
   return [...due.values()].reduce((latest, dueMs) => Math.max(latest, dueMs), 0);

@@ -11,19 +11,19 @@ import type { AnySaga } from "../saga.ts";
 
 /** What somebody may want to hear of. A run that needs a person is told once, by the process that owns it. */
 export type SagaEvent =
-  | { readonly type: "run-parked" | "run-stuck"; readonly run: string; readonly saga: string; readonly why: string }
-  /** `why`: of an aborted run. */
+  | { readonly type: "run-parked" | "run-stuck"; readonly run: string; readonly saga: string; readonly reason: string }
+  /** `reason`: of an aborted run. */
   | {
       readonly type: "run-ended";
       readonly run: string;
       readonly saga: string;
       readonly status: RunStatus;
-      readonly why: string | undefined;
+      readonly reason: string | undefined;
     }
   /** No process executes the run, because none has registered its version, or has room. One run is named for all of that version. */
-  | { readonly type: "run-unserved"; readonly run: string; readonly saga: string; readonly why: string }
+  | { readonly type: "run-unserved"; readonly run: string; readonly saga: string; readonly reason: string }
   /** A schedule could not start this run, and goes on with its next time. */
-  | { readonly type: "schedule-failed"; readonly run: string; readonly saga: string; readonly why: string }
+  | { readonly type: "schedule-failed"; readonly run: string; readonly saga: string; readonly reason: string }
   /** This process was silent for too long. Others go on with its runs; it begins anew. */
   | { readonly type: "worker-ended"; readonly runs: number }
   /** This process has as many runs as `maxRuns` allows. It takes no others until some of them have ended. */
@@ -33,8 +33,8 @@ export type SagaEvent =
   /** The thread that sends heartbeats while a step blocks the event loop has failed. Such a step now loses its run after three seconds. */
   | { readonly type: "heartbeat-thread-failed"; readonly error: unknown }
   /** A row of the journal cannot be read, and was skipped. Corrupt entries and signals park their run instead. */
-  | { readonly type: "journal-corrupt"; readonly what: string }
-  | { readonly type: "journal-failed"; readonly doing: string; readonly error: unknown };
+  | { readonly type: "journal-corrupt"; readonly message: string }
+  | { readonly type: "journal-failed"; readonly operation: string; readonly error: unknown };
 
 export interface StartRunOptions {
   /** Starting twice under one id gives the same run. Default: a random id. */

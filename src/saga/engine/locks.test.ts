@@ -119,8 +119,8 @@ describe("a queue", () => {
     [{ concurrency: 0 }, "concurrency must be a number from 1"],
     [{ rate: { count: 1, perMs: Number.NaN } }, "rate.perMs must be a number from 1"],
     [{ concurency: 1 } as QueueOptions, "there is no option concurency (did you mean concurrency?)"],
-  ])("is refused with %j, because it would never let a run in", (options, why) => {
-    expect(() => checkQueues({ mails: options })).toThrow(`Cannot serve the queue mails: ${why}`);
+  ])("is refused with %j, because it would never let a run in", (options, reason) => {
+    expect(() => checkQueues({ mails: options })).toThrow(`Cannot serve the queue mails: ${reason}`);
   });
 
   it("U1: lets so many runs in at a time, in order of arrival, in all processes together", async () => {

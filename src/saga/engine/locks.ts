@@ -94,7 +94,7 @@ export class Locks implements LockService {
       this.#polls = 0;
       this.#look(0);
     };
-    release().catch((error: unknown) => this.#tell({ type: "journal-failed", doing: "release locks", error })); // K2
+    release().catch((error: unknown) => this.#tell({ type: "journal-failed", operation: "release locks", error })); // K2
   }
 
   close(): void {
@@ -137,7 +137,7 @@ export class Locks implements LockService {
       for (let at = 0; at < waiting.length; at += this.#page) await this.#settle(waiting.slice(at, at + this.#page));
       if (this.#polls > 0) await this.#endCircles(waiting.slice(0, CHECKS));
     } catch (error) {
-      this.#tell({ type: "journal-failed", doing: "look at locks", error });
+      this.#tell({ type: "journal-failed", operation: "look at locks", error });
     }
     this.#isLooking = false;
     this.#polls++;
@@ -202,7 +202,7 @@ async function stepsOf(
 ): Promise<readonly string[]> {
   const stored = parseStored<readonly string[]>((await rows.get(`owner/${owner}/${name}`)) ?? "[]", arrayOf(isString));
   if (stored !== undefined) return stored;
-  tell({ type: "journal-corrupt", what: `the steps of the run ${owner} that want the lock ${name}` });
+  tell({ type: "journal-corrupt", message: `the steps of the run ${owner} that want the lock ${name}` });
   return ["#unknown"]; // K4: the run keeps the lock until it ends
 }
 

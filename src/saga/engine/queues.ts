@@ -143,7 +143,7 @@ class ServedQueue {
       for (const run of begun) await this.#begin(run);
       if (begun.length > 0) this.#polls = 0;
     } catch (error) {
-      this.#tell({ type: "journal-failed", doing: `serve the queue ${this.#name}`, error });
+      this.#tell({ type: "journal-failed", operation: `serve the queue ${this.#name}`, error });
     }
     this.#isBusy = false;
     this.#arm(backoffMs(POLL_BACKOFF, ++this.#polls));
@@ -213,7 +213,7 @@ class ServedQueue {
   async #buckets(rows: SharedRows): Promise<readonly Bucket[]> {
     const buckets = parseStored<readonly Bucket[]>((await rows.get(`rate/${this.#name}`)) ?? "[]", isBuckets);
     if (buckets !== undefined) return buckets;
-    this.#tell({ type: "journal-corrupt", what: `the rate of the queue ${this.#name}; its period starts again` });
+    this.#tell({ type: "journal-corrupt", message: `the rate of the queue ${this.#name}; its period starts again` });
     rows.delete(`rate/${this.#name}`);
     return [];
   }

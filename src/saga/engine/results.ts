@@ -129,7 +129,7 @@ export class Results {
       try {
         await this.#look(due);
       } catch (error) {
-        this.#tell({ type: "journal-failed", doing: "look", error });
+        this.#tell({ type: "journal-failed", operation: "look", error });
       }
     }
     this.#isLooking = false;
@@ -214,8 +214,8 @@ export class Results {
   #leftAlone(awaited: Awaited, view: RunView, note: string | undefined): void {
     const { id: run, saga } = view;
     const name = nameOf(view);
-    const why = note ?? `no process has taken it that has registered ${name}, and has room`;
-    if (!this.#unserved.has(name)) this.#tell({ type: "run-unserved", run, saga, why });
+    const reason = note ?? `no process has taken it that has registered ${name}, and has room`;
+    if (!this.#unserved.has(name)) this.#tell({ type: "run-unserved", run, saga, reason });
     this.#unserved.add(name);
     const nowMs = this.#ports.clock.monotonicMs();
     awaited.unservedSinceMs = note === undefined ? undefined : (awaited.unservedSinceMs ?? nowMs);

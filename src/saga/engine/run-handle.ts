@@ -82,8 +82,8 @@ export class Run<O = unknown> {
     checkName("send a signal", name);
     checkKnownOptions(`send the signal ${name}`, options, ["id"]);
     if (options.id !== undefined && (!isId(options.id) || options.id.includes("\0"))) {
-      const why = `its id must be a string of 1 to ${ID_BYTES_MAX} bytes, without the character 0`;
-      throw new AlthingError("REQUEST_INVALID", `Cannot send the signal ${name}: ${why}`);
+      const reason = `its id must be a string of 1 to ${ID_BYTES_MAX} bytes, without the character 0`;
+      throw new AlthingError("REQUEST_INVALID", `Cannot send the signal ${name}: ${reason}`);
     }
     await this.#send("signal", name, encodePayload(data), options.id);
   }
@@ -140,8 +140,8 @@ export class Run<O = unknown> {
       throw new AlthingError("NOT_FOUND", `Cannot find the step ${path} in the run ${this.id}`, { details });
     }
     if (!step.owes || !record.isUndone(path)) {
-      const why = step.owes ? "it is not being undone; cancel the run first" : "it owes no compensation";
-      throw new AlthingError("CONFLICT", `Cannot skip the step ${path} of the run ${this.id}: ${why}`, { details });
+      const reason = step.owes ? "it is not being undone; cancel the run first" : "it owes no compensation";
+      throw new AlthingError("CONFLICT", `Cannot skip the step ${path} of the run ${this.id}: ${reason}`, { details });
     }
     await this.#send("skip", path, undefined, undefined);
   }
@@ -188,8 +188,8 @@ export class Run<O = unknown> {
   async #send(type: InboxMessage["type"], name: string, data: JsonValue, id: string | undefined): Promise<void> {
     const { journal } = this.#access;
     if (data !== undefined && data.length > journal.payloadMax) {
-      const why = `its data have ${data.length} characters, and at most ${journal.payloadMax} are allowed`;
-      throw new AlthingError("REQUEST_TOO_LARGE", `Cannot send the signal ${name}: ${why}`);
+      const reason = `its data have ${data.length} characters, and at most ${journal.payloadMax} are allowed`;
+      throw new AlthingError("REQUEST_TOO_LARGE", `Cannot send the signal ${name}: ${reason}`);
     }
     const message = { id: id ?? this.#access.newId(), type, name, data, sentMs: this.#access.sentMs() };
     await journal.send(this.id, message);
@@ -199,8 +199,12 @@ export class Run<O = unknown> {
 
 function abortedError(run: string, data: JsonValue): AlthingError {
   const failure = JSON.parse(data ?? "null") as Failure | null; // written by the run machine
-  const why = failure?.message ?? "it was aborted";
-  return new AlthingError("SAGA_ABORTED", `Cannot complete the run ${run}: ${why}; everything it did was compensated`, {
-    details: { run, reason: why, ...(failure?.details === undefined ? {} : { details: failure.details }) },
-  });
+  const reason = failure?.message ?? "it was aborted";
+  return new AlthingError(
+    "SAGA_ABORTED",
+    `Cannot complete the run ${run}: ${reason}; everything it did was compensated`,
+    {
+      details: { run, reason, ...(failure?.details === undefined ? {} : { details: failure.details }) },
+    },
+  );
 }

@@ -97,7 +97,7 @@ export class SagaEngine {
   async open(): Promise<void> {
     const schedules = await this.#checkedSchedules();
     this.#ports.journal.listen?.((news) => {
-      if (news.type === "corrupt") return this.#settings.onEvent({ type: "journal-corrupt", what: news.what });
+      if (news.type === "corrupt") return this.#settings.onEvent({ type: "journal-corrupt", message: news.what });
       if (news.type !== "ended") this.#worker?.wake();
       if (news.type !== "work") this.#results.hear(news);
     });
@@ -170,8 +170,8 @@ export class SagaEngine {
     const isSameSaga = other.saga === saga.name;
     if (isSameSaga && (!comparesInput || isSamePayload(other.input, header.input))) return run;
     const what = isSameSaga ? "with another input" : `of ${other.saga}`;
-    const why = `the id ${id} belongs to a run ${what}; nothing was started; use another id, or engine.run(id) for that run`;
-    throw new AlthingError("CONFLICT", `Cannot start the saga ${saga.name}: ${why}`, { details: { run: id } });
+    const reason = `the id ${id} belongs to a run ${what}; nothing was started; use another id, or engine.run(id) for that run`;
+    throw new AlthingError("CONFLICT", `Cannot start the saga ${saga.name}: ${reason}`, { details: { run: id } });
   }
 
   /** A run by its id, also one that another process has started. */
@@ -281,7 +281,8 @@ export class SagaEngine {
   #joinWithRetries(): Promise<Worker> {
     const retryIf = (error: unknown): boolean =>
       error instanceof AlthingError && error.retry !== "never" && error.code !== "CLOSED" && !this.#isClosed;
-    const onRetry = (error: unknown): void => this.#settings.onEvent({ type: "journal-failed", doing: "join", error });
+    const onRetry = (error: unknown): void =>
+      this.#settings.onEvent({ type: "journal-failed", operation: "join", error });
     const options = { ...constantDelay(FAILURE_PAUSE_MS), timeoutMs: JOIN_TIMEOUT_MS, retryIf, onRetry };
     return retry(this.#ports, options, () => this.#join());
   }
@@ -321,7 +322,7 @@ export class SagaEngine {
         else this.#worker = worker;
         return;
       } catch (error) {
-        this.#settings.onEvent({ type: "journal-failed", doing: "join", error });
+        this.#settings.onEvent({ type: "journal-failed", operation: "join", error });
         await sleep(this.#ports.clock, FAILURE_PAUSE_MS);
       }
     }
@@ -332,10 +333,14 @@ export class SagaEngine {
     try {
       text = encodePayload(input);
     } catch (cause) {
-      const why = cause instanceof Error ? cause.message : "it is no JSON";
-      throw new AlthingError("REQUEST_INVALID", `Cannot start the saga ${saga}: its input cannot be stored: ${why}`, {
-        cause,
-      });
+      const reason = cause instanceof Error ? cause.message : "it is no JSON";
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot start the saga ${saga}: its input cannot be stored: ${reason}`,
+        {
+          cause,
+        },
+      );
     }
     const { payloadMax } = this.#ports.journal;
     if (text === undefined || text.length <= payloadMax) return text;

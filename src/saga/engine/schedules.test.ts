@@ -71,7 +71,7 @@ describe("a schedule whose input is wrong", () => {
     await rig.clock.advance(5_000);
     const failed = rig.events.filter(({ type }) => type === "schedule-failed");
     expect(failed).toHaveLength(5);
-    expect(failed[0]).toMatchObject({ why: expect.stringContaining("its input is wrong: no") });
+    expect(failed[0]).toMatchObject({ reason: expect.stringContaining("its input is wrong: no") });
     await engine.close();
   });
 });

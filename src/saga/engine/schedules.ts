@@ -97,11 +97,11 @@ export class Schedules {
     } catch (error) {
       if (this.#isClosed) return;
       if (isHopeless(error)) {
-        this.#tell({ type: "schedule-failed", run, saga: saga.name, why: error.message }); // D3
+        this.#tell({ type: "schedule-failed", run, saga: saga.name, reason: error.message }); // D3
         this.#wait(schedule, dueMs);
         return;
       }
-      this.#tell({ type: "journal-failed", doing: `start a run of the schedule ${id}`, error });
+      this.#tell({ type: "journal-failed", operation: `start a run of the schedule ${id}`, error });
       this.#timers.set(
         schedule,
         this.#ports.clock.timer(FAILURE_PAUSE_MS, () => void this.#begin(schedule, dueMs)),

@@ -6,7 +6,7 @@ import { workerTimings } from "./engine-options.ts";
 
 const first = saga("order", (ctx) => ctx.signal<string>("paid"));
 const second = saga("order", { version: 2 }, (ctx) => ctx.step("ship", () => "2"));
-const parked = (why: string) => ({ status: "parked", note: expect.stringContaining(why) });
+const parked = (reason: string) => ({ status: "parked", note: expect.stringContaining(reason) });
 const onlySecond = "no process has registered order, version 1, only version 2; start one that has it";
 
 describe.each(journalKinds)("on the %s journal", (kind) => {
@@ -21,10 +21,10 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     await rig.clock.advance(15_000);
     expect(await rig.until(run.status())).toMatchObject(parked(onlySecond));
     expect(await rig.until(next.list())).toMatchObject([parked(onlySecond)]);
-    const told = { type: "run-unserved", run: run.id, why: expect.stringContaining(onlySecond) };
+    const told = { type: "run-unserved", run: run.id, reason: expect.stringContaining(onlySecond) };
     expect(rig.events, "once, although nobody waits for it").toMatchObject([{ type: "worker-lost" }, told]);
     for (const work of [() => run.resume(), () => run.retry()]) {
-      expect(await rig.failureOf(work())).toMatchObject({ code: "CONFLICT", message: told.why });
+      expect(await rig.failureOf(work())).toMatchObject({ code: "CONFLICT", message: told.reason });
     }
     await rig.until(run.signal("paid", "yes"));
     await rig.engine([first, second], { timings });
@@ -48,9 +48,9 @@ it("whoever waits for a run of an unknown saga is told soon, and gets an error a
   const result = run.result();
   result.catch(() => undefined); // looked at below
   await rig.clock.advance(10_000);
-  const why = expect.stringContaining("no process has registered odrer, version 1, only order; start one");
-  expect(rig.events).toEqual([{ type: "run-unserved", run: run.id, saga: "odrer", why }]);
-  expect(await rig.failureOf(result)).toMatchObject({ code: "SAGA_PARKED", message: why });
+  const reason = expect.stringContaining("no process has registered odrer, version 1, only order; start one");
+  expect(rig.events).toEqual([{ type: "run-unserved", run: run.id, saga: "odrer", reason }]);
+  expect(await rig.failureOf(result)).toMatchObject({ code: "SAGA_PARKED", message: reason });
   expect(rig.clock.monotonicMs()).toBeGreaterThan(60_000);
   expect(rig.events).toHaveLength(1);
 });

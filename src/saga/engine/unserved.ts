@@ -60,11 +60,11 @@ export class UnservedAlarm {
     const deployed = waiting.length === 0 ? undefined : await this.#journal.deployed?.();
     const seen = new Map<string, number>();
     for (const first of waiting) {
-      const why = whyUnserved(first, deployed);
-      if (why === undefined) continue;
+      const reason = whyUnserved(first, deployed);
+      if (reason === undefined) continue;
       const count = (this.#seen.get(nameOf(first)) ?? 0) + 1;
       seen.set(nameOf(first), count);
-      if (count === 2) this.#tell({ type: "run-unserved", run: first.id, saga: first.saga, why });
+      if (count === 2) this.#tell({ type: "run-unserved", run: first.id, saga: first.saga, reason });
     }
     this.#seen = seen;
   }

@@ -215,11 +215,11 @@ export class Worker implements RunHost {
     this.#beginnings.delete(run);
     this.#writer.append(run, change, beginning);
     if (beginning !== undefined) this.#new.add(run);
-    const { status, note: why = "" } = change.status ?? {};
+    const { status, note: reason = "" } = change.status ?? {};
     const { name: saga } = run.saga;
     if (status !== undefined && isResting(status)) this.#rests.stops(run.run);
-    if (status === "parked") this.#settings.onEvent({ type: "run-parked", run: run.run, saga, why });
-    if (status === "stuck") this.#settings.onEvent({ type: "run-stuck", run: run.run, saga, why });
+    if (status === "parked") this.#settings.onEvent({ type: "run-parked", run: run.run, saga, reason });
+    if (status === "stuck") this.#settings.onEvent({ type: "run-stuck", run: run.run, saga, reason });
   }
 
   async once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown> {
@@ -267,7 +267,7 @@ export class Worker implements RunHost {
     if (isResting(last.status)) this.wake();
     const { name: saga } = run.saga;
     if (last.status !== "parked" && last.status !== "paused")
-      this.#settings.onEvent({ type: "run-ended", run: run.run, saga, status: last.status, why: last.note });
+      this.#settings.onEvent({ type: "run-ended", run: run.run, saga, status: last.status, reason: last.note });
   }
 
   #written(run: LiveRun, entries: number): void {
@@ -306,18 +306,18 @@ export class Worker implements RunHost {
     this.#surveyTimer = this.clock.timer(this.#timings.surveyMs * factor, () => void this.#surveyAll());
   }
 
-  async #guard(doing: string, work: () => Promise<void>): Promise<void> {
+  async #guard(operation: string, work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {
-      this.#failed(doing, error);
+      this.#failed(operation, error);
     }
   }
 
-  #failed(doing: string, error: unknown): void {
+  #failed(operation: string, error: unknown): void {
     if (this.#isOver) return;
     if (hasCode(error, "SESSION_EXPIRED")) this.#ended();
-    else this.#settings.onEvent({ type: "journal-failed", doing, error });
+    else this.#settings.onEvent({ type: "journal-failed", operation, error });
   }
 
   /** Resolves with whether there may be more to do at once. */

@@ -122,9 +122,9 @@ it.each([
   ["ftp://shop.example", "must begin with https:// or http://"],
   ["shop", "it is no URL"],
   ["https://me:secret@shop.example", "do not belong into a URL"],
-])("the URL %s parks the run", async (url, why) => {
+])("the URL %s parks the run", async (url, reason) => {
   const wrong = saga("wrong", (ctx) => ctx.http("go", url));
-  expect(await rehearse(wrong, undefined)).toMatchObject({ status: "parked", reason: expect.stringContaining(why) });
+  expect(await rehearse(wrong, undefined)).toMatchObject({ status: "parked", reason: expect.stringContaining(reason) });
 });
 
 it("a step may say when it wants to be tried again, however often", async () => {

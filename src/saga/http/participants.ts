@@ -127,7 +127,7 @@ function pollOf(location: string, request: URL): string {
 }
 
 function parsed(text: string, base?: string): URL {
-  const invalid = (why: string): Mistake => new Mistake(`Cannot call the service ${text.slice(0, 200)}: ${why}`);
+  const invalid = (reason: string): Mistake => new Mistake(`Cannot call the service ${text.slice(0, 200)}: ${reason}`);
   let url: URL;
   try {
     url = new URL(text, base);

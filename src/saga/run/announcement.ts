@@ -8,14 +8,14 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
     case "step": {
       const { owes, role } = call;
       const { maxAttempts } = call.retry;
-      const isPivot = role === "pivot";
-      const isChild = role === "child";
+      const pivot = role === "pivot";
+      const child = role === "child";
       return {
         type: "step",
         path,
         ...(owes ? { owes } : {}),
-        ...(isPivot ? { isPivot } : {}),
-        ...(isChild ? { isChild } : {}),
+        ...(pivot ? { pivot } : {}),
+        ...(child ? { child } : {}),
         ...(Number.isFinite(maxAttempts) ? { maxAttempts } : {}),
       };
     }

@@ -153,7 +153,7 @@ export class LiveRun implements ProgramHost {
     this.#settlements = new Settlements(host.clock, this.#machine.outcomes);
     // It may end before the replay has come to its locks. Those of children are its own.
     this.#hasLocks =
-      before > 0 || entries.some((entry) => entry.type === "step" && (entry.isChild ?? isLock(entry.path)));
+      before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? isLock(entry.path)));
     this.#last = { status: this.#machine.status, data: undefined, note: start.note };
   }
 
@@ -271,8 +271,8 @@ export class LiveRun implements ProgramHost {
 
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue> {
     if (this.#host.services.attempts?.current() === this.run) {
-      const why = "when the run goes on after a crash, nobody would ask for it again; call it after that step";
-      return Promise.reject(new Mistake(`Cannot begin ${quote(path)} inside of another step: ${why}`));
+      const reason = "when the run goes on after a crash, nobody would ask for it again; call it after that step";
+      return Promise.reject(new Mistake(`Cannot begin ${quote(path)} inside of another step: ${reason}`));
     }
     this.#hasLocks ||= isLock(path);
     return new Promise((resolve, reject) => {
@@ -518,7 +518,7 @@ export class LiveRun implements ProgramHost {
         : attempts.within(this.run, () => act(attempt, work)));
       end({ type: "succeeded", path, data: isAction ? this.#json("its result", value) : undefined });
     } catch (error) {
-      end({ type: "threw", path, failure: failureOfAttempt(error), isUntouched: running.timer === undefined });
+      end({ type: "threw", path, failure: failureOfAttempt(error), notStarted: running.timer === undefined });
     }
   }
 

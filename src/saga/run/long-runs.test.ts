@@ -133,7 +133,7 @@ describe("ctx.approve()", () => {
       rehearse(payout, 5, {
         interact: async (run, wait) => {
           await wait(DAY_MS);
-          expect(await run.timeline()).toMatchObject([{ path: "manager", why: "pay out 5 cents?" }]);
+          expect(await run.timeline()).toMatchObject([{ path: "manager", reason: "pay out 5 cents?" }]);
           await (ok ? run.approve("manager", { by: "Ann" }) : run.reject("manager", { by: "Ann" }));
         },
       });

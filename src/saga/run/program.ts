@@ -520,5 +520,5 @@ const isBug = (error: unknown): boolean => failureOfProgram(error).type === "bug
 
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
-const invalid = (doing: string, why: string): AlthingError =>
-  new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${why}`);
+const invalid = (doing: string, reason: string): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${reason}`);

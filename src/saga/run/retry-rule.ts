@@ -26,7 +26,7 @@ export function retryOf(doing: string, { retry = {} }: { readonly retry?: RetryO
     initialDelayMs = INITIAL_DELAY_MS,
     maxDelayMs = MAX_DELAY_MS,
   } = retry;
-  const invalid = (why: string): AlthingError => new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${why}`);
+  const invalid = (reason: string): AlthingError => new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${reason}`);
   if (!(maxAttempts >= 1)) throw invalid("retry.maxAttempts must be a number from 1");
   if (!(initialDelayMs >= 0 && maxDelayMs >= 0))
     throw invalid("retry.initialDelayMs and retry.maxDelayMs must be at least 0");

@@ -51,9 +51,9 @@ export interface Message {
 export type RunEvent =
   /** The program asks for an operation. Each path is asked for once. */
   | { readonly type: "call"; readonly path: string; readonly call: Call }
-  /** An attempt of a step, or of its compensation, has ended. `isUntouched`: it was stopped before it began. */
+  /** An attempt of a step, or of its compensation, has ended. `notStarted`: it was stopped before it began. */
   | { readonly type: "succeeded"; readonly path: string; readonly data: JsonValue }
-  | { readonly type: "threw"; readonly path: string; readonly failure: Failure; readonly isUntouched?: boolean }
+  | { readonly type: "threw"; readonly path: string; readonly failure: Failure; readonly notStarted?: boolean }
   /** A child that nobody wants has ended. `outcome`: undefined if it had never begun. */
   | { readonly type: "withdrawn"; readonly path: string; readonly outcome: Outcome | undefined }
   /** A timer, by its number. */
@@ -68,7 +68,7 @@ export type RunEvent =
   /** Somebody does not want to wait for the next attempts. `message` leaves the inbox, as it does after a pause. */
   | { readonly type: "hurry"; readonly message: string }
   /** `corrupt`: the message cannot be read. It may have been a signal or a cancellation, so the run is parked. */
-  | { readonly type: "pause" | "corrupt"; readonly message: string; readonly why: string }
+  | { readonly type: "pause" | "corrupt"; readonly message: string; readonly reason: string }
   /** A pause that came before a cancellation: only its message leaves the inbox. */
   | { readonly type: "overruled"; readonly message: string }
   /** The program has ended. `again`: with a checkpoint, from which it begins anew. */

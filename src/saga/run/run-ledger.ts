@@ -62,9 +62,9 @@ export class RunLedger {
     } else if ("attempt" in entry && this.#stuck.has(entry.path)) {
       const what = entry.type === "retry" ? "the step" : "the compensation of";
       const next = entry.type === "retry" ? "cancel the run" : "undo the step by hand and skip it";
-      const why = `${what} ${quote(entry.path)} failed ${entry.attempt} times: ${entry.why}`;
+      const reason = `${what} ${quote(entry.path)} failed ${entry.attempt} times: ${entry.reason}`;
       const other = this.record.hasPivoted ? "" : `, or ${next}`;
-      this.setStatus("stuck", undefined, `${why}; it is still tried; repair the cause${other}`);
+      this.setStatus("stuck", undefined, `${reason}; it is still tried; repair the cause${other}`);
     }
   }
 

@@ -75,7 +75,7 @@ export class RunMachine {
       if (!isPatch(operation.path)) this.#uncalled.add(operation.path);
     }
     this.#undoAfter = this.#ledger.recorded;
-    for (const child of this.#record.open) if (child.isChild && this.#isClosed(child.path)) this.#abandon(child); // S7
+    for (const open of this.#record.open) if (open.child && this.#isClosed(open.path)) this.#abandon(open); // S7
   }
 
   get status(): RunStatus {
@@ -130,7 +130,7 @@ export class RunMachine {
       case "succeeded":
         return this.#attempted(event.path, { type: "done", data: event.data });
       case "threw":
-        return this.#attempted(event.path, { type: "failed", failure: event.failure }, event.isUntouched);
+        return this.#attempted(event.path, { type: "failed", failure: event.failure }, event.notStarted);
       case "withdrawn":
         return this.#withdrawn(event.path, event.outcome);
       case "due":
@@ -147,9 +147,9 @@ export class RunMachine {
       case "hurry":
         return this.#hurry(event.message);
       case "pause":
-        return this.#rest("paused", event.why, event.message);
+        return this.#rest("paused", event.reason, event.message);
       case "corrupt":
-        return this.#rest("parked", event.why, event.message);
+        return this.#rest("parked", event.reason, event.message);
       case "overruled":
         return this.#ledger.tell({ type: "drop", message: event.message });
       case "returned":
@@ -264,14 +264,14 @@ export class RunMachine {
     }
   }
 
-  #attempted(path: string, outcome: Outcome, isUntouched = false): void {
+  #attempted(path: string, outcome: Outcome, notStarted = false): void {
     const operation = this.#record.operations.get(path);
     if (operation === undefined || !this.#running.delete(operation)) return; // it had timed out
     operation.work = { type: "none" };
-    if (!isUntouched) operation.mayHaveBegun = true;
+    if (!notStarted) operation.mayHaveBegun = true;
     if (operation.outcome === undefined) this.#actionEnded(operation, outcome);
     else this.#undoEnded(operation, outcome);
-    if (operation.isSkipped) this.#skip(path);
+    if (operation.skipped) this.#skip(path);
   }
 
   #actionEnded(operation: Operation, outcome: Outcome): void {
@@ -303,7 +303,7 @@ export class RunMachine {
         path,
         attempt: number,
         dueMs: this.#ledger.nowMs + pauseMs,
-        why: failure.message,
+        reason: failure.message,
       });
       this.#ledger.wait(operation, pauseMs);
     }
@@ -368,7 +368,7 @@ export class RunMachine {
   /** No attempt is under way, and there will be none. A child counts as one until it has ended (S7). */
   #abandon(operation: Operation): void {
     operation.work = { type: "none" };
-    if (operation.isChild && operation.mayHaveBegun) {
+    if (operation.child && operation.mayHaveBegun) {
       this.#running.add(operation);
       this.#enqueue(operation);
     } else this.#writeCancelled(operation);
@@ -382,11 +382,11 @@ export class RunMachine {
     if (outcome?.type === "done") this.#ledger.write({ type: "done", path, data: outcome.data });
     else this.#writeCancelled(operation);
     this.#undoAfter = this.#ledger.recorded;
-    if (operation.isSkipped) this.#skip(path);
+    if (operation.skipped) this.#skip(path);
   }
 
   #writeCancelled({ path, mayHaveBegun }: Operation): void {
-    this.#ledger.write({ type: "cancelled", path, ...(mayHaveBegun ? {} : { isUntouched: true }) }); // S4
+    this.#ledger.write({ type: "cancelled", path, ...(mayHaveBegun ? {} : { notStarted: true }) }); // S4
   }
 
   #unwind(failure: Failure): void {
@@ -395,7 +395,7 @@ export class RunMachine {
     this.#undoAfter = this.#ledger.recorded;
     for (const operation of this.#record.open) {
       if (operation.call !== undefined) this.#stop(operation);
-      else if (operation.isChild && !this.#running.has(operation)) this.#abandon(operation); // S7
+      else if (operation.child && !this.#running.has(operation)) this.#abandon(operation); // S7
     }
     for (const choice of this.#choices) this.#ledger.settle(choice, cancelled(choice.path));
     this.#choices.clear();
@@ -455,10 +455,10 @@ export class RunMachine {
       this.#undoAfter = this.#ledger.recorded;
       return;
     }
-    const { message: why, afterMs } = outcome.failure;
+    const { message: reason, afterMs } = outcome.failure;
     const attempt = operation.undoFailures + (afterMs === undefined ? 1 : 0);
     const pauseMs = afterMs ?? pauseAfter(attempt, undoRetry, this.#random());
-    this.#ledger.write({ type: "undo-retry", path, attempt, dueMs: this.#ledger.nowMs + pauseMs, why });
+    this.#ledger.write({ type: "undo-retry", path, attempt, dueMs: this.#ledger.nowMs + pauseMs, reason });
     this.#undoAfter = this.#ledger.recorded;
     this.#ledger.wait(operation, pauseMs);
   }
@@ -466,10 +466,10 @@ export class RunMachine {
   #skip(path: string): void {
     const operation = this.#record.operations.get(path);
     if (operation?.owes !== true || !this.#record.isUndone(path)) return; // nobody wants it undone
-    operation.isSkipped = true;
+    operation.skipped = true;
     if (this.#running.has(operation)) return this.#ledger.tell({ type: "stop", path }); // it is skipped when the attempt has ended
     operation.work = { type: "none" };
-    this.#ledger.write({ type: "undone", path, isSkipped: true });
+    this.#ledger.write({ type: "undone", path, skipped: true });
     this.#undoAfter = this.#ledger.recorded;
   }
 
@@ -512,7 +512,7 @@ export class RunMachine {
     const { hasPivoted, open } = this.#record;
     const failure = this.#ending?.type === "failed" && this.#uncalled.size === 0 ? this.#ending.failure : undefined;
     if (failure === undefined && (this.#cancelled === undefined || hasPivoted)) return undefined; // S5
-    for (const operation of open) if (operation.isPivot) return undefined; // S5
+    for (const operation of open) if (operation.pivot) return undefined; // S5
     if (failure !== undefined) {
       const isMeant = failure.type === "abort" || failure.type === "step-failed";
       if (isMeant && !hasPivoted) return failure;
@@ -556,7 +556,7 @@ export class RunMachine {
   /** Nothing happens any more until somebody resumes the run: then another process replays it. */
   #rest(status: "parked" | "paused", note: string, message?: string): void {
     if (this.#isOver) return;
-    this.#ledger.write({ type: "parked", why: note }, message);
+    this.#ledger.write({ type: "parked", reason: note }, message);
     this.#ledger.setStatus(status, undefined, note);
     this.#isParked = true;
   }

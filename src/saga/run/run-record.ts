@@ -19,9 +19,9 @@ export type Work =
 export interface Operation {
   readonly path: string;
   readonly type: Call["type"];
-  readonly isPivot: boolean;
+  readonly pivot: boolean;
   /** The step is another run. */
-  readonly isChild: boolean;
+  readonly child: boolean;
   /** A compensation is owed if the run, or its branch, is undone. */
   owes: boolean;
   /** Attempts that have failed. */
@@ -38,7 +38,7 @@ export interface Operation {
   /** The program knows the outcome. */
   isSettled: boolean;
   /** A person has said that it needs no compensation. */
-  isSkipped: boolean;
+  skipped: boolean;
 }
 
 export class RunRecord {
@@ -139,14 +139,14 @@ export class RunRecord {
         return;
       case "done":
         if (entry.message !== undefined) this.received.add(entry.message);
-        if (operation.isPivot) this.hasPivoted = true;
+        if (operation.pivot) this.hasPivoted = true;
         this.#end(operation, { type: "done", data: entry.data });
         return;
       case "failed":
         this.#end(operation, { type: "failed", failure: entry.failure });
         return;
       case "cancelled":
-        if (entry.isUntouched === true) operation.owes = false;
+        if (entry.notStarted === true) operation.owes = false;
         this.#end(operation, cancelled(entry.path));
         return;
       case "undo-retry":
@@ -161,14 +161,14 @@ export class RunRecord {
   #begin(
     path: string,
     type: Operation["type"],
-    given: Partial<Pick<Operation, "owes" | "isPivot" | "isChild" | "dueMs">> = {},
+    given: Partial<Pick<Operation, "owes" | "pivot" | "child" | "dueMs">> = {},
   ): Operation {
-    const { owes = false, isPivot = false, isChild = false, dueMs } = given;
+    const { owes = false, pivot = false, child = false, dueMs } = given;
     const operation: Operation = {
       path,
       type,
-      isPivot,
-      isChild,
+      pivot,
+      child,
       owes,
       failures: 0,
       dueMs,
@@ -178,7 +178,7 @@ export class RunRecord {
       work: { type: "none" },
       mayHaveBegun: false,
       isSettled: false,
-      isSkipped: false,
+      skipped: false,
     };
     this.operations.set(path, operation);
     this.open.add(operation);
