@@ -31,10 +31,11 @@ import { type Observer, silentObserver } from "./ports/observer.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export { EtcdError } from "./coordination/etcd-error.ts";
-export type { Database } from "./database/database.ts";
+export type { Database, DatabaseTransaction } from "./database/database-api.ts";
 export type { Key } from "./database/database-key.ts";
-export type { DatabaseTransaction } from "./database/database-transaction.ts";
+export type { LockOptions, Reader, ScanOptions } from "./database/database-transaction.ts";
 export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
+export type { TransactionOptions } from "./database/transaction-runner.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
 export type { EmbeddedNode } from "./embedded/embedded-node.ts";
 export type { PgConfig } from "./embedded/pg-socket.ts";

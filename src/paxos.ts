@@ -29,7 +29,7 @@ export { Acceptor, type AcceptorResponse, Learner, Proposer } from "./consensus/
 export type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";
 export type { QuorumSystem, QuorumVerdict } from "./consensus/quorum/quorum-system.ts";
 export { formatQuorums, parseQuorums } from "./consensus/quorum/spec-text.ts";
-export type { CallOptions, GroupHandle, GroupStatus } from "./group/handle.ts";
+export type { CallOptions, GroupStatus, ReplicatedGroup } from "./group/handle.ts";
 export type { Outcome, ReadLevel } from "./group/outcome.ts";
 export type { ApplyPoint, Codec, MachineSnapshot, StateMachine } from "./group/state-machine.ts";
 export { type PeerOptions, ReplicatedNode, type ReplicateOptions } from "./node/replicated-node.ts";

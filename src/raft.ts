@@ -14,7 +14,7 @@ import { silentObserver } from "./ports/observer.ts";
 
 export { ByteReader, ByteWriter, fromUtf8, utf8 } from "./base/bytes.ts";
 export { AlthingError, type ErrorCode } from "./base/errors.ts";
-export type { CallOptions, GroupHandle, GroupStatus } from "./group/handle.ts";
+export type { CallOptions, GroupStatus, ReplicatedGroup } from "./group/handle.ts";
 export type { Outcome, ReadLevel } from "./group/outcome.ts";
 export type { ApplyPoint, Codec, MachineSnapshot, StateMachine } from "./group/state-machine.ts";
 export { type PeerOptions, ReplicatedNode, type ReplicateOptions } from "./node/replicated-node.ts";

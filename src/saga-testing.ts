@@ -14,17 +14,18 @@
  *   }));
  * ```
  */
-import { type Database, openDatabase } from "./database/database.ts";
+import { openDatabase } from "./database/database.ts";
+import type { Database } from "./database/database-api.ts";
 import { MemoryTransactions } from "./database/memory-transactions.ts";
 import { NodeClock } from "./host/node-clock.ts";
 import { NodeRandom } from "./host/node-random.ts";
+import type { Saga } from "./saga/context.ts";
 import { type Rehearsal, type RehearsalOptions, rehearse as rehearseIn } from "./saga/rehearsal/rehearse.ts";
 import { type ExportedRun, type ReplayedRun, replayRun } from "./saga/rehearsal/replay.ts";
-import type { Saga } from "./saga/context.ts";
 import type { AnySaga } from "./saga/saga.ts";
 
-export type { ExportedRun, ReplayedRun } from "./saga/rehearsal/replay.ts";
 export type { Rehearsal, RehearsalOptions } from "./saga/rehearsal/rehearse.ts";
+export type { ExportedRun, ReplayedRun } from "./saga/rehearsal/replay.ts";
 
 /**
  * A database for `ctx.tx` in the memory of your test. What is in it before, and what should be in it at the end, you say with its own methods:

@@ -8,8 +8,9 @@ import { type EmbeddedNode, start } from "./althing.ts";
 import { type Client, connect } from "./client.ts";
 import { postgresFolder, sharedPostgres } from "./host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "./host/postgres/testing/when-installed.ts";
-import { MemoryJournal } from "./saga/journals/memory-journal.ts";
+import { DatabaseJournal } from "./saga/journals/database-journal.ts";
 import { openEngine, SagaAbort, saga } from "./saga.ts";
+import { memoryDatabase } from "./saga-testing.ts";
 
 let dir: string;
 let node: EmbeddedNode;
@@ -38,7 +39,7 @@ test("SQL steps return dates and results of pg, and a run under the id of a dele
     return { rowCount, rows };
   });
   for (const title of ["Njáls saga", "三国志"]) {
-    await using engine = await openEngine(new MemoryJournal(), { sagas: [lend] }); // it has no record of the earlier run
+    await using engine = await openEngine({ db: memoryDatabase() }, { sagas: [lend] }); // it has no record of the earlier run
     const rows = [{ title, at: expect.any(Date), term: { days: 3 }, cover: Buffer.of(255, 0) }];
     expect(await (await engine.start(lend, title, { id: "loan" })).result()).toEqual({ rowCount: 1, rows });
   }
@@ -80,12 +81,12 @@ test("an engine with an embedded node looks for a home, and a node that is alone
 });
 
 test("a journal that refuses writes is warned of once, and the runs go on when it takes them", async () => {
-  const journal = new MemoryJournal();
   const refusal = new Error("permission denied for table entry");
-  vi.spyOn(journal, "write").mockRejectedValueOnce(refusal).mockRejectedValueOnce(refusal);
+  using write = vi.spyOn(DatabaseJournal.prototype, "write");
+  write.mockRejectedValueOnce(refusal).mockRejectedValueOnce(refusal);
   using warnings = vi.spyOn(process, "emitWarning").mockReturnValue();
   const one = saga("one", (ctx) => ctx.step("one", () => 1));
-  await using engine = await openEngine(journal, { sagas: [one] });
+  await using engine = await openEngine({ db: memoryDatabase() }, { sagas: [one] });
   expect(await (await engine.start(one, undefined)).result()).toBe(1);
   expect(warnings.mock.calls).toEqual([[expect.stringContaining(refusal.message), "AlthingSaga"]]);
 });

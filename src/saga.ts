@@ -23,7 +23,8 @@ import { AlthingError } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
-import type { Database } from "./database/database.ts";
+import { internalDatabase } from "./database/database.ts";
+import type { Database } from "./database/database-api.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
 import { expectRejection } from "./host/expected-rejections.ts";
 import { NodeClock } from "./host/node-clock.ts";
@@ -32,6 +33,7 @@ import { NodeRandom } from "./host/node-random.ts";
 import { NodeOutbound, type NodeOutboundOptions } from "./host/outbound/node-outbound.ts";
 import { PgLink } from "./host/postgres/pg-link.ts";
 import type { Clock } from "./ports/clock.ts";
+import type * as api from "./saga/engine/engine-api.ts";
 import { type EngineSettings, KEEP_MS, type SagaEvent, SHUTDOWN_TIMEOUT_MS } from "./saga/engine/engine-options.ts";
 import { checkQueues } from "./saga/engine/queues.ts";
 import { SagaEngine } from "./saga/engine/saga-engine.ts";
@@ -60,12 +62,13 @@ export type {
   TxStepOptions,
   Undo,
 } from "./saga/context.ts";
+export type { ListRunsOptions, SagaEngine } from "./saga/engine/engine-api.ts";
 export type { QueueOptions, SagaEvent, Schedule, StartRunOptions } from "./saga/engine/engine-options.ts";
-export type { Run } from "./saga/engine/run-handle.ts";
-export type { SagaEngine } from "./saga/engine/saga-engine.ts";
+export type { ForkOptions } from "./saga/engine/fork.ts";
+export type { ApprovalDecision, Run } from "./saga/engine/run-handle.ts";
 export type { Entry } from "./saga/entry.ts";
 export { Cancelled, RetryLater, SagaAbort, StepFailed } from "./saga/failure.ts";
-export type { Journal, RunView } from "./saga/journal.ts";
+export type { RunView } from "./saga/journal.ts";
 export type { RunStatus } from "./saga/run/run-events.ts";
 export { type SagaOptions, saga } from "./saga/saga.ts";
 export type { ListedStep, StepResults } from "./saga/step-list.ts";
@@ -75,7 +78,7 @@ export type { TimelineRow } from "./saga/timeline.ts";
  * Where the runs are kept: in the cluster of a node (`start` of `althing`) or of a client (`connect` of `althing/client`), in the PostgreSQL
  * database with this URL, or in a journal of your own.
  */
-export type JournalSource = { readonly db: Database; readonly endpoints?: readonly string[] } | string | Journal;
+export type JournalSource = { readonly db: Database; readonly endpoints?: readonly string[] } | string;
 
 /** What an embedded node has, and a client has not. */
 interface Embedded {
@@ -109,8 +112,11 @@ const RUNS_MAX = 10_000;
  * Opens an engine in this process. It executes runs of the sagas that it gets, also those that other processes have started or left behind, until
  * it is closed. The process stays alive meanwhile. Fails with AlthingError REQUEST_INVALID, and as the journal does.
  */
-export async function openEngine(source: JournalSource, settings: EngineOptions = {}): Promise<SagaEngine> {
+export async function openEngine(source: JournalSource, settings: EngineOptions = {}): Promise<api.SagaEngine> {
   checkKnownOptions("open the engine", settings, known);
+  if (typeof source !== "string" && source?.db === undefined) {
+    throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: pass a node, a client or a postgres:// URL");
+  }
   const { sagas = [], maxRuns = RUNS_MAX, retentionMs = KEEP_MS, onEvent = warner() } = settings;
   const { queues = {}, schedules = [], http = {}, shutdownTimeoutMs = SHUTDOWN_TIMEOUT_MS } = settings;
   checkKnownOptions("open the engine: http", http, ["secrets", "allowPrivate"]);
@@ -166,17 +172,17 @@ async function homeOf(
 }
 
 const isEmbedded = (source: JournalSource): source is JournalSource & Embedded =>
-  typeof source !== "string" && "db" in source && "keyspace" in source && "status" in source;
+  typeof source !== "string" && "keyspace" in source && "status" in source;
 
 /** For a second connection. Undefined: the source is a bare database, a node without a port or a custom journal. */
 function addressOf(source: JournalSource): JournalAddress | undefined {
   if (typeof source === "string") return { postgres: source };
-  const urls = ("db" in source ? source.endpoints : undefined) ?? [];
+  const urls = source.endpoints ?? [];
   return urls.length === 0 ? undefined : { urls };
 }
 
 async function journalOf(source: JournalSource, home: Home | undefined): Promise<Journal> {
-  if (typeof source !== "string") return "db" in source ? new DatabaseJournal(source.db, home) : source;
+  if (typeof source !== "string") return new DatabaseJournal(internalDatabase(source.db), home);
   if (!source.includes("://") || source.startsWith("http")) {
     const next = 'for a cluster, pass `await connect(endpoints)` of "althing/client"';
     throw new AlthingError("CONFIG_INVALID", `Cannot open the engine: a string must be a postgres:// URL; ${next}`);

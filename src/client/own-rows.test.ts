@@ -1,10 +1,11 @@
 /** The rows of files, tables and sagas on a real node, and all the ways in which programs reach its database. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type EmbeddedNode, start } from "../althing.ts";
-import { fromUtf8 } from "../base/bytes.ts";
 import { openKeyspaceCopy } from "../backup/keyspace-download.ts";
+import { fromUtf8 } from "../base/bytes.ts";
 import { runHere } from "../cli/testing/run-here.ts";
 import { type Client, connect } from "../client.ts";
+import { internalDatabase } from "../database/database.ts";
 import { collected } from "../database/testing/memory-database.ts";
 import { jsonValues } from "../database/value-codec.ts";
 import { KeyspaceStorage } from "../jobs/keyspace-storage.ts";
@@ -79,7 +80,7 @@ test("O1 programs, the HTTP API, jobs and the command line see only their own ro
 });
 
 test("O2 the door of sagas and jobs does not lead to files", async () => {
-  const own = client.db.withValues(jsonValues, "own");
+  const own = internalDatabase(client.db).withValues(jsonValues, "own");
   const key = ["fs", "b", "photos"];
   for (const call of [() => own.get(key), () => own.delete(key), () => collected(own.scan())]) {
     await expect(call()).rejects.toMatchObject({ code: "ACCESS_DENIED" });

@@ -6,8 +6,18 @@ import { AlthingError } from "../base/errors.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 
 export interface CallerOptions {
+  /** Aborts the call, which then fails with ABORTED. */
   readonly signal?: AbortSignal;
+  /** The time limit of the call in milliseconds, including retries. Default: none. */
   readonly timeoutMs?: number;
+}
+
+export const callerOptions: readonly (keyof CallerOptions)[] = ["timeoutMs", "signal"];
+
+/** Throws `AlthingError` REQUEST_INVALID for an invalid value. `action` completes the message "Cannot …". */
+export function checkCallerOptions(action: string, { timeoutMs }: CallerOptions): void {
+  if (timeoutMs === undefined || timeoutMs >= 0) return;
+  throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: timeoutMs must be at least 0`);
 }
 
 export class CallerDeadline {

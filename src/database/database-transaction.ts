@@ -17,26 +17,23 @@ import type { Answer, TransactionCalls } from "./transaction-calls.ts";
 import { decodeValue, encodeValue, type ValueCodec } from "./value-codec.ts";
 
 export interface ScanOptions<K extends Key = Key> extends Span<K> {
-  /** From the last key to the first. */
+  /** Scans from the last key to the first. */
   readonly reverse?: boolean;
-  /** Entries at most. Default: all. */
+  /** The maximum number of entries. Default: no limit. */
   readonly limit?: number;
-  /** Entries that are fetched at first. Later pages are larger. Default 32: a loop that ends early has fetched little. */
+  /** The number of entries in the first page. Later pages are larger. Default 32. */
   readonly pageRows?: number;
 }
 
 export type Entry<K extends Key, V> = readonly [key: KeyForm<K>, value: V];
 
-/**
- * The reads of a database and of a transaction. The type parameter `T` of a value is the caller's claim: it is not
- * checked.
- */
+/** The reads of a database, snapshot or transaction. The type parameter `T` is an unchecked assertion by the caller. */
 export interface Reader<V> {
-  /** undefined: the key does not exist. */
+  /** Returns the value, or undefined if the key does not exist. */
   get<T extends V = V>(key: Key): Promise<T | undefined>;
-  /** One value for each key, all from one snapshot. */
+  /** Returns one value for each key, all from one snapshot. */
   getMany<T extends V = V>(keys: readonly Key[]): Promise<readonly (T | undefined)[]>;
-  /** In the order of keys. Rows are fetched page by page, so a loop that ends early has fetched little. */
+  /** Iterates in key order. Pages are fetched on demand, so a loop that exits early reads little. */
   scan<K extends Key = Key, T extends V = V>(options?: ScanOptions<K>): AsyncIterable<Entry<K, T>>;
 }
 
@@ -46,12 +43,12 @@ export interface LockOptions {
    * `share`: no other transaction can write them.
    */
   readonly lock?: RowLockStrength;
-  /** The timeout of each lock; 0: do not wait. Default 5,000. */
+  /** The timeout for each lock in milliseconds. 0 means no waiting. Default 5,000. */
   readonly waitMs?: number;
 }
 
 const lockOptions = ["lock", "waitMs"] as const satisfies readonly (keyof LockOptions)[];
-const scanOptions = [
+export const scanOptions: readonly (keyof ScanOptions | keyof LockOptions)[] = [
   "prefix",
   "from",
   "to",
@@ -59,13 +56,14 @@ const scanOptions = [
   "limit",
   "pageRows",
   ...lockOptions,
-] as const satisfies readonly (keyof ScanOptions | keyof LockOptions)[];
+];
 
 /** Rows of a scan's first page, unless it says another number. Later pages are larger, as long as they stay under `PAGE_BYTES`. */
 export const PAGE_ROWS = 32;
 const PAGE_ROWS_MAX = 1_024;
 const PAGE_BYTES = 512 * 1024;
 
+/** Implements the interface of the same name in `database-api.ts`, which documents the public members. */
 export class DatabaseTransaction<V> implements Reader<V> {
   readonly #calls: TransactionCalls;
   readonly #codec: ValueCodec<V>;
@@ -77,12 +75,11 @@ export class DatabaseTransaction<V> implements Reader<V> {
     this.#reach = reach;
   }
 
-  /** The run of the function, from 1. It runs again after a conflict with another transaction. */
   get attempt(): number {
     return this.#calls.run;
   }
 
-  /** The same transaction with another codec for values. `reach` is for Althing's own parts, and programs leave it out. */
+  /** With the reach `own`, the view also includes the reserved keys (`own-rows.ts`). */
   withValues<T>(codec: ValueCodec<T>, reach: Reach = this.#reach): DatabaseTransaction<T> {
     return new DatabaseTransaction(this.#calls, codec, reach);
   }
@@ -103,19 +100,16 @@ export class DatabaseTransaction<V> implements Reader<V> {
     );
   }
 
-  /** Needs no `await`. Later reads of this transaction see the value; everybody else sees it after the commit. */
   put(key: Key, value: V, options?: never): void {
     checkNoOptions("put", options);
     this.#calls.write("put", this.#keyOf("put", key), encodeValue("put", this.#codec, value));
   }
 
-  /** Needs no `await`, like `put`. The key need not exist. */
   delete(key: Key, options?: never): void {
     checkNoOptions("delete", options);
     this.#calls.write("delete", this.#keyOf("delete", key), undefined);
   }
 
-  /** Fails with AlthingError ALREADY_EXISTS if the key exists. The transaction can go on then. */
   insert(key: Key, value: V, options?: never): Promise<void> {
     const step = (): TransactionStep => {
       checkNoOptions("insert", options);
@@ -138,7 +132,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
     return this.#entries(this.#pagesOf(options));
   }
 
-  /** For Althing's own parts: all entries of a scan that has a limit. It saves the promises that a loop needs for each of them. */
+  /** Returns all entries of a bounded scan, without the cost of one promise for each entry. Not public. */
   async scanAll<K extends Key = Key>(
     options: ScanOptions<K> & { readonly limit: number },
   ): Promise<readonly Entry<K, V>[]> {
@@ -163,10 +157,6 @@ export class DatabaseTransaction<V> implements Reader<V> {
     });
   }
 
-  /**
-   * If `work` throws, its writes and locks are undone, and the error is thrown to you. If you catch it, the transaction
-   * goes on. Await the savepoint before you do anything else in the transaction.
-   */
   savepoint<R>(work: () => R | Promise<R>): Promise<R> {
     return this.#calls.savepoint(work);
   }

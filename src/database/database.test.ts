@@ -1,6 +1,7 @@
 /** The database as programs use it. Its gateway is tested in `gateway.test.ts`, crashes during a commit in `test/sim/txn`. */
 import { describe, expect, it } from "vitest";
 import { AlthingError } from "../base/errors.ts";
+import type { CallerOptions } from "./caller-deadline.ts";
 import type { Database } from "./database.ts";
 import type { DatabaseTransaction } from "./database-transaction.ts";
 import { collected, MemoryCluster } from "./testing/memory-database.ts";
@@ -677,4 +678,48 @@ it("refuses 100,000 deletions in one transaction by the name of the limit, befor
   const commit = cluster.gateway.begin({ level: "serializable" }).commit(writes);
   expect(await cluster.failureOf(commit)).toMatchObject({ code: "REQUEST_TOO_LARGE", message });
   expect(cluster.link.sent).toEqual([]);
+});
+
+describe("signal and timeoutMs of single calls", () => {
+  const calls = (db: MemoryCluster["db"], options: CallerOptions): readonly (() => Promise<unknown>)[] => [
+    () => db.put("a", 2, options),
+    () => db.update<number>("a", (n = 0) => n + 1, options),
+    () => db.get("a", options),
+    () => db.getMany(["a"], options),
+    async () =>
+      (
+        await db
+          .scan({ prefix: "a", ...options })
+          [Symbol.asyncIterator]()
+          .next()
+      ).value,
+    () => db.delete("a", options),
+    () => db.get("a", options),
+  ];
+
+  it("do not change the results", async () => {
+    const cluster = new MemoryCluster();
+    const results: unknown[] = [];
+    for (const call of calls(cluster.db, { timeoutMs: 10_000 })) results.push(await cluster.until(call()));
+    expect(results).toEqual([undefined, 3, 3, [3], ["a", 3], undefined, undefined]);
+  });
+
+  it("reject with ABORTED and write nothing", async () => {
+    const cluster = new MemoryCluster();
+    await cluster.until(cluster.db.put("a", 1));
+    for (const call of calls(cluster.db, { signal: AbortSignal.abort() })) {
+      expect(await cluster.failureOf(call())).toMatchObject({ code: "ABORTED" });
+    }
+    expect(await cluster.until(cluster.db.get("a"))).toBe(1);
+  });
+
+  it("end the wait for a lock with TXN_TIMEOUT", async () => {
+    const cluster = new MemoryCluster();
+    const { db } = cluster;
+    const blocked = db.transaction(async (tx) => {
+      await tx.get("a", { lock: "update" });
+      await db.put("a", 1, { timeoutMs: 100 });
+    });
+    expect(await cluster.failureOf(blocked)).toMatchObject({ code: "TXN_TIMEOUT" });
+  });
 });

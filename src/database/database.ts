@@ -1,66 +1,57 @@
 /**
- * The database for TypeScript programs: functions that run as transactions, and single reads and writes.
+ * Implements `database-api.ts`: functions that run as transactions, and single reads and writes.
  * Leaves  retries to `transaction-runner.ts`, the calls of one transaction to `database-transaction.ts`, and everything
  *         below to a `TransactionService`: the gateway of this process, or one on another node.
  * Source  `docs/guide/transactions.md`, which explains it to users.
  */
 import { AlthingError } from "../base/errors.ts";
-import { checkNoOptions } from "../base/known-options.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
-import type { CallerOptions } from "./caller-deadline.ts";
+import { CallerDeadline, type CallerOptions, callerOptions, checkCallerOptions } from "./caller-deadline.ts";
+import type * as api from "./database-api.ts";
 import { kindOf } from "./database-errors.ts";
 import { encodeSpan, type Key } from "./database-key.ts";
-import { DatabaseTransaction, type Entry, type Reader, type ScanOptions } from "./database-transaction.ts";
+import { DatabaseTransaction, type Entry, type Reader, type ScanOptions, scanOptions } from "./database-transaction.ts";
 import { type Guard, GuardedWrites } from "./guarded-writes.ts";
 import { GuessedReads } from "./guessed-reads.ts";
 import { KeyUpdates } from "./key-updates.ts";
 import { type KeyChange, KeyWatch } from "./key-watch.ts";
 import { keyIn, partsIn, type Reach } from "./own-rows.ts";
 import { checkSize, TransactionCalls } from "./transaction-calls.ts";
-import { type RunOptions, type RunPorts, TransactionRunner } from "./transaction-runner.ts";
-import { decodeValue, encodeValue, type JsonCompatible, jsonValues, type ValueCodec } from "./value-codec.ts";
+import { type RunOptions, type RunPorts, type TransactionOptions, TransactionRunner } from "./transaction-runner.ts";
+import {
+  byteValues,
+  decodeValue,
+  encodeValue,
+  type JsonCompatible,
+  jsonValues,
+  type ValueCodec,
+} from "./value-codec.ts";
 
-/**
- * Methods fail with AlthingError; the guide says what to do for each code. Wrong arguments fail before anything is
- * sent.
- */
-export interface Database<V = JsonCompatible> extends Reader<V> {
-  /**
-   * Runs `work` as one transaction: all its writes happen together, or none does. `work` may run several times, so it
-   * should have no other effects. Resolves with its result when the writes are durable. If `work` throws, the
-   * transaction is rolled back and the error is thrown on.
-   */
-  transaction<R>(
-    work: (tx: DatabaseTransaction<V>) => R | Promise<R>,
-    options?: Omit<RunOptions, "readOnly" | "isSingleRead">,
-  ): Promise<R>;
-  /**
-   * All reads in `work` see the database at one point in time. They take no locks, so other transactions do not wait
-   * for them.
-   */
-  snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: CallerOptions): Promise<R>;
-  put(key: Key, value: V): Promise<void>;
-  /** The key need not exist. */
-  delete(key: Key): Promise<void>;
-  /**
-   * Replaces the value of one key with what `change` makes of it, atomically, and resolves with the new value. undefined: the key does not exist, or is
-   * deleted. `change` must not be async, and may run several times. If it throws, you get its error and the value stays. Calls of one program for the
-   * same key share a commit, so this is the fast way for a counter: `await db.update<number>("visits", (n = 0) => n + 1)`.
-   */
-  update<T extends V = V>(key: Key, change: (value: T | undefined) => T | undefined): Promise<T | undefined>;
-  /**
-   * Tells when keys change, for programs that would read them again and again: `await watch.add(keys)`, read them, and read again after news. Close
-   * it when you need it no more.
-   */
-  watch(listener: (change: KeyChange) => void): KeyWatch;
-  /** For writes that are allowed only while a certain row does not change. Each of them is one call. */
+/** The public interface, extended for Althing's own subsystems. */
+export interface Database<V = JsonCompatible> extends api.Database<V> {
+  transaction<R>(work: (tx: DatabaseTransaction<V>) => R | Promise<R>, options?: TransactionOptions): Promise<R>;
+  /** Returns a writer whose writes commit only while the guard row is unchanged. Each write is a single request. */
   guarded(guard: Guard<V>): GuardedWrites<V>;
-  /** For Althing's own parts: transactions that follow one another, and usually need not ask for what they read. */
+  /** Returns a runner for consecutive transactions that reads speculatively and validates at commit. */
   guessing(): GuessedReads<V>;
-  /** The same database with another codec for values. `reach` is for Althing's own parts, and programs leave it out. */
+  /** With the reach `own`, the view also includes the reserved keys (`own-rows.ts`). */
   withValues<T>(codec: ValueCodec<T>, reach?: Reach): Database<T>;
 }
 
+/** Restores the internal type of a database that an application passes back to Althing. */
+export function internalDatabase<V>(db: api.Database<V>): Database<V> {
+  return db as Database<V>; // `openDatabase` creates every implementation of the public interface
+}
+
+const transactionOptions: readonly (keyof TransactionOptions)[] = [
+  "isolation",
+  "readOnly",
+  "maxAttempts",
+  "timeoutMs",
+  "signal",
+];
 const SNAPSHOT = { isolation: "repeatable-read", readOnly: true } as const;
 const SINGLE_READ = { ...SNAPSHOT, isSingleRead: true } as const;
 
@@ -102,68 +93,104 @@ class RunnerDatabase<V> implements Database<V> {
 
   async transaction<R>(
     work: (tx: DatabaseTransaction<V>) => R | Promise<R>,
-    options: Omit<RunOptions, "readOnly" | "isSingleRead"> = {},
+    options: TransactionOptions = {},
   ): Promise<R> {
+    checkKnownOptions("run the transaction", options, transactionOptions);
+    return await this.#run(work, options);
+  }
+
+  #run<R>(work: (tx: DatabaseTransaction<V>) => R | Promise<R>, options: RunOptions): Promise<R> {
     if (typeof work !== "function") {
       throw new AlthingError("REQUEST_INVALID", `Cannot run a transaction: it must be a function, not ${kindOf(work)}`);
     }
-    return await this.#runner.run((calls) => work(new DatabaseTransaction(calls, this.#codec, this.#reach)), options);
+    return this.#runner.run((calls) => work(new DatabaseTransaction(calls, this.#codec, this.#reach)), options);
   }
 
-  snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options: CallerOptions = {}): Promise<R> {
-    return this.transaction(work, { ...options, ...SNAPSHOT });
+  async snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: CallerOptions): Promise<R> {
+    checkKnownOptions("read a snapshot", options, callerOptions);
+    return await this.#run(work, { ...options, ...SNAPSHOT });
   }
 
-  get<T extends V = V>(key: Key, options?: never): Promise<T | undefined> {
-    if (options !== undefined) return rejectReadOptions();
-    return this.transaction((snapshot) => snapshot.get<T>(key), SINGLE_READ);
+  get<T extends V = V>(key: Key, options?: CallerOptions): Promise<T | undefined> {
+    return this.#read((snapshot) => snapshot.get<T>(key), options);
   }
 
-  getMany<T extends V = V>(keys: readonly Key[], options?: never): Promise<readonly (T | undefined)[]> {
-    if (options !== undefined) return rejectReadOptions();
-    return this.transaction((snapshot) => snapshot.getMany<T>(keys), SINGLE_READ);
+  getMany<T extends V = V>(keys: readonly Key[], options?: CallerOptions): Promise<readonly (T | undefined)[]> {
+    return this.#read((snapshot) => snapshot.getMany<T>(keys), options);
   }
 
-  scan<K extends Key = Key, T extends V = V>(options?: ScanOptions<K>): AsyncIterable<Entry<K, T>> {
+  async #read<R>(read: (snapshot: Reader<V>) => Promise<R>, options: CallerOptions | undefined): Promise<R> {
+    if (options === undefined) return await this.#run(read, SINGLE_READ);
+    if (options !== null && Object.hasOwn(options, "lock")) {
+      throw new AlthingError("REQUEST_INVALID", "Cannot get: to lock a key, read it in db.transaction()");
+    }
+    checkKnownOptions("get", options, callerOptions);
+    return await this.#run(read, { ...options, ...SINGLE_READ });
+  }
+
+  scan<K extends Key = Key, T extends V = V>(given: ScanOptions<K> & CallerOptions = {}): AsyncIterable<Entry<K, T>> {
+    checkKnownOptions("scan", given, [...scanOptions, ...callerOptions]);
+    checkCallerOptions("scan", given);
+    const { signal, timeoutMs, ...options } = given;
     const { pageRowsMax, keyBytesMax } = this.#runner.service.limits;
     const isSingleRead =
-      isOnePage(options, pageRowsMax) &&
-      partsIn(this.#reach, encodeSpan("scan", options ?? {}, keyBytesMax)).length < 2;
+      isOnePage(options, pageRowsMax) && partsIn(this.#reach, encodeSpan("scan", options, keyBytesMax)).length < 2;
     const how = { level: "repeatable-read", run: 1, readOnly: true, isSingleRead } as const;
     const calls = new TransactionCalls(this.#runner.service, how);
-    return thenEnd(new DatabaseTransaction(calls, this.#codec, this.#reach).scan<K, T>(options), () => calls.giveUp());
+    const entries = new DatabaseTransaction(calls, this.#codec, this.#reach).scan<K, T>(options);
+    const hasDeadline = signal !== undefined || timeoutMs !== undefined;
+    return thenEnd(hasDeadline ? withDeadline(entries, this.#ports.clock, given) : entries, () => calls.giveUp());
   }
 
-  async put(key: Key, value: V, options?: never): Promise<void> {
-    checkNoOptions("put", options);
+  async put(key: Key, value: V, options?: CallerOptions): Promise<void> {
+    if (options !== undefined) return await this.#writeWithin("put", options, (tx) => tx.put(key, value));
     await this.#write("put", key, encodeValue("put", this.#codec, value));
   }
 
-  async delete(key: Key, options?: never): Promise<void> {
-    checkNoOptions("delete", options);
+  async delete(key: Key, options?: CallerOptions): Promise<void> {
+    if (options !== undefined) return await this.#writeWithin("delete", options, (tx) => tx.delete(key));
     await this.#write("delete", key, undefined);
   }
 
   async update<T extends V = V>(
     key: Key,
     change: (value: T | undefined) => T | undefined,
-    options?: never,
+    options?: CallerOptions,
   ): Promise<T | undefined> {
-    checkNoOptions("update", options);
     if (typeof change !== "function") throw invalidChange(`a function, not ${kindOf(change)}`);
     const { limits } = this.#runner.service;
-    // The types are the caller's claim.
+    // The caller asserts the type.
     const decoded = (bytes: Uint8Array | undefined): T | undefined =>
       bytes === undefined ? undefined : (decodeValue("update", this.#codec, bytes) as T);
-    const stored = await this.#updates.update(keyIn(this.#reach, "update", key, limits.keyBytesMax), (before) => {
+    const apply = (before: Uint8Array | undefined): Uint8Array | undefined => {
       // A copy, because a codec may return its bytes, and `change` may write into them and throw.
       const value = change(decoded(before === undefined ? undefined : new Uint8Array(before)));
       if (value instanceof Promise) throw invalidChange("a function that is not async; use a transaction");
       const after = value === undefined ? undefined : encodeValue("update", this.#codec, value);
       checkSize("update", after, limits);
       return after;
+    };
+    if (options === undefined) {
+      return decoded(await this.#updates.update(keyIn(this.#reach, "update", key, limits.keyBytesMax), apply));
+    }
+    // One caller's deadline must not end a commit that other callers share.
+    const stored = await this.#writeWithin("update", options, async (tx) => {
+      const rows = tx.withValues(byteValues);
+      const after = apply(await rows.get(key, { lock: "update" }));
+      if (after === undefined) rows.delete(key);
+      else rows.put(key, after);
+      return after;
     });
     return decoded(stored);
+  }
+
+  #writeWithin<R>(
+    action: string,
+    options: CallerOptions,
+    write: (tx: DatabaseTransaction<V>) => R | Promise<R>,
+  ): Promise<R> {
+    checkKnownOptions(action, options, callerOptions);
+    return this.#run(write, options);
   }
 
   #write(doing: string, key: Key, value: Uint8Array | undefined): Promise<void> {
@@ -190,7 +217,21 @@ async function* thenEnd<T>(items: AsyncIterable<T>, end: () => void): AsyncGener
   }
 }
 
-function rejectReadOptions(): Promise<never> {
-  const message = "Cannot get: this call takes no options; to lock a key, read it in db.transaction()";
-  return Promise.reject(new AlthingError("REQUEST_INVALID", message));
+/** Fails when the deadline passes, even while a page is being fetched. The deadline starts with the iteration. */
+async function* withDeadline<T>(
+  items: AsyncIterable<T>,
+  clock: Clock,
+  options: CallerOptions,
+): AsyncGenerator<T, void, undefined> {
+  const deadline = new CallerDeadline(clock, options);
+  const iterator = items[Symbol.asyncIterator]();
+  try {
+    for (;;) {
+      const next = await deadline.race(iterator.next());
+      if (next.done === true) return;
+      yield next.value;
+    }
+  } finally {
+    deadline.close();
+  }
 }

@@ -27,7 +27,7 @@ import type { RunPorts } from "./transaction-runner.ts";
 
 export type KeyChange =
   | { readonly type: "changed"; readonly key: Key }
-  /** No key is watched any more: the cluster does not respond. */
+  /** No key is watched any longer, because the cluster is unavailable. */
   | { readonly type: "lost" };
 
 interface Watched {
@@ -80,8 +80,8 @@ export class KeyWatch {
   }
 
   /**
-   * Watches these keys too (N1). Resolves with false if these keys cannot be watched now, because there are too many or the cluster cannot do it: then ask now and then.
-   * Fails with AlthingError as a read does.
+   * Adds keys to the watch (N1). Resolves with false if they cannot be watched now, because the watch would exceed
+   * 1,000 keys or the cluster is unavailable; the caller should poll instead. Fails with `AlthingError` like a read.
    */
   async add(keys: readonly Key[]): Promise<boolean> {
     if (!this.#hasRoom(keys.length)) return false;
@@ -94,11 +94,12 @@ export class KeyWatch {
     return true;
   }
 
-  /** Makes room for another key. Nothing more is told of this one. */
+  /** Stops watching a key. */
   remove(key: Key): void {
     this.#keys.delete(keyName(keyIn(this.#reach, "watch", key, this.#service.limits.keyBytesMax)));
   }
 
+  /** Stops watching all keys and cancels the pending requests. */
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();

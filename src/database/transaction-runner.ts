@@ -19,12 +19,11 @@
  * commit before B again and again, until B has no retries left.
  */
 import { AlthingError, hasCode } from "../base/errors.ts";
-import { checkKnownOptions } from "../base/known-options.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Random } from "../ports/random.ts";
 import { Retries, type RetryPolicy } from "../ports/retry.ts";
 import type { PlainWrite, TransactionService } from "../txn/transaction-service.ts";
-import { CallerDeadline, type CallerOptions } from "./caller-deadline.ts";
+import { CallerDeadline, type CallerOptions, checkCallerOptions } from "./caller-deadline.ts";
 import { errorOf } from "./database-errors.ts";
 import { type IsolationOption, isolationLevelOf } from "./isolation-level.ts";
 import { TransactionCalls } from "./transaction-calls.ts";
@@ -34,13 +33,16 @@ export interface RunPorts {
   readonly random: Random;
 }
 
-export interface RunOptions extends CallerOptions {
-  /** Default `serializable`: as if transactions ran one after the other. */
+export interface TransactionOptions extends CallerOptions {
+  /** Default `serializable`. */
   readonly isolation?: IsolationOption;
-  /** The maximum number of attempts, including the first one. Default 21. */
-  readonly maxAttempts?: number;
-  /** Writes are refused. */
+  /** Rejects writes with REQUEST_INVALID. Default false. */
   readonly readOnly?: boolean;
+  /** The maximum number of attempts, including the first one. No attempt starts after 30 seconds. Default 21. */
+  readonly maxAttempts?: number;
+}
+
+export interface RunOptions extends TransactionOptions {
   /** The function makes one call, a read without a lock. */
   readonly isSingleRead?: boolean;
 }
@@ -156,20 +158,10 @@ async function commitWithin<R>(caller: CallerDeadline, calls: TransactionCalls, 
   return result;
 }
 
-const known = [
-  "isolation",
-  "maxAttempts",
-  "timeoutMs",
-  "signal",
-  "readOnly",
-  "isSingleRead",
-] as const satisfies readonly (keyof RunOptions)[];
-
 function checkRunOptions(options: RunOptions): void {
-  checkKnownOptions("run the transaction", options, known);
-  const { maxAttempts, timeoutMs } = options;
+  checkCallerOptions("run the transaction", options);
+  const { maxAttempts } = options;
   if (maxAttempts !== undefined && !(maxAttempts >= 1)) throw invalid("maxAttempts must be at least 1");
-  if (timeoutMs !== undefined && !(timeoutMs >= 0)) throw invalid("timeoutMs must be a number from 0");
 }
 
 const invalid = (why: string): AlthingError =>

@@ -3,7 +3,7 @@ import { AlthingError } from "../base/errors.ts";
 import { checkNoOptions } from "../base/known-options.ts";
 import { type KeyValue, KvClient } from "../client/etcd/key-value.ts";
 import { openSql, type Sql } from "../client/sql/sql.ts";
-import type { Database } from "../database/database.ts";
+import type { Database } from "../database/database-api.ts";
 import type { FileApi } from "../fs/files/files.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";

@@ -36,7 +36,7 @@ export interface ChangeOptions extends CallOptions {
   readonly repeatable?: boolean;
 }
 
-export interface GroupHandle<Result, Query, Answer> {
+export interface ReplicatedGroup<Result, Query, Answer> {
   /**
    * Proposes one command. Commands of one handle are applied in the order of these calls, each at most once, even if
    * the leader changes meanwhile. If nobody can tell whether it was applied, the outcome is `unknown`. The result comes from this node's own replica, so a local read that follows sees the
@@ -55,27 +55,12 @@ export interface GroupHandle<Result, Query, Answer> {
    * returns. Many reads share one confirmation by the leader this way. `error` is undefined on success.
    */
   whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options?: CallOptions): void;
-  /**
-   * True if this node leads and may answer linearizable reads by itself, because of a lease or because it is the only voter. Ask *after* the read, and in
-   * the same turn: the process may have been paused during the read until the lease had ended.
-   */
-  mayReadNow(): boolean;
-  /**
-   * True if no later leader than this node was elected before the caller sent its call: it was in `term` then, and the two are a quorum.
-   * Absent: never.
-   */
-  leadsWith?(caller: Caller, term: number): boolean;
   /** Reads the local replica as it is now, without asking the leader. The answer may be stale. */
   query(query: Query): Answer;
 
   readonly nodeId: NodeId;
   readonly leader: NodeId | undefined;
   readonly isLeader: boolean;
-  /**
-   * True once this node leads *and* has applied an entry of its own term. Then its state has every write that was ever
-   * committed.
-   */
-  readonly isReadyLeader: boolean;
   readonly term: Term;
   readonly applied: LogIndex;
   readonly members: readonly Member[];
@@ -107,6 +92,25 @@ export interface GroupHandle<Result, Query, Answer> {
   exportSnapshot(): { readonly index: LogIndex; readonly chunks: AsyncIterable<Uint8Array>; close(): void };
   /** Makes everything applied so far durable in the machine's own store, and shortens the log. */
   checkpoint(): Promise<void>;
+}
+
+/** The public interface, extended for Althing's own services. */
+export interface GroupHandle<Result, Query, Answer> extends ReplicatedGroup<Result, Query, Answer> {
+  /**
+   * True if this node leads and may answer linearizable reads by itself, because of a lease or because it is the only voter. Ask *after* the read, and in
+   * the same turn: the process may have been paused during the read until the lease had ended.
+   */
+  mayReadNow(): boolean;
+  /**
+   * True if no later leader than this node was elected before the caller sent its call: it was in `term` then, and the two are a quorum.
+   * Absent: never.
+   */
+  leadsWith?(caller: Caller, term: number): boolean;
+  /**
+   * True once this node leads *and* has applied an entry of its own term. Then its state has every write that was ever
+   * committed.
+   */
+  readonly isReadyLeader: boolean;
 }
 
 export interface GroupStatus extends CoreStatus {

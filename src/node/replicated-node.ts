@@ -9,7 +9,7 @@ import { type ConsensusEngine, type InitialMember, type NodeConfig, nodeDefaults
 import type { Member } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
-import { callOptionNames, type GroupHandle } from "../group/handle.ts";
+import { callOptionNames, type ReplicatedGroup } from "../group/handle.ts";
 import type { StateMachine } from "../group/state-machine.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
@@ -58,12 +58,12 @@ export interface EngineChoice {
 
 /** A node of a cluster that replicates one state machine. */
 export class ReplicatedNode<Result, Query, Answer> {
-  readonly group: GroupHandle<Result, Query, Answer>;
+  readonly group: ReplicatedGroup<Result, Query, Answer>;
   /** Resolves with the reason if the node cannot go on, for example after a disk error. */
   readonly failed: Promise<unknown>;
   readonly #close: () => Promise<void>;
 
-  constructor(group: GroupHandle<Result, Query, Answer>, failed: Promise<unknown>, close: () => Promise<void>) {
+  constructor(group: ReplicatedGroup<Result, Query, Answer>, failed: Promise<unknown>, close: () => Promise<void>) {
     const known = callOptionNames;
     this.group = withKnownOptions(group, {
       propose: { at: 1, known },

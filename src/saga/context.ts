@@ -3,7 +3,7 @@
  * Source  Garcia-Molina & Salem 1987 (Sagas): section 2 for compensation, section 5 for save-points, section 9 for parallel branches.
  *         The pivot, after which a saga only goes forward: Mehrotra et al. 1992.
  */
-import type { DatabaseTransaction } from "../database/database-transaction.ts";
+import type { DatabaseTransaction } from "../database/database-api.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
 
 /** One try of an action or of a compensation. */

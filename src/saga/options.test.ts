@@ -2,10 +2,9 @@
 import { expect, it } from "vitest";
 import { openEngine } from "../saga.ts";
 import { mysqlBarrier, participant, pgBarrier } from "../saga-participant.ts";
-import { rehearse } from "../saga-testing.ts";
+import { memoryDatabase, rehearse } from "../saga-testing.ts";
 import type { SagaContext } from "./context.ts";
 import type { SagaEngine } from "./engine/saga-engine.ts";
-import { MemoryJournal } from "./journals/memory-journal.ts";
 import { saga } from "./saga.ts";
 import { journalKinds, SagaRig } from "./testing/saga-rig.ts";
 
@@ -60,7 +59,22 @@ it("a step after the pivot rejects a limit of attempts, which it would ignore", 
   expect((await rehearse(order, undefined)).reason).toContain("remove retry.maxAttempts");
 });
 
-const open = (options: Parameters<typeof openEngine>[1]) => openEngine(new MemoryJournal(), options);
+it("run.result() stops waiting at its timeout or signal, and the run continues", async () => {
+  const end = await rehearse(waits, undefined, {
+    interact: async (run) => {
+      await expect(run.result({ timeoutMs: 5_000 })).rejects.toMatchObject({ code: "TIMEOUT" });
+      await expect(run.result({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: "ABORTED" });
+      await run.signal("never", 7);
+    },
+  });
+  expect(end).toMatchObject({ status: "completed", output: 7 });
+});
+
+it("openEngine rejects a source without a database", async () => {
+  await expect(openEngine({} as never)).rejects.toThrow("pass a node, a client or a postgres:// URL");
+});
+
+const open = (options: Parameters<typeof openEngine>[1]) => openEngine({ db: memoryDatabase() }, options);
 
 it.each<[string, (engine: SagaEngine) => unknown]>([
   ["saga", () => saga("a", unknown, waits.run)],

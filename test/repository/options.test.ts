@@ -108,9 +108,18 @@ const probes: Probes = {
     { ...node.sql },
   ),
   ...probesOf("KeyValue.", { "get delete list watch": ["a", unknown], put: ["a", "b", unknown] }, node.kv),
-  ...probesOf("Database.", { "snapshot transaction": [nothing, unknown] }, node.db),
-  ...probesOf("Reader.", scan, node.db),
-  ...probesOf("DatabaseTransaction.", { "get getMany": [["a"], unknown], "scan scanAll": [unknown] }, (probe) =>
+  ...probesOf(
+    "Database.",
+    {
+      "snapshot transaction": [nothing, unknown],
+      "get getMany delete": [["a"], unknown],
+      "put update": ["a", nothing, unknown],
+      ...scan,
+    },
+    node.db,
+  ),
+  ...probesOf("Reader.", scan, (probe) => node.db.snapshot(probe)),
+  ...probesOf("DatabaseTransaction.", { "get getMany": [["a"], unknown], scan: [unknown] }, (probe) =>
     node.db.transaction(probe),
   ),
   ...probesOf(
@@ -145,7 +154,7 @@ const probes: Probes = {
   ),
 
   ...probesOf(
-    "GroupHandle.",
+    "ReplicatedGroup.",
     {
       "callLeader changeMembers propose read transferLeader": [bytes, unknown],
       "call submit whenReadable": [1, nothing, unknown],
@@ -181,7 +190,7 @@ const probes: Probes = {
     participant,
   ),
   ...probesOf("SagaEngine.", { start: [waiting, null, unknown], list: [unknown], fork: [run.id, unknown] }, engine),
-  ...probesOf("Run.", { "approve reject": ["a", unknown], signal: ["a", null, unknown] }, run),
+  ...probesOf("Run.", { "approve reject": ["a", unknown], signal: ["a", null, unknown], result: [unknown] }, run),
   ...probesOf("CommonContext.", { "approve signal": ["a", unknown] }, inSaga),
   ...probesOf(
     "SagaContext.",
@@ -217,15 +226,7 @@ const withoutOptions: Probes = {
     node.db.transaction(probe),
   ),
   ...probesOf("EmbeddedNode.", { pgConfig: [unknown] }, node),
-  ...probesOf("Run.", { result: [unknown] }, run),
 };
-
-/** The same for an interface, whose types do not show the parameter. */
-const ofDatabase = probesOf(
-  "Database.",
-  { "get getMany delete": [["a"], unknown], "put update": ["a", nothing, unknown] },
-  node.db,
-);
 
 /** Parameters that look like options and are not a user's choice. */
 const exempt: Readonly<Record<string, string>> = {
@@ -235,7 +236,6 @@ const exempt: Readonly<Record<string, string>> = {
   "SqlError.with": "the fields of an error",
   "Format.open": "the engine calls it",
   "Slice.eachWord": "the parameter is a function",
-  "althing/saga SagaEngine": "its constructor takes internal ports; users call openEngine",
 };
 
 test("each public function with options has a probe", () => {
@@ -255,7 +255,7 @@ test("a scenario, an inline run and a savepoint reject unknown options", async (
   await expect(inner).rejects.toThrow("has no option readOnly");
 });
 
-test.each(Object.entries({ ...withoutOptions, ...ofDatabase }))("%s rejects all options", async (_, probe) => {
+test.each(Object.entries(withoutOptions))("%s rejects all options", async (_, probe) => {
   await expect(async () => await probe()).rejects.toThrow("this call takes no options");
 });
 

@@ -1,7 +1,14 @@
 /** A run as its starter sees it: its result, and what people may do to it. */
 import { AlthingError } from "../../base/errors.ts";
-import { checkKnownOptions, checkNoOptions } from "../../base/known-options.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
+import {
+  CallerDeadline,
+  type CallerOptions,
+  callerOptions,
+  checkCallerOptions,
+} from "../../database/caller-deadline.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
+import type { Clock } from "../../ports/clock.ts";
 import { decodeEntries, type JsonValue, type RecordedEntry } from "../entry.ts";
 import { cut, type Failure, Mistake } from "../failure.ts";
 import type { InboxMessage, Journal, RunView } from "../journal.ts";
@@ -19,6 +26,7 @@ import { asShown, isFree } from "./unserved.ts";
 /** What a handle needs of its engine. */
 export interface RunAccess {
   readonly journal: Journal;
+  readonly clock: Clock;
   /** The run that the calling code is a step of. */
   currentRun(): string | undefined;
   ended(run: string): Promise<RunEnd>;
@@ -53,19 +61,40 @@ export class Run<O = unknown> {
    * The result of the saga. Fails with AlthingError SAGA_ABORTED when it failed and everything was compensated, SAGA_PARKED when it waits for a
    * person or no process has had its version for a minute, NOT_FOUND.
    */
-  async result(options?: never): Promise<O> {
-    checkNoOptions("wait for the result", options);
+  async result(options?: CallerOptions): Promise<O> {
+    checkKnownOptions("wait for the result", options, callerOptions);
     const current = this.#access.currentRun();
     if (current === this.id || current?.startsWith(`${this.id}/`) === true) {
       throw new Mistake(`a step of the run ${this.id} waits for the result of its own run, which would never come`);
     }
-    const { status, data, note, isUnserved } = await this.#ended();
+    const { status, data, note, isUnserved } = await (options === undefined
+      ? this.#ended()
+      : this.#endedWithin(options));
     if (status === "completed") return decodePayload<O>(data);
     if (status === "aborted") throw abortedError(this.id, data);
     const next = isUnserved === true ? "" : "; repair the cause, then resume the run";
     throw new AlthingError("SAGA_PARKED", `Cannot go on with the run ${this.id}: ${note ?? "it is parked"}${next}`, {
       details: { run: this.id },
     });
+  }
+
+  async #endedWithin(options: CallerOptions): Promise<RunEnd> {
+    checkCallerOptions("wait for the result", options);
+    const deadline = new CallerDeadline(this.#access.clock, options);
+    try {
+      return await deadline.race(this.#ended());
+    } catch (error) {
+      if (deadline.end === undefined || error !== deadline.end) throw error;
+      const aborted = deadline.end.code === "ABORTED";
+      const reason = aborted ? "the signal was aborted" : `it did not end within ${options.timeoutMs} ms`;
+      const message = `Cannot wait for the run ${this.id}: ${reason}; the run continues`;
+      throw new AlthingError(aborted ? "ABORTED" : "TIMEOUT", message, {
+        details: { run: this.id },
+        cause: deadline.end.cause,
+      });
+    } finally {
+      deadline.close();
+    }
   }
 
   async #ended(): Promise<RunEnd> {

@@ -17,6 +17,7 @@ import { encodePayload, isSamePayload } from "../payload.ts";
 import type { RunServices } from "../run/run-services.ts";
 import { type AnySaga, checkedInput, checkName } from "../saga.ts";
 import { Children } from "./children.ts";
+import type * as api from "./engine-api.ts";
 import {
   type EnginePorts,
   type EngineSettings,
@@ -49,7 +50,7 @@ interface StartAs {
   readonly comparesInput?: boolean;
 }
 
-export class SagaEngine {
+export class SagaEngine implements api.SagaEngine {
   readonly #ports: EnginePorts;
   readonly #settings: EngineSettings;
   readonly #results: Results;
@@ -78,6 +79,7 @@ export class SagaEngine {
     this.#queues = share && new Queues(ports, share, settings.queues ?? {}, tell);
     this.#access = {
       journal,
+      clock: ports.clock,
       currentRun: () => services?.attempts?.current(),
       ended: (run) => this.#results.of(run),
       changed: () => this.#worker?.wake(), // if the run is here, it need not wait for the next survey
@@ -118,10 +120,6 @@ export class SagaEngine {
     return schedules;
   }
 
-  /**
-   * Starts a run. It is durable when this resolves, and goes on whatever happens to this process. Fails with AlthingError REQUEST_INVALID for a wrong
-   * input, REQUEST_TOO_LARGE, CONFLICT if a run of another saga or with another input has the id, CLOSED.
-   */
   async start<I, O>(saga: Saga<I, O>, input: I, options: StartRunOptions = {}): Promise<Run<O>> {
     checkKnownOptions("start a run", options, ["id", "queue"]);
     return await this.#startChecked(saga, input, options, true);
@@ -174,15 +172,10 @@ export class SagaEngine {
     throw new AlthingError("CONFLICT", `Cannot start the saga ${saga.name}: ${reason}`, { details: { run: id } });
   }
 
-  /** A run by its id, also one that another process has started. */
   run(id: string): Run {
     return new Run(id, this.#access);
   }
 
-  /**
-   * Starts a new run with the first part of another one's history: what was done there is not done again. Fails with AlthingError NOT_FOUND, or CONFLICT if
-   * the other one is under way, or the id is taken.
-   */
   async fork(from: string, options: ForkOptions = {}): Promise<Run> {
     checkKnownOptions("fork a run", options, ["before", "id"]);
     const { id = this.#newRunId() } = options;
@@ -193,8 +186,7 @@ export class SagaEngine {
     return this.run(id);
   }
 
-  /** Runs in the order of their ids, from after `from`. Inputs and results that are long may be missing: `run(id).status()` has them. */
-  async list(options: { readonly from?: string; readonly limit?: number } = {}): Promise<readonly RunView[]> {
+  async list(options: api.ListRunsOptions = {}): Promise<readonly RunView[]> {
     checkKnownOptions("list runs", options, ["from", "limit"]);
     const { limit = 100 } = options;
     if (!Number.isInteger(limit) || limit < 1) {
@@ -204,10 +196,6 @@ export class SagaEngine {
     return await asShown(journal, await journal.list({ ...options, limit }));
   }
 
-  /**
-   * Begins no more attempts, and waits until those in flight have ended and are recorded. After `shutdownTimeoutMs` it
-   * aborts them. Other processes then resume the runs at once. A second call waits for the first.
-   */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

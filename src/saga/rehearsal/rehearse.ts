@@ -10,7 +10,8 @@
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { Prng } from "../../base/prng.ts";
-import type { Database } from "../../database/database.ts";
+import { type Database, internalDatabase } from "../../database/database.ts";
+import type * as api from "../../database/database-api.ts";
 import { type JsonCompatible, jsonValues } from "../../database/value-codec.ts";
 import type { Outbound, OutboundAnswer, OutboundRequest } from "../../ports/outbound.ts";
 import type { Random } from "../../ports/random.ts";
@@ -33,7 +34,7 @@ export interface RehearsalOptions<O> {
   /** Answers the requests of `ctx.http`. An error is a service that nobody reaches. */
   readonly services?: (request: OutboundRequest) => ServiceReply | Promise<ServiceReply>;
   /** The database of `ctx.tx`, made by `memoryDatabase`. Default: an empty one. */
-  readonly db?: Database;
+  readonly db?: api.Database;
   /** What somebody else does interact: signals, a cancellation. `wait` waits in virtual time. */
   readonly interact?: (run: Run<O>, wait: (ms: number) => Promise<void>) => Promise<void>;
 }
@@ -60,7 +61,7 @@ export interface Rehearsal<O> {
 
 /** What the host adds, because this folder has no timers. */
 export interface RealTime {
-  newDatabase(): Database;
+  newDatabase(): api.Database;
   /** Resolves when input, output and promises had their turn. */
   turn(): Promise<void>;
   /** As `Clock.afterMicrotasks`. */
@@ -107,7 +108,7 @@ class Stage<I, O> {
     this.#options = options;
     this.#real = real;
     this.#clock = new VirtualClock(real.afterMicrotasks);
-    this.#db = options.db ?? real.newDatabase();
+    this.#db = internalDatabase(options.db ?? real.newDatabase());
     const ports = { journal: this.#sending(), clock: this.#clock, random: this.#random };
     this.#audience = new SagaEngine(ports, { sagas: [], maxRuns: 1, retentionMs: YEAR_MS, onEvent: () => undefined });
   }

@@ -11,6 +11,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { freePorts } from "../../../src/cli/dev/port-check.ts";
 import { jsonLines, type RunningCli, startCli } from "../../../src/cli/testing/run-cli.ts";
 import { type Client, connect, textValues } from "../../../src/client.ts";
+import { internalDatabase } from "../../../src/database/database.ts";
 import { whenInstalled } from "../../../src/host/postgres/testing/when-installed.ts";
 import { key, pack } from "../../../src/mapreduce/cluster/job-rows.ts";
 import { openEngine, SagaAbort, type SagaEngine, saga } from "../../../src/saga.ts";
@@ -346,7 +347,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       expect(await page.getByText("straggler").count()).toBe(1);
       await page.getByRole("button", { name: "Cancel" }).click();
       await page.getByRole("button", { name: "Confirm: Cancel" }).click();
-      await expect.poll(() => client.db.withValues(textValues, "own").get(key("cancel", "job2"))).toBe("");
+      await expect
+        .poll(() => internalDatabase(client.db).withValues(textValues, "own").get(key("cancel", "job2")))
+        .toBe("");
     });
 
     test("one saga run is approved, and another is compensated", async () => {
@@ -530,24 +533,26 @@ async function putJob({ db }: Client): Promise<void> {
     counters: { INPUT_RECORDS: 7 },
     endedMs: createdMs + 900,
   };
-  await db.withValues(textValues, "own").transaction((tx) => {
-    tx.put(key("job", "job1"), pack(header));
-    tx.put(key("state", "job1"), pack(state));
-    tx.put(key("ended", state.endedMs, "job1"), "");
-    tx.put(key("line", "job1", "worker", 1), pack([[createdMs, `line ${HTML}`]]));
-    tx.put(key("job", "job2"), pack({ ...header, id: "job2", name: "sort", staging: "a/.althing-job-job2" }));
-    tx.put(key("state", "job2"), pack({ ...state, status: "running", endedMs: null }));
-    const [map, reduce] = [1, 0].map((done) => ({ done, total: 4, fraction: done / 2 }));
-    const sizes = { inputBytes: 9, bytes: 4, records: 2, executors: 3, wanted: 3 };
-    tx.put(key("summary", "job2"), pack({ stage: 0, map, reduce, ...sizes }));
-    for (const [i, fraction] of [0.8, 0.9, 0.1].entries()) {
-      tx.put(key("order", "job2", `worker-${i}`), pack({ task: `map-${i}`, attempt: "a", revision: 1 }));
-      tx.put(
-        key("progress", "job2", `worker-${i}`),
-        pack([0, { type: "progress", attempt: "a", fraction, records: 1, bytes: 1 }]),
-      );
-    }
-  });
+  await internalDatabase(db)
+    .withValues(textValues, "own")
+    .transaction((tx) => {
+      tx.put(key("job", "job1"), pack(header));
+      tx.put(key("state", "job1"), pack(state));
+      tx.put(key("ended", state.endedMs, "job1"), "");
+      tx.put(key("line", "job1", "worker", 1), pack([[createdMs, `line ${HTML}`]]));
+      tx.put(key("job", "job2"), pack({ ...header, id: "job2", name: "sort", staging: "a/.althing-job-job2" }));
+      tx.put(key("state", "job2"), pack({ ...state, status: "running", endedMs: null }));
+      const [map, reduce] = [1, 0].map((done) => ({ done, total: 4, fraction: done / 2 }));
+      const sizes = { inputBytes: 9, bytes: 4, records: 2, executors: 3, wanted: 3 };
+      tx.put(key("summary", "job2"), pack({ stage: 0, map, reduce, ...sizes }));
+      for (const [i, fraction] of [0.8, 0.9, 0.1].entries()) {
+        tx.put(key("order", "job2", `worker-${i}`), pack({ task: `map-${i}`, attempt: "a", revision: 1 }));
+        tx.put(
+          key("progress", "job2", `worker-${i}`),
+          pack([0, { type: "progress", attempt: "a", fraction, records: 1, bytes: 1 }]),
+        );
+      }
+    });
 }
 
 const SAMPLE_TABLES = `create table customers (id int primary key, country char(2));

@@ -1,0 +1,37 @@
+/** The public interface of an engine. The class in `saga-engine.ts` also has methods for startup and for tests. */
+import type { Saga } from "../context.ts";
+import type { RunView } from "../journal.ts";
+import type { StartRunOptions } from "./engine-options.ts";
+import type { ForkOptions } from "./fork.ts";
+import type { Run } from "./run-handle.ts";
+
+export interface ListRunsOptions {
+  /** Lists the runs after this id, for pagination. */
+  readonly from?: string;
+  /** The maximum number of runs. Default 100. */
+  readonly limit?: number;
+}
+
+/** Starts and inspects runs, and executes those whose sagas are registered in this process. */
+export interface SagaEngine extends AsyncDisposable {
+  /**
+   * Starts a run, or returns the existing run with the same id and input. When this resolves, the run is durable and
+   * continues even if this process dies. Fails with `AlthingError` REQUEST_INVALID for an invalid input,
+   * REQUEST_TOO_LARGE, CONFLICT if the id belongs to a run of another saga or with another input, or CLOSED.
+   */
+  start<I, O>(saga: Saga<I, O>, input: I, options?: StartRunOptions): Promise<Run<O>>;
+  /** Returns a handle for a run, which any process may have started. It does not check that the run exists. */
+  run(id: string): Run;
+  /**
+   * Starts a new run from a prefix of another run's history. The steps in that prefix are not executed again. Fails
+   * with `AlthingError` NOT_FOUND, or CONFLICT if the other run is executing or the new id exists.
+   */
+  fork(from: string, options?: ForkOptions): Promise<Run>;
+  /** Lists runs in id order. Large inputs and results may be omitted; `run(id).status()` returns them. */
+  list(options?: ListRunsOptions): Promise<readonly RunView[]>;
+  /**
+   * Starts no more attempts, and waits until the running ones have ended and are recorded. After `shutdownTimeoutMs`
+   * it aborts them. Other workers then resume the runs immediately. A second call waits for the first.
+   */
+  close(): Promise<void>;
+}
