@@ -1,5 +1,5 @@
 /**
- * `althing/mapreduce`: jobs over large inputs, as two functions.
+ * `althing/mapreduce`: batch processing of large inputs with a map and a reduce function.
  *
  * ```ts
  * import { job, lines, sum, words } from "althing/mapreduce";
@@ -94,16 +94,16 @@ const runOptions: readonly (keyof RunJobOptions)[] = [
 ];
 
 /**
- * Runs a job inside this program, in memory: for tests of its functions, where a debugger sees them. Fails with JOB_FAILED if a function of the job
- * does, and with REQUEST_INVALID if the job cannot run.
+ * Runs a job in memory in the calling process, for tests and debugging. Fails with `AlthingError` JOB_FAILED if one of
+ * its functions throws, or REQUEST_INVALID if the job is invalid.
  */
 export async function run<R, K, V>(
   job: Job<R, K, V>,
   options: InlineOptions<R> & { readonly inline: true },
 ): Promise<InlineResult>;
 /**
- * Runs the job that a file exports, in processes of this machine, as `althing job run` does. Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the
- * input, ALREADY_EXISTS for the output, or ABORTED. Then there is no output.
+ * Runs the job that a file exports, like `althing job run`. Fails with `AlthingError` JOB_FAILED, REQUEST_INVALID,
+ * NOT_FOUND for a missing input, ALREADY_EXISTS for an existing output, or ABORTED. A failed job has no output.
  */
 export async function run(file: string | URL, options?: RunJobOptions): Promise<JobResult>;
 export async function run<R, K, V>(

@@ -1,5 +1,5 @@
 /**
- * `althing/saga/participant`: a service whose work is a step of sagas. It may be another program, in another company.
+ * `althing/saga/participant`: implements an HTTP service that sagas call with `ctx.http`.
  *
  * ```ts
  * import { createServer } from "node:http";
@@ -18,7 +18,8 @@
  * createServer(charge).listen(4000);
  * ```
  *
- * Each of the two happens once, however often it is asked for, and a compensation before its action does nothing.
+ * With a barrier, each handler takes effect once despite duplicate requests, and a compensation that arrives before its
+ * action has no effect.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { AlthingError } from "./base/errors.ts";
@@ -39,8 +40,8 @@ export { pgBarrier, pgBarrierTable } from "./saga/participant/pg-barrier.ts";
 const BODY_BYTES_MAX = 1_048_576;
 
 /**
- * A handler for `node:http`, Express and whatever else has their requests. It reads the body itself, so no parser of bodies may stand before it. Fails
- * with AlthingError REQUEST_INVALID if `secret` is given and empty.
+ * Returns a request handler for `node:http`, Express and compatible frameworks. It reads the body itself (at most 1
+ * MiB), so do not install a body parser before it. Throws `AlthingError` REQUEST_INVALID if `secret` is empty.
  */
 export function participant<C = undefined, B = unknown>(
   options: ParticipantOptions<C, B>,

@@ -1,11 +1,10 @@
 /**
- * `althing/saga/testing`: your sagas in unit tests, under vitest, node:test or anything else. A week of sleep takes a millisecond, and the process
- * dies wherever you want it to.
+ * `althing/saga/testing`: unit tests for sagas, with virtual time and crash injection. It works with any test runner.
  *
  * ```ts
  * import { crashEverywhere } from "althing/saga/testing";
  *
- * test("nobody is charged twice", () =>
+ * test("the customer is charged once", () =>
  *   crashEverywhere(async (rehearse) => {
  *     const bank = new FakeBank();
  *     const end = await rehearse(orderSaga(bank), { item: "chair" });
@@ -28,7 +27,7 @@ export type { Rehearsal, RehearsalOptions } from "./saga/rehearsal/rehearse.ts";
 export type { ExportedRun, ReplayedRun } from "./saga/rehearsal/replay.ts";
 
 /**
- * A database for `ctx.tx` in the memory of your test. What is in it before, and what should be in it at the end, you say with its own methods:
+ * Creates an in-memory database for `ctx.tx`, which a test can seed and inspect.
  *
  * ```ts
  * const db = memoryDatabase();
@@ -50,11 +49,12 @@ const real = {
 
 export type Rehearse = <I, O>(saga: Saga<I, O>, input: I, options?: RehearsalOptions<O>) => Promise<Rehearsal<O>>;
 
-/** Runs a saga once, in virtual time, and resolves with its end. It does not fail when the saga does. */
+/** Runs a saga once in virtual time and resolves with its outcome, also if the saga fails. */
 export const rehearse: Rehearse = (saga, input, options = {}) => rehearseIn(saga, input, options, real);
 
 /**
- * Replays runs that `althing saga export` has written with your sagas as they are now. Nothing is done; `difference` says what would park the run.
+ * Replays a run from `althing saga export` against the current code, without executing any step. `difference` describes
+ * the first incompatibility, which would park the run.
  *
  * ```ts
  * for (const line of journals.trim().split("\n")) expect((await replay([order], JSON.parse(line))).difference).toBeUndefined();
@@ -64,9 +64,9 @@ export const replay = (sagas: readonly AnySaga[], run: ExportedRun): Promise<Rep
   replayRun(sagas, run, real);
 
 /**
- * Runs your test again and again: first undisturbed, then with a process that dies at the first point at which something can be lost, at the
- * second, and so on; at last with a replay after every write. The test gets a `rehearse` that does it, and must call it once, with new fakes. The
- * error of a test that fails says where the process died.
+ * Runs `test` without faults, then once with a crash at each crash point, and finally with a replay after every write.
+ * `test` must call the `rehearse` that it receives exactly once, with fresh fakes. If it throws, the message of the
+ * error is prefixed with the crash point.
  */
 export async function crashEverywhere(test: (rehearse: Rehearse) => Promise<void>): Promise<void> {
   let points = 0;

@@ -1,5 +1,5 @@
 /**
- * `althing/saga`: business processes as async functions that survive crashes.
+ * `althing/saga`: durable workflows, written as async functions that survive crashes.
  *
  * ```ts
  * import { start } from "althing";
@@ -75,8 +75,8 @@ export type { ListedStep, StepResults } from "./saga/step-list.ts";
 export type { TimelineRow } from "./saga/timeline.ts";
 
 /**
- * Where the runs are kept: in the cluster of a node (`start` of `althing`) or of a client (`connect` of `althing/client`), in the PostgreSQL
- * database with this URL, or in a journal of your own.
+ * Where the journal is stored: in the cluster of a node (`start`) or client (`connect`), or in the PostgreSQL database
+ * with this URL, which requires the `pg` package.
  */
 export type JournalSource = { readonly db: Database; readonly endpoints?: readonly string[] } | string;
 
@@ -87,7 +87,7 @@ interface Embedded {
 }
 
 export interface HttpSettings extends NodeOutboundOptions {
-  /** Secrets that services know, by origin: requests to `https://bank.example` are signed with its own. */
+  /** Shared secrets by origin, such as `https://bank.example`. Requests to that origin are signed. */
   readonly secrets?: Readonly<Record<string, string>>;
 }
 
@@ -109,8 +109,9 @@ const known = [
 const RUNS_MAX = 10_000;
 
 /**
- * Opens an engine in this process. It executes runs of the sagas that it gets, also those that other processes have started or left behind, until
- * it is closed. The process stays alive meanwhile. Fails with AlthingError REQUEST_INVALID, and as the journal does.
+ * Opens an engine in this process. Until it is closed, it keeps the process alive and executes runs of `sagas`,
+ * including runs that other processes started or abandoned. Fails with `AlthingError` REQUEST_INVALID or CONFIG_INVALID
+ * for invalid arguments, or with the error of a journal that stays unavailable for a minute.
  */
 export async function openEngine(source: JournalSource, settings: EngineOptions = {}): Promise<api.SagaEngine> {
   checkKnownOptions("open the engine", settings, known);

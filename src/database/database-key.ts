@@ -24,7 +24,7 @@ export type Key = string | Uint8Array | Tuple;
 /** The form of a key without its value: the type of the keys that a scan between such keys returns. */
 export type KeyForm<K extends Key> = K extends string ? string : K extends Uint8Array ? Uint8Array : Tuple;
 
-/** The keys of a scan: all; those that begin with `prefix`; or those from `from` (included) to `to` (not included). */
+/** The range of a scan: all keys, those with a `prefix`, or those from `from` (inclusive) to `to` (exclusive). */
 export interface Span<K extends Key = Key> {
   readonly prefix?: K;
   readonly from?: K;

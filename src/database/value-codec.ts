@@ -17,10 +17,10 @@ export interface ValueCodec<V> {
   decode(bytes: Uint8Array): V;
 }
 
-/** The type of values by default. Whether JSON can hold an object is checked when it is written. */
+/** The default type of values. An object is checked for JSON compatibility when it is written. */
 export type JsonCompatible = string | number | boolean | null | object;
 
-/** Plain objects and arrays of texts, numbers, booleans and null. Properties that are undefined are left out. */
+/** Plain objects and arrays of strings, numbers, booleans and null. Undefined properties are omitted. */
 export const jsonValues: ValueCodec<JsonCompatible> = {
   encode: (value) => utf8(jsonText(value)),
   decode: (bytes) => JSON.parse(fromUtf8(bytes)) as JsonCompatible, // written by `encode`

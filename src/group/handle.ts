@@ -32,20 +32,20 @@ export const callOptionNames: readonly (keyof CallOptions)[] = ["signal", "timeo
 export interface ChangeOptions extends CallOptions {
   /** The new quorums (Paxos). Absent: they stay, without the names of members that leave. */
   readonly quorums?: QuorumSpec;
-  /** Made twice, the change is the same as made once. So it is sent again if the leader's answer does not come. */
+  /** Declares the change idempotent, so it is resent if the leader does not respond. */
   readonly repeatable?: boolean;
 }
 
 export interface ReplicatedGroup<Result, Query, Answer> {
   /**
-   * Proposes one command. Commands of one handle are applied in the order of these calls, each at most once, even if
-   * the leader changes meanwhile. If nobody can tell whether it was applied, the outcome is `unknown`. The result comes from this node's own replica, so a local read that follows sees the
-   * write.
+   * Proposes one command. The commands of one handle are applied in call order, each at most once, even across leader
+   * changes. The outcome is `unknown` if it cannot be determined whether the command was applied. The result comes from
+   * the local replica, so a later local read sees the write.
    */
   propose(command: Uint8Array, options?: CallOptions): Promise<Outcome<Result>>;
   /**
-   * The same with a callback instead of a promise, for protocol servers that carry many small commands. `done` is
-   * called once, never synchronously.
+   * Like `propose`, with a callback instead of a promise, for servers that handle many small commands. `done` is called
+   * once, never synchronously.
    */
   submit(command: Uint8Array, done: (outcome: Outcome<Result>) => void, options?: CallOptions): void;
   /** Reads the local replica at the given level. Throws AlthingError GROUP_NO_LEADER, TIMEOUT, ABORTED, CLOSED. */
@@ -55,7 +55,7 @@ export interface ReplicatedGroup<Result, Query, Answer> {
    * returns. Many reads share one confirmation by the leader this way. `error` is undefined on success.
    */
   whenReadable(level: ReadLevel, ready: (error: AlthingError | undefined) => void, options?: CallOptions): void;
-  /** Reads the local replica as it is now, without asking the leader. The answer may be stale. */
+  /** Reads the local replica without contacting the leader. The result may be stale. */
   query(query: Query): Answer;
 
   readonly nodeId: NodeId;
@@ -65,7 +65,7 @@ export interface ReplicatedGroup<Result, Query, Answer> {
   readonly applied: LogIndex;
   readonly members: readonly Member[];
   status(): GroupStatus;
-  /** Calls `listener` on every change of leader, members, readiness or disk room. The result removes the listener. */
+  /** Calls `listener` when the leader, members, readiness or disk state changes. Returns a function that removes it. */
   onChange(listener: () => void): () => void;
 
   /**
@@ -126,7 +126,7 @@ export interface GroupStatus extends CoreStatus {
   readonly damaged: boolean;
   /** Why handshakes with other nodes fail at present: another cluster, for example, or another consensus engine. */
   readonly refusals: readonly PeerRefusal[];
-  /** The voters that do not answer, if there is no majority without them. Otherwise empty. */
+  /** The unreachable voters, if there is no quorum without them. Otherwise empty. */
   readonly missing: readonly NodeId[];
   /** Set once this node knows that it is no longer a member: the log index at which that was so. */
   readonly removedAsOf?: LogIndex;

@@ -19,7 +19,7 @@ export type Outcome<Result> =
   | {
       readonly type: "unknown";
       readonly reason: UnknownReason;
-      /** With "no-majority": the voters that do not answer. */
+      /** With "no-majority": the unreachable voters. */
       readonly missing?: readonly NodeId[];
     };
 
@@ -28,7 +28,7 @@ export type UnknownReason = "timeout" | "aborted" | "session-expired" | "closed"
 
 /**
  * - `linearizable`: sees every write that was acknowledged before the read began (ReadIndex; Ongaro 2014, section 6.4);
- * - `lease`: the same, but the leader answers without asking a majority while its lease holds. Correct only if clocks
+ * - `lease`: as above, but the leader skips the quorum round trip while its lease holds. Correct only if clocks
  *   drift less than the configured bound; off by default;
  * - `session`: sees the writes of this handle;
  * - `stale`: sees what this node has applied.

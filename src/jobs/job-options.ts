@@ -5,47 +5,50 @@ import type { StageProgress } from "../mapreduce/master/stage-run.ts";
 import type { S3Access } from "./s3-storage.ts";
 
 export interface RunJobOptions {
-  /** Files, folders or patterns such as `logs/*.gz`, for a job whose input names none. */
+  /** Files, directories or glob patterns such as `logs/*.gz`, for a job that does not name its input. */
   readonly input?: string | readonly string[];
-  /** A folder that does not exist yet, if the job names none. */
+  /** The output directory, for a job that does not name one. It must not exist. */
   readonly output?: string;
-  /** For an output of rows: the key of a row, as in `["current"]`. Then there may be any number of them, and this row gets their prefix when all are there. */
+  /** For row output of any size: a key such as `["current"]` that is set to the prefix when all rows are written. */
   readonly pointer?: string;
-  /** Nodes of a cluster. Then paths that begin with one of its buckets are there. */
+  /** The nodes of a cluster. Paths that start with one of its buckets refer to the cluster. */
   readonly endpoints?: readonly string[];
-  /** For the files of a cluster on other machines. */
+  /** The credentials for a cluster on other machines. */
   readonly accessKey?: AccessKey;
-  /** For input that begins with `s3://`. If it has a key, the job runs on this machine, so that the key stays here. */
+  /** The endpoint and credentials for `s3://` input. With credentials, the job runs locally unless `sendKey` is set. */
   readonly s3?: S3Access;
-  /** The nodes may have the key of `s3` until the job ends, so they can run it. */
+  /** Stores the credentials of `s3` in the cluster until the job ends, so that the nodes can run it. */
   readonly sendKey?: boolean;
-  /** Do not go on with the tasks of a run that was killed: for functions that read what has changed since, and that is neither input nor side file. */
+  /** Discards the completed tasks of an interrupted run. Use it if the functions read data that has changed. */
   readonly fresh?: boolean;
-  /** It is no error if the cluster does not run, as long as no path needs it. */
+  /** Tolerates an unreachable cluster as long as no path refers to it. */
   readonly clusterOptional?: boolean;
   readonly params?: Readonly<Record<string, string>>;
-  /** The number of reduce tasks, and so of output files, if the job does not say it. */
+  /** The number of reduce tasks and output files, unless the job sets it. */
   readonly partitions?: number;
-  /** So much input for each map, in MiB. Default: 8 to 128, so that each executor gets some. */
+  /** The input size of each map task, in MiB. Default: 8 to 128, so that every executor has work. */
   readonly splitMb?: number;
-  /** So many tasks run at once. Default: one for each processor. */
+  /** The number of concurrent tasks. Default: one for each CPU. */
   readonly executors?: number;
-  /** For the objects of a task, in MiB. Default 512. */
+  /** The heap limit of each task, in MiB. Default 512. */
   readonly memoryMb?: number;
-  /** So often a task is tried whose process dies. Default 4. */
+  /** The maximum number of attempts of a task whose process dies. Default 4. */
   readonly maxAttempts?: number;
-  /** A task that finishes no record for so long is stopped. Default 120,000. */
+  /** A task that completes no record for this many milliseconds is killed. Default 120,000. */
   readonly taskTimeoutMs?: number;
   /**
-   * Where the tasks run. `auto`: on the nodes of the cluster, if they run jobs and all input and output is there; else on this machine. `nodes`: there, or
-   * the call fails.
+   * Where the tasks run. `auto`: on the nodes if they accept jobs and hold all input and output, otherwise locally.
+   * `here`: locally. `nodes`: on the nodes, or the call fails.
    */
   readonly where?: "auto" | "here" | "nodes";
-  /** On nodes: with 3 the job gets three times as many slots as one with 1, which is the default. */
+  /** The weight of the job when the nodes share their slots among jobs. Default 1. */
   readonly priority?: number;
-  /** Pack what maps emit. It pays if the network between the nodes, or the disk here, has less than some 100 MB/s. Here it is done anyway if the disk may get full. */
+  /**
+   * Compresses map output, which helps if the network or disk is slower than about 100 MB/s. A local job enables it
+   * automatically when disk space is low.
+   */
   readonly compress?: boolean;
-  /** Return when the nodes have the job, and do not wait for its end. */
+  /** Resolves when the cluster has accepted the job, without waiting for it to finish. */
   readonly detach?: boolean;
   readonly signal?: AbortSignal;
   readonly onEvent?: (event: JobRunEvent) => void;
@@ -62,21 +65,21 @@ export type JobRunEvent =
       readonly reduces: number;
     }
   | ({ readonly type: "progress"; readonly stage: number; readonly inputBytes: number } & StageProgress)
-  /** The nodes of the cluster have the job. It goes on if this process ends. */
+  /** The cluster has accepted the job, which now continues even if this process exits. */
   | { readonly type: "submitted"; readonly job: string }
-  /** A run with the same output was killed, and so many of its tasks are not done again. */
+  /** The job resumes an interrupted run, of which `tasks` tasks are complete. */
   | { readonly type: "resumed"; readonly tasks: number }
-  /** A line that a function has printed. */
+  /** A line that one of the job's functions has printed. */
   | { readonly type: "line"; readonly text: string }
   | { readonly type: "retry"; readonly task: string; readonly reason: string }
-  /** A task takes much longer than others, or has much more to do. */
+  /** A task is a straggler, or its data is skewed. */
   | { readonly type: "warning"; readonly text: string };
 
 export interface JobResult {
-  /** The folder with the output. */
+  /** The output directory. */
   readonly output: string;
-  /** Of the last stage. */
+  /** The counters of the last stage. */
   readonly counters: Counters;
-  /** Its id, if it runs on the nodes of a cluster. */
+  /** The job id, if the job runs on the nodes of a cluster. */
   readonly job?: string;
 }

@@ -94,7 +94,7 @@ function descending(a: number, b: number): number {
   return Number.isNaN(difference) ? Number(Number.isNaN(a)) - Number(Number.isNaN(b)) : difference;
 }
 
-/** The `count` values with the largest `by`, largest first. Of equal ones the earlier. NaN comes last. */
+/** The `count` values with the largest `by`, in descending order. Ties keep their input order, and NaN sorts last. */
 export function topK<V>(count: number, by: (value: V) => number = Number): Aggregate<V, readonly V[]> {
   return aggregate<V, readonly V[], readonly V[]>({
     tag: "topK",
@@ -105,12 +105,12 @@ export function topK<V>(count: number, by: (value: V) => number = Number): Aggre
   });
 }
 
-/** The first value: for secondary sort, where it is the smallest or the newest. */
+/** The first value of the group. With a secondary sort, that is the smallest or most recent one. */
 export function first<V>(): Aggregate<V, V> {
   return aggregate<V, V, V>({ tag: "first", state: json(), isValue: true, start: same, merge: same, finish: same });
 }
 
-/** All values as a list, which must fit into memory. */
+/** All values as an array, which must fit in memory. */
 export function collect<V>(): Aggregate<V, readonly V[]> {
   return aggregate<V, readonly V[], readonly V[]>({
     tag: "collect",

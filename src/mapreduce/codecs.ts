@@ -42,7 +42,7 @@ export function wrongType(value: unknown, expected: string): TypeError {
   return new TypeError(`Expected ${expected}, but got ${given}: ${hint}`);
 }
 
-/** Text. */
+/** A string. */
 export const str: KeyCodec<string> = {
   isOrdered: true,
   write(out, value, isLast) {
@@ -57,7 +57,7 @@ export const str: KeyCodec<string> = {
   },
 };
 
-/** Bytes. What is read is a copy. */
+/** A byte array. Reading returns a copy. */
 export const bytes: KeyCodec<Uint8Array> = {
   isOrdered: true,
   write(out, value, isLast) {
@@ -72,7 +72,7 @@ export const bytes: KeyCodec<Uint8Array> = {
   },
 };
 
-/** Whole numbers from 0 to 4,294,967,295, in four bytes. */
+/** An integer from 0 to 4,294,967,295, in four bytes. */
 export const u32: KeyCodec<number> = {
   isOrdered: true,
   write(out, value) {
@@ -104,7 +104,7 @@ const float = new Float64Array(1);
 const floatBytes = new Uint8Array(float.buffer);
 const isLittle = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
 
-/** Any number, in eight bytes. −0 is 0, and NaN sorts after all others. */
+/** A number, in eight bytes. −0 becomes 0, and NaN sorts last. */
 export const f64: KeyCodec<number> = {
   isOrdered: true,
   write(out, value) {
@@ -206,7 +206,7 @@ type Elements<T extends readonly KeyCodec<unknown>[]> = {
   readonly [Index in keyof T]: T[Index] extends KeyCodec<infer Element> ? Element : never;
 };
 
-/** Several keys as one, compared from left to right. */
+/** A composite key, compared element by element. */
 export function tuple<const T extends readonly KeyCodec<unknown>[]>(...elements: T): KeyCodec<Elements<T>> {
   const codecs: readonly KeyCodec<unknown>[] = elements;
   return {
@@ -225,7 +225,7 @@ export function tuple<const T extends readonly KeyCodec<unknown>[]>(...elements:
   };
 }
 
-/** The opposite order. */
+/** Reverses the sort order of a key codec. */
 export function desc<T>(codec: KeyCodec<T>): KeyCodec<T> {
   return {
     isOrdered: true,

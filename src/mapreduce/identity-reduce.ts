@@ -3,8 +3,8 @@ import type { Values } from "./engine/groups.ts";
 import type { EmitOutput } from "./job.ts";
 
 /**
- * Writes each record as it is, in the order of the keys (`IdentityReducer` in Hadoop). If keys and values are bytes and the output is binary, the engine
- * copies them without calling anything.
+ * Outputs every record unchanged, in key order, like Hadoop's `IdentityReducer`. If keys and values are bytes and the
+ * output is binary, the engine copies them without calling this function.
  */
 export function identityReduce<K, V>(_key: K, values: Values<V, K>, emit: EmitOutput): void {
   for (const value of values) emit(values.key, value);

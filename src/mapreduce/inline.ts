@@ -23,7 +23,7 @@ import { copyOf } from "./slice.ts";
 export type InlineInput<R> = string | Uint8Array | readonly R[];
 
 export interface InlineOptions<R> {
-  /** Text is read as the job reads its files; a list has the records themselves. */
+  /** A string is parsed with the job's input format. An array contains the records themselves. */
   readonly input?: InlineInput<R>;
   /** For a job with several inputs: one for each. */
   readonly inputs?: readonly InlineInput<R>[];
@@ -32,11 +32,11 @@ export interface InlineOptions<R> {
 }
 
 export interface InlineResult {
-  /** What the job wrote: key and value. */
+  /** The output records, as pairs of key and value. */
   readonly records: readonly (readonly [key: unknown, value: unknown])[];
-  /** The same as the files would have it. */
+  /** The output as it would be written to the files. */
   readonly text: string;
-  /** The same of the job's `outputs`, for those with records. */
+  /** The contents of each named output that has records. */
   readonly outputs: Readonly<Record<string, string>>;
   readonly counters: Counters;
   readonly badRecords: readonly BadRecord[];

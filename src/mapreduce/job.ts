@@ -1,6 +1,6 @@
 /**
- * What a user writes: `job({ input, map, reduce, … })`. A job is plain data and functions. It does nothing until something runs it: a test inside a
- * program, or the tasks of `althing job run`.
+ * Defines a job: `job({ input, map, reduce, … })`. A job is plain data and functions, which `run()` or
+ * `althing job run` executes.
  */
 import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
@@ -10,36 +10,37 @@ import type { Values } from "./engine/groups.ts";
 import type { Format } from "./formats/format.ts";
 import { type OutputFormat, text } from "./outputs.ts";
 
-/** Files, and what they contain. Without paths the files come from the command line. */
+/** A set of files and their format. Without paths, the files come from the command line. */
 export interface Input<R> {
   readonly format: Format<R>;
   readonly paths: readonly string[];
 }
 
 export interface TaskContext {
-  /** Adds to a counter of the job. Only attempts whose output counts are counted. */
+  /** Increments a counter of the job. Failed and duplicate attempts are not counted. */
   count(counter: string, by?: number): void;
   /** Writes a record to one of the job's `outputs`. */
   write(output: string, key: unknown, value?: unknown): void;
-  /** The path of one of the job's `sideFiles` on this machine, for `readFileSync`. */
+  /** Returns the local path of one of the job's `sideFiles`. */
   sideFile(name: string): string;
   /** From `--param name=value`, or `params` of `run`. */
   readonly params: Readonly<Record<string, string>>;
-  /** The same in each attempt of a task, and different between tasks: a key for effects outside of the job. */
+  /** An idempotency key for side effects: unique to the task, and the same in all its attempts. */
   readonly taskKey: string;
 }
 
 export interface MapContext extends TaskContext {
-  /** The file that is being read, and which of the job's inputs it belongs to. */
+  /** The file that is being read. */
   readonly path: string;
+  /** The index of the job's input that the file belongs to. */
   readonly input: number;
-  /** Where the record begins in its file. */
+  /** The byte offset of the record in its file. */
   readonly offset: number;
 }
 
 export type Emit<K, V> = (key: K, value: V) => void;
 
-/** Writes a record of the output: a key, and values beside it. */
+/** Writes an output record. */
 export type EmitOutput = (key: unknown, value?: unknown) => void;
 
 export type Combine<K, V> = ((values: Iterable<V>, key: K) => V) | Aggregate<V, V>;
@@ -52,32 +53,32 @@ export interface JobOptions<R, K, V> {
   /** Shown in messages and on the progress line. */
   readonly name?: string;
   readonly input: Input<R> | readonly Input<R>[];
-  /** How keys are written. Text by default. */
+  /** The codec for keys. Default `str`. */
   readonly key?: KeyCodec<K>;
-  /** How values are written. Numbers by default. */
+  /** The codec for values. Default `f64`. */
   readonly value?: Codec<V>;
-  /** For tuple keys: records whose keys begin with the same `groupBy` elements are one group, sorted by the rest. */
+  /** For a secondary sort: tuple keys with the same first `groupBy` elements form a group, sorted by the rest. */
   readonly groupBy?: number;
-  /** Is called for each record of the input. `emit` returns nothing: a map cannot wait for anything. */
+  /** Called for each input record. It must be synchronous. */
   map(record: R, emit: Emit<K, V>, context: MapContext): void;
-  /** Makes one value of several with the same key, before they are sent. An aggregate as `reduce` does that by itself. */
+  /** Merges values with the same key before the shuffle. An aggregate in `reduce` combines automatically. */
   readonly combine?: Combine<NoInfer<K>, NoInfer<V>>;
-  /** Is called for each group. Without it, what the maps emit is the output. */
+  /** Called for each group. Without it, the job is map-only. */
   readonly reduce?: Reduce<NoInfer<K>, V>;
   /**
-   * `hash` (default) spreads keys evenly. `sorted` makes the outputs sorted one after the other. A function chooses from 0 to count − 1; with `groupBy`
-   * it gets the elements that make a group.
+   * `hash` (the default) distributes keys evenly. `sorted` gives a total order across the output files. A function
+   * returns a partition from 0 to count − 1; with `groupBy` it receives the elements that identify the group.
    */
   readonly partition?: "hash" | "sorted" | ((key: K, count: number) => number);
-  /** The number of reduce tasks, and so of output files. By default it follows from the size of the input. */
+  /** The number of reduce tasks and output files, at most 10,000. By default it depends on the input size. */
   readonly partitions?: number;
   /** `text()` by default: key, TAB, value. */
   readonly output?: OutputFormat;
-  /** More outputs, each a folder of this name in that of `output`. Functions write to them with `context.write`. */
+  /** Additional outputs for `context.write`. Each is a subdirectory of the main output. */
   readonly outputs?: Readonly<Record<string, OutputFormat>>;
-  /** Files that the functions need besides their input, as names with paths. `context.sideFile` says where they are. */
+  /** Paths of files that are distributed to every task, by name. Open them through `context.sideFile`. */
   readonly sideFiles?: Readonly<Record<string, string>>;
-  /** So many records may fail. They go to the folder `_bad`, with the reason. By default the first one ends the job. */
+  /** The number of records that may fail. They are saved with their errors in the directory `_bad`. Default 0. */
   readonly badRecords?: { readonly max: number };
 }
 

@@ -6,9 +6,9 @@ import { Slice } from "./slice.ts";
 
 export interface OutputFormat {
   readonly type: "text" | "jsonl" | "csv" | "binary";
-  /** Where the result goes. Undefined: the command line says it. */
+  /** The output directory. Undefined if the command line names it. */
   readonly path: string | undefined;
-  /** The end of the names of its files. */
+  /** The extension of the output files. */
   readonly suffix: string;
   write(out: Arena, key: unknown, value: unknown): void;
   /** Whether `write` only puts bytes of keys and values one after the other. Then the engine may copy them itself. */
@@ -17,7 +17,7 @@ export interface OutputFormat {
 
 const encoder = new TextEncoder();
 
-/** One line a record: key, TAB, value. Elements of lists have a TAB between them, and other objects are written as JSON. */
+/** One line per record: key, TAB, value. Array elements are separated by TABs, and other objects become JSON. */
 export function text(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "text",
@@ -31,7 +31,7 @@ export function text(path?: string, ...extra: never[]): OutputFormat {
   };
 }
 
-/** One JSON object a line: `{"key":…,"value":…}`. With null as its key, a record is written as its value alone. */
+/** One JSON object per line: `{"key":…,"value":…}`. A record whose key is null is written as its value alone. */
 export function jsonl(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "jsonl",
@@ -44,7 +44,7 @@ export function jsonl(path?: string, ...extra: never[]): OutputFormat {
   };
 }
 
-/** One row a record (RFC 4180): the elements of the key, then those of the value. */
+/** One CSV row per record (RFC 4180): the elements of the key, then those of the value. */
 export function csv(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "csv",
@@ -62,7 +62,7 @@ export function csv(path?: string, ...extra: never[]): OutputFormat {
   };
 }
 
-/** Bytes as they are, those of the key and then those of the value, with nothing between or behind them. */
+/** The raw bytes of each key and value, without separators. */
 export function binary(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "binary",

@@ -12,7 +12,7 @@ export interface WordAction<V> {
   readonly takeWords?: (bytes: Uint8Array, from: number, to: number, value: V) => boolean;
 }
 
-/** The bytes `bytes[from, to)`. */
+/** A zero-copy view of `bytes[from, to)`. */
 export class Slice {
   bytes: Uint8Array;
   from: number;
@@ -28,12 +28,12 @@ export class Slice {
     return this.to - this.from;
   }
 
-  /** The same part of the same bytes. It stays when this object moves on. */
+  /** Returns another view of the same bytes, which is unaffected when this object is reused. */
   copy(): Slice {
     return new Slice(this.bytes, this.from, this.to);
   }
 
-  /** Makes it another part. */
+  /** Points this view at another range. */
   move(bytes: Uint8Array, from: number, to: number): this {
     this.bytes = bytes;
     this.from = from;
@@ -41,7 +41,7 @@ export class Slice {
     return this;
   }
 
-  /** The bytes from one offset to another, or to the end. */
+  /** Returns a view of a range of this slice. `to` defaults to the end. */
   part(from: number, to: number = this.length): Slice {
     return new Slice(this.bytes, this.from + from, this.from + to);
   }
@@ -74,7 +74,7 @@ export class Slice {
     }
   }
 
-  /** Field `index`, counted from 0, between separators. Empty if there are fewer. */
+  /** Returns the field with this index, counted from 0. It is empty if there are fewer fields. */
   field(index: number, separator = "\t"): Slice {
     const code = separator.charCodeAt(0);
     const { bytes, to } = this;
@@ -88,7 +88,7 @@ export class Slice {
     }
   }
 
-  /** The number that the text says, as `Number()` has it. */
+  /** Parses the bytes like `Number()`. */
   toNumber(): number {
     const { bytes, to } = this;
     let at = this.from;
@@ -114,7 +114,7 @@ export class Slice {
     return fromUtf8(this.bytes.subarray(this.from, this.to));
   }
 
-  /** In JSON it is the text, and not the whole page with its place. */
+  /** Serializes the contents as a string, not the underlying buffer. */
   toJSON(): string {
     return this.toString();
   }
@@ -127,7 +127,7 @@ export function copyOf(emitted: unknown): unknown {
   return Array.isArray(emitted) ? emitted.map(copyOf) : emitted;
 }
 
-/** For keys and values that are slices. A reduce gets a copy. */
+/** The codec for keys and values that are slices. `reduce` receives a copy. */
 export const slice: KeyCodec<Slice> = {
   isOrdered: true,
   write: (out, value, isLast) => {

@@ -27,7 +27,7 @@ export interface PeerOptions {
 
 export interface ReplicateOptions<Result, Query, Answer> {
   readonly id: number;
-  /** The node's own folder. One process at a time may use it. */
+  /** The data directory. Only one process at a time may use it. */
   readonly dir: string;
   /**
    * The initial members, this one included. The same list on each of them. Undefined: wait until a member adds this
@@ -39,7 +39,7 @@ export interface ReplicateOptions<Result, Query, Answer> {
   readonly machine: StateMachine<Result, Query, Answer>;
   /** This node is an acceptor, and `machine` is not used. Default: what `peers` says of it. */
   readonly acceptor?: boolean;
-  /** Nodes with another cluster name are refused. Default `althing`. */
+  /** Connections from nodes with a different cluster name are rejected. Default `althing`. */
   readonly cluster?: string;
   readonly limits?: Partial<Limits>;
   readonly timings?: Partial<Timings>;
@@ -59,7 +59,7 @@ export interface EngineChoice {
 /** A node of a cluster that replicates one state machine. */
 export class ReplicatedNode<Result, Query, Answer> {
   readonly group: ReplicatedGroup<Result, Query, Answer>;
-  /** Resolves with the reason if the node cannot go on, for example after a disk error. */
+  /** Resolves with the cause if the node cannot continue, for example after a disk error. */
   readonly failed: Promise<unknown>;
   readonly #close: () => Promise<void>;
 
@@ -80,15 +80,15 @@ export class ReplicatedNode<Result, Query, Answer> {
   }
 
   /**
-   * Adds a node as a learner. It becomes a voter by itself once it has caught up. With `acceptor`: as one without
-   * state.
+   * Adds a node as a learner, which is promoted to a voter once it has caught up. With `acceptor` it stores the log but
+   * no state. Fails with `AlthingError` MEMBERSHIP_REFUSED if the change is not allowed.
    */
   async addMember(peer: PeerOptions): Promise<void> {
     const member = newMember(peer, true);
     await this.group.changeMembers((members) => [...members, member]);
   }
 
-  /** Adds a node that follows the log and never votes: a replica for reading. */
+  /** Adds a read replica: a node that follows the log and never votes. */
   async addLearner(peer: PeerOptions): Promise<void> {
     const member = newMember(peer, false);
     await this.group.changeMembers((members) => [...members, member]);

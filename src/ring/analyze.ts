@@ -17,7 +17,7 @@ export interface AnalyzeOptions extends SpreadOptions {
   readonly keys?: number;
   /** The number of copies of a key. Default: as in the slot table, else 1. */
   readonly replicas?: number;
-  /** The earlier placement. If given, the result tells what has moved since. */
+  /** An earlier placement. If given, the result includes how many keys have moved. */
   readonly before?: Placement;
 }
 
@@ -27,7 +27,7 @@ export interface NodeAnalysis {
   readonly zone: string;
   /** The node's part of all copies, from 0 to 1. */
   readonly share: number;
-  /** The node's share divided by the share that its weight asks for. 1 is perfect. */
+  /** The node's share of the keys divided by its share of the weight. 1 is perfectly balanced. */
   readonly load: number;
 }
 

@@ -81,7 +81,7 @@ export class BoundedLoads implements Placement {
     return found; // never full: the capacities add up to more than all keys
   }
 
-  /** First the nodes with room, then the full ones. */
+  /** Visits the nodes with free capacity first, then the full ones. */
   walk(hash: number, visit: (node: number) => boolean): void {
     let ended = false;
     this.inner.walk(hash, (node) => (ended = this.#hasRoom(node) && visit(node)));

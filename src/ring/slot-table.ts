@@ -154,7 +154,7 @@ export class SlotTable implements Placement {
     return this.nextFor(applyChanges(this.nodes, changes));
   }
 
-  /** The same for a complete new list of nodes. */
+  /** Like `next`, for a complete new list of nodes. */
   nextFor(specs: readonly NodeSpec[]): SlotPlan {
     const nodes = checkNodes(specs);
     const { slots, replicas, minZones, seed } = this.#settings;

@@ -1,58 +1,60 @@
 /**
- * What a saga's function can ask for: the types of `ctx`.
- * Source  Garcia-Molina & Salem 1987 (Sagas): section 2 for compensation, section 5 for save-points, section 9 for parallel branches.
- *         The pivot, after which a saga only goes forward: Mehrotra et al. 1992.
+ * The types of `ctx`, the context of a saga function.
+ * Source  Garcia-Molina & Salem 1987 (Sagas): section 2 for compensation, section 5 for save-points, section 9 for
+ *         parallel branches. The pivot, after which a saga only goes forward: Mehrotra et al. 1992.
  */
 import type { DatabaseTransaction } from "../database/database-api.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
 
-/** One try of an action or of a compensation. */
+/** One attempt of an action or compensation. */
 export interface Attempt {
   /**
-   * The idempotency key: the same in all attempts of this step, another one for its compensation, and unique among all runs. Pass it to the service
-   * that you call, so that it does the work once although it may be asked twice.
+   * The idempotency key. It is the same in all attempts of this step, different for its compensation, and unique across
+   * runs. Pass it to the service that you call, so that the service can deduplicate requests.
    */
   readonly key: string;
-  /** From 1. After a crash the attempt under way is made again, under its old number. */
+  /** The number of this attempt, from 1. An attempt that a crash interrupted is repeated with the same number. */
   readonly number: number;
-  /** Aborted when the attempt has taken too long, or its result is not wanted any more. Pass it to `fetch`. */
+  /** Aborted when the attempt times out or its result is no longer needed. Pass it to `fetch`. */
   readonly signal: AbortSignal;
 }
 
+/** The retry policy of a step: exponential backoff, with jitter that shortens each delay by up to half. */
 export interface RetryOptions {
-  /** Attempts at most; after the last one the step throws `StepFailed`. Default: no limit. */
+  /** The maximum number of attempts. After the last one the step throws `StepFailed`. Default: no limit. */
   readonly maxAttempts?: number;
-  /** The pause after the first attempt. It doubles with each attempt, up to `maxDelayMs`. Default 100 and 30,000. */
+  /** The delay after the first attempt, in milliseconds. It doubles after each attempt. Default 100. */
   readonly initialDelayMs?: number;
+  /** The upper bound of the delay, in milliseconds. Default 30,000. */
   readonly maxDelayMs?: number;
 }
 
-/** What is known of the step that a compensation has to undo. */
+/** Describes the step that a compensation must undo. */
 export interface Undo<T, I> {
   /** The input of the saga. */
   readonly input: I;
-  /** The result of the step; undefined if it failed, or if nobody knows whether it happened. Undo it also then. */
+  /** The result of the step. Undefined if the step failed or its outcome is unknown; it must still be undone. */
   readonly output: T | undefined;
-  /** Why the saga is undone. */
+  /** The reason why the run is being compensated. */
   readonly reason: string;
 }
 
 export interface ForwardOptions {
   readonly retry?: Omit<RetryOptions, "maxAttempts">;
-  /** An attempt that takes longer counts as failed, and is made again. Default 60,000. */
+  /** The timeout of each attempt in milliseconds. An attempt that exceeds it is retried. Default 60,000. */
   readonly timeoutMs?: number;
 }
 
 export interface StepOptions<T, I> extends Omit<ForwardOptions, "retry"> {
   readonly retry?: RetryOptions;
   /**
-   * Undoes the step if the saga fails later on. It is called for each step that was started, in reverse order, and again until it succeeds. So it
-   * must also work if the step has not happened.
+   * Undoes the step if the saga fails later. Compensations run in reverse order for every step that started, and are
+   * retried until they succeed. A compensation must therefore also succeed if its step had no effect.
    */
   readonly compensate?: (attempt: Attempt, undo: Undo<T, I>) => unknown;
 }
 
-/** What `ctx.tx` needs of a connection of `pg`. */
+/** The part of a `pg` client that `ctx.tx` uses. */
 export interface SqlClient {
   query(
     text: string,
@@ -80,7 +82,7 @@ export type SqlDatabase = SqlPool | SqlHandle;
 /** The argument of the function that `ctx.tx` runs: the transaction's `sql`, or a connection of the pool. */
 export type SqlClientOf<D extends SqlDatabase> = D extends SqlPool ? ClientOf<D> : D;
 
-/** The pool's own type of a connection. `connect` of `pg` can also be called with a callback. */
+/** The client type of a pool. The `connect` method of `pg` also has an overload with a callback. */
 export type ClientOf<P extends SqlPool> = P["connect"] extends {
   (): Promise<infer C>;
   (callback: never): unknown;
@@ -89,14 +91,14 @@ export type ClientOf<P extends SqlPool> = P["connect"] extends {
   : Awaited<ReturnType<P["connect"]>>;
 
 export interface SqlStepOptions<T, I, C> extends Omit<StepOptions<T, I>, "compensate"> {
-  /** Undoes the work, in a transaction too. It takes effect once, and is called only if the work has happened: its result is known. */
+  /** Undoes the work in a transaction that takes effect exactly once. It runs only if the work has committed. */
   readonly compensate?: (client: C, undo: Undo<T, I> & { readonly output: T }) => unknown;
 }
 
 export interface TxStepOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
   /**
-   * Undoes the work. Its writes through `tx` take effect exactly once. It is called only if the work has committed, so
-   * `output` is always the result. Like the work, it may run several times.
+   * Undoes the work. Its writes through `tx` take effect exactly once. It runs only if the work has committed, so
+   * `output` is always the result. Like the work, it may be retried.
    */
   readonly compensate?: (
     attempt: Attempt & { readonly tx: DatabaseTransaction<JsonCompatible> },
@@ -110,25 +112,26 @@ export interface HttpOptions<T, I> extends Omit<StepOptions<T, I>, "compensate">
   /** Sent as JSON. */
   readonly body?: JsonCompatible;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Where the service undoes it. It gets the same body, or what the function returns. */
+  /** The URL that undoes the step, which receives the same body; or a function that returns the URL and body. */
   readonly compensate?: string | ((undo: Undo<T, I>) => { readonly url: string; readonly body?: JsonCompatible });
 }
 
 export interface LockOptions {
-  /** After this time the saga fails with `SagaAbort`. Default: it waits without end. */
+  /** The time in milliseconds after which the call throws `SagaAbort`. Default: no limit. */
   readonly timeoutMs?: number;
 }
 
 export interface ApprovalOptions {
-  /** After this time nobody has approved it. Default: no limit. */
+  /** The time in milliseconds after which the call returns with `timedOut`. Default: no limit. */
   readonly timeoutMs?: number;
-  /** For whom it may concern: `althing saga show` prints it. */
+  /** The prompt for the approver, which `althing saga show` prints. */
   readonly question?: string;
 }
 
 export interface Approval {
+  /** True if the request was approved. */
   readonly ok: boolean;
-  /** Nobody has answered in time. */
+  /** True if no decision arrived within `timeoutMs`. */
   readonly timedOut: boolean;
   readonly by: string | undefined;
   readonly note: string | undefined;
@@ -137,59 +140,62 @@ export interface Approval {
 export type Action<T> = (attempt: Attempt) => T | Promise<T>;
 
 export interface SignalOptions {
-  /** After this time the signal is `undefined`. Default: no limit. */
+  /** The time in milliseconds after which the call returns undefined. Default: no limit. */
   readonly timeoutMs?: number;
 }
 
-/** Named branches, which run at the same time. Each gets a context of its own: use it instead of the outer one. */
+/** Named branches that run concurrently. Each must use the context that it receives, not the outer one. */
 export type Branches<C> = Readonly<Record<string, (ctx: C) => Promise<unknown>>>;
 export type BranchResults<B extends Branches<never>> = { readonly [K in keyof B]: Awaited<ReturnType<B[K]>> };
-/** Which branch was first, and its result. */
+/** The name and result of the winning branch. */
 export type First<B extends Branches<never>> = {
   readonly [K in keyof B & string]: { readonly branch: K; readonly value: Awaited<ReturnType<B[K]>> };
 }[keyof B & string];
 
 export interface MapOptions {
-  /** How many items are worked on at the same time. Default 16. */
+  /** The maximum number of items that are processed concurrently. Default 16. */
   readonly concurrency?: number;
 }
 
-/** What a saga can do at any time. */
+/** The operations that are available both before and after the pivot. */
 export interface CommonContext {
   /** The id of the run. */
   readonly run: string;
-  /** Waits, also over crashes and restarts. */
+  /** A durable timer: waits for `ms` milliseconds, across crashes and restarts. */
   sleep(ms: number): Promise<void>;
   /**
-   * Waits for a signal that somebody sends to this run. The type is the caller's claim. A signal that came before is there at once; each is
-   * received once.
+   * Waits for a signal that is sent with `run.signal`. Signals are buffered, and each is delivered once. `T` is an
+   * unchecked assertion by the caller.
    */
   signal<T>(name: string): Promise<T>;
   signal<T>(name: string, options: SignalOptions): Promise<T | undefined>;
-  /** Waits until a person has decided: by `run.approve(name)`, `run.reject(name)`, or `althing saga approve`. */
+  /** Waits for `run.approve(name)`, `run.reject(name)` or `althing saga approve`. */
   approve(name: string, options?: ApprovalOptions): Promise<Approval>;
   /**
-   * For a program that is changed while runs exist. True, unless the run had already come further than this place before the change: then it must
-   * go the old way. The answer stays the same for the whole run.
+   * Guards a change to a saga that has running instances. Returns true unless the run had already passed this point
+   * before the change, in which case it must follow the old code path. The result is fixed for the whole run.
    */
   patched(id: string): boolean;
-  /** Milliseconds since 1970, the same in each replay. */
+  /** Returns the time in milliseconds since the Unix epoch. A replay returns the same value. */
   now(): number;
-  /** A random number in [0, 1), the same in each replay. */
+  /** Returns a random number in [0, 1). A replay returns the same value. */
   random(): number;
-  /** A random UUID, the same in each replay. */
+  /** Returns a random UUID. A replay returns the same value. */
   uuid(): string;
 }
 
 export interface SagaContext<I = unknown> extends CommonContext {
   /**
-   * Does something that has an effect. The result is durable before the next step begins, and after a crash it is not done again. It is
-   * repeated if it throws anything but `SagaAbort`. A result is plain data: JSON values, `Date`, `bigint` and bytes.
+   * Executes an action with side effects at least once. Its result is durable before the next step starts, and a replay
+   * returns that result without executing the action. The action is retried if it throws anything other than
+   * `SagaAbort`. Results may contain JSON values, `Date`, `bigint` and byte arrays.
+   *
+   * Throws `SagaAbort`, `StepFailed` after `retry.maxAttempts`, or `Cancelled`. Invalid options park the run.
    */
   step<T>(name: string, action: Action<T>, options?: StepOptions<T, I>): Promise<T>;
   /**
-   * A step in the cluster's own database: its writes and the record that it happened are one transaction, so it happens exactly once. `work` may run
-   * several times, as with `db.transaction`.
+   * Executes a transaction on the cluster's database exactly once: its writes and its journal record commit together.
+   * `work` may be retried, as with `db.transaction`.
    */
   tx<T>(
     name: string,
@@ -208,43 +214,43 @@ export interface SagaContext<I = unknown> extends CommonContext {
     options?: SqlStepOptions<T, I, SqlClientOf<D>>,
   ): Promise<T>;
   /**
-   * A step that a service does over HTTP: `ctx.http("charge", "https://bank.example/charge", { body, compensate: "https://bank.example/refund" })`. It
-   * gets an idempotency key, and a signature if the engine has a secret for it. The result is its answer. The guide says what each answer means. The
-   * type is the caller's claim.
+   * Calls an HTTP service as a step, and returns the response body. The request has an idempotency key, and is signed
+   * if the engine has a secret for its origin. Status 409 throws `SagaAbort`, and other failures are retried;
+   * `docs/guide/sagas.md` lists all statuses. `T` is an unchecked assertion by the caller.
    */
   http<T>(name: string, url: string, options?: HttpOptions<T, I>): Promise<T>;
   /**
-   * Waits until no other run has this lock, in order of arrival. The run keeps it until it has ended, its compensation included, and shares it with its
-   * children. If two runs wait for each other, one of them is aborted.
+   * Acquires a named lock, in FIFO order. The run holds it until it has ended, including its compensation, and shares
+   * it with its child runs. In a deadlock, the call throws `SagaAbort` in one of the runs.
    */
   lock(name: string, options?: LockOptions): Promise<void>;
   /**
-   * Begins the function anew with this input, as if it was started now, and forgets what came before: nothing of it is replayed or compensated. For sagas
-   * that go on for ever. Write `return ctx.checkpoint(next)`.
+   * Restarts the saga function with a new input and discards the history, so earlier steps are no longer replayed or
+   * compensated. Use it in workflows that never end, as `return ctx.checkpoint(next)`.
    */
   checkpoint(input: I): Promise<never>;
   /**
-   * Runs another saga and waits for its end. If it is aborted, so is this step. It has a journal of its own, and may run in another process. If this
-   * one is cancelled meanwhile, so is the other.
+   * Runs a child saga and returns its result. Throws `SagaAbort` if the child aborts. The child has its own journal and
+   * may execute in another process. Cancelling this run also cancels the child.
    */
   child<J, O>(name: string, saga: Saga<J, O>, input: J, options?: Pick<StepOptions<O, I>, "compensate">): Promise<O>;
-  /** All results, by branch. If one fails, the others are cancelled, and its error is thrown. */
+  /** Runs branches concurrently and returns their results by name. If one fails, cancels the others and rethrows. */
   all<B extends Branches<SagaContext<I>>>(branches: B): Promise<BranchResults<B>>;
-  /** The first branch that succeeds. The others are cancelled, and what they have done is compensated. */
+  /** Returns the first branch that succeeds. The others are cancelled and compensated. */
   any<B extends Branches<SagaContext<I>>>(branches: B): Promise<First<B>>;
-  /** The first branch that ends. If it fails, its error is thrown. The others are cancelled and compensated. */
+  /** Returns the first branch that ends, or throws its error. The others are cancelled and compensated. */
   race<B extends Branches<SagaContext<I>>>(branches: B): Promise<First<B>>;
-  /** Like `all`, for each item of a list. */
+  /** Like `all`, with one branch for each item. The results are in the order of the items. */
   map<T, R>(
     items: readonly T[],
     work: (ctx: SagaContext<I>, item: T, index: number) => Promise<R>,
     options?: MapOptions,
   ): Promise<readonly R[]>;
-  /** A save-point: if `work` throws, the steps in it are compensated before the error is thrown on. */
+  /** A savepoint: if `work` throws, its steps are compensated before the error is rethrown. */
   scope<R>(name: string, work: (ctx: SagaContext<I>) => Promise<R>): Promise<R>;
   /**
-   * The step after which there is no way back, for example the payment. If it succeeds, nothing before it is compensated any more: go on with the
-   * context that it returns, which has no compensations. It belongs to the whole saga, not into a branch or a scope.
+   * Executes the step that is the point of no return, such as a payout. After it succeeds, earlier steps are never
+   * compensated. Continue with the returned context, which has no compensations. Not allowed in a branch or scope.
    */
   pivot<T>(
     name: string,
@@ -253,7 +259,7 @@ export interface SagaContext<I = unknown> extends CommonContext {
   ): Promise<ForwardContext<T>>;
 }
 
-/** After the pivot. Steps are repeated until they succeed. */
+/** The context after the pivot. Its steps are retried until they succeed. */
 export interface ForwardContext<P = unknown> extends CommonContext {
   /** The result of the pivot. */
   readonly output: P;
@@ -282,7 +288,7 @@ export interface ForwardContext<P = unknown> extends CommonContext {
   ): Promise<readonly R[]>;
 }
 
-/** What libraries such as valibot, zod and arktype implement (standardschema.dev, version 1). */
+/** The interface that valibot, zod and arktype implement (standardschema.dev, version 1). */
 export interface StandardSchema<T> {
   readonly "~standard": {
     readonly version: 1;

@@ -8,8 +8,7 @@ import { AlthingError } from "../base/errors.ts";
 import { type JsonCompatible, jsonText } from "../database/value-codec.ts";
 
 /**
- * The business says no: "the card was declined". It is never retried. If the saga does not catch it, everything that was done is
- * compensated.
+ * A business failure, such as a declined card. It is never retried. Unless the saga catches it, the run is compensated.
  *
  * ```ts
  * if (!answer.ok) throw new SagaAbort("the card was declined", { code: answer.code });
@@ -25,10 +24,7 @@ export class SagaAbort extends Error {
   }
 }
 
-/**
- * It cannot be done yet, and nobody is to blame: "the warehouse opens at eight". The step is tried again after `afterMs`, however often, and such
- * attempts do not count against `retry.maxAttempts`.
- */
+/** Retries the step after `afterMs` milliseconds. Such attempts do not count against `retry.maxAttempts`. */
 export class RetryLater extends Error {
   readonly afterMs: number;
 
@@ -39,10 +35,10 @@ export class RetryLater extends Error {
   }
 }
 
-/** A step has done what no other attempt can repair: the program must be changed. */
+/** A programming error in a step. No retry can fix it, so the run is parked. */
 export class Mistake extends Error {}
 
-/** A step has failed as often as its `retry.maxAttempts` allows. If the saga does not catch it, it is compensated. */
+/** A step has exhausted its `retry.maxAttempts`. Unless the saga catches this error, the run is compensated. */
 export class StepFailed extends Error {
   constructor(message: string) {
     super(message);
@@ -50,7 +46,7 @@ export class StepFailed extends Error {
   }
 }
 
-/** The branch or the whole run was cancelled. It goes through your `finally` blocks; do not go on after it. */
+/** The branch or run was cancelled. Your `finally` blocks run; do not catch this error and continue. */
 export class Cancelled extends Error {
   constructor(message: string) {
     super(message);

@@ -48,9 +48,9 @@ export interface RunState {
   readonly status: RunStatus;
   /** The result of a completed run, or the failure of an aborted one. */
   readonly data: JsonValue;
-  /** Why it is parked, stuck or undone. */
+  /** The reason why the run is parked, stuck or being compensated. */
   readonly note: string | undefined;
-  /** The worker that owns the run; "": nobody. */
+  /** The worker that owns the run, or "" if there is none. */
   readonly owner: string;
   /** Workers that crashed while they owned the run, since its last status change. Absent: 0. */
   readonly crashes?: number | undefined;

@@ -10,13 +10,13 @@ import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";
 
 export interface SagaOptions<I> {
   /**
-   * Raise it when the function asks for other steps, or for the same ones in another order. A run goes on with the version that it began
-   * with, as long as a process has registered it. Default 1.
+   * Increment this when the function requests different steps, or the same steps in a different order. A run keeps the
+   * version that it started with, so that version must stay registered. Default 1.
    */
   readonly version?: number;
-  /** Checks the input when a run starts. */
+  /** Validates the input when a run starts. */
   readonly input?: StandardSchema<I>;
-  /** A run that takes longer is cancelled and compensated, unless it has passed its pivot. Default: none. */
+  /** The time in milliseconds after which a run is cancelled, unless it has passed its pivot. Default: none. */
   readonly deadlineMs?: number;
 }
 
@@ -30,17 +30,18 @@ const VERSION_MAX = 2 ** 31 - 1;
 const options = ["version", "input", "deadlineMs"] as const satisfies readonly (keyof SagaOptions<unknown>)[];
 
 /**
+ * Defines a durable workflow. After a crash the function is replayed from the beginning, and completed steps return
+ * their recorded results. Put side effects and anything nondeterministic in a step.
+ *
+ * A list of steps may be given instead of a function. They run in order, and the result contains their results by name.
+ * Throws `AlthingError` REQUEST_INVALID for an invalid name or option.
+ *
  * ```ts
  * const order = saga("order", async (ctx, order: Order) => {
  *   await ctx.step("pay", (attempt) => pay(order, attempt.key), { compensate: (attempt) => refund(attempt.key) });
  *   await ctx.step("ship", (attempt) => ship(order, attempt.key));
  * });
  * ```
- *
- * The function may run several times: after a crash it runs again from its beginning, and the steps that were done return their recorded
- * results at once. So everything that has an effect, or that may turn out differently, belongs in a step.
- *
- * A list of steps instead of the function: they run one after the other, and the result has all of theirs, by name.
  */
 export function saga<I, O>(name: string, run: SagaFunction<I, O>): Saga<I, O>;
 export function saga<I, O>(name: string, options: SagaOptions<I>, run: SagaFunction<I, O>): Saga<I, O>;

@@ -1,19 +1,21 @@
-/** A run's journal for people: one row for each operation, with what became of it and what it waits for. */
+/** Summarizes a run's journal for display: one row for each operation, with its outcome. */
 import type { RecordedEntry } from "./entry.ts";
 
 export interface TimelineRow {
   readonly path: string;
   readonly type: "step" | "sleep" | "signal";
+  /** All times are in milliseconds since the Unix epoch. */
   readonly startedMs: number;
-  /** undefined: it is under way, or waits. */
+  /** Undefined while the operation is running or waiting. */
   readonly endedMs: number | undefined;
   readonly state: "open" | "done" | "failed" | "cancelled";
-  /** Attempts that have failed. */
+  /** The number of failed attempts. */
   readonly failures: number;
-  /** The last error of the step or of its compensation, or the time until which a sleep or a signal waits. */
+  /** The last error of the step or its compensation, or the question of an approval. */
   readonly reason: string | undefined;
+  /** The time of the next attempt, or at which a timer or a wait for a signal ends. */
   readonly untilMs: number | undefined;
-  /** `none`: the step has no compensation. `owed`: it will be undone if the run is. */
+  /** The state of the compensation. `none`: the step has none. `owed`: it will run if the run is compensated. */
   readonly undo: "none" | "owed" | "failing" | "done" | "skipped";
 }
 

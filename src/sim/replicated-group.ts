@@ -33,7 +33,7 @@ export interface ReplicatedGroupOptions<Result, Query, Answer> {
   /** Default: small ones, so that even a short run contains checkpoints, trimmed logs and snapshots. */
   readonly limits?: Partial<Limits>;
   readonly timings?: Partial<Timings>;
-  /** Makes the core of a node instead of the engine's own, for example with other quorums or with somebody who watches it. */
+  /** Replaces a node's consensus core, for example to use other quorums or to instrument it. */
   readonly core?: (node: number) => CoreFactory;
 }
 

@@ -16,7 +16,7 @@ export type CallResult<T> =
   | { readonly type: "error"; readonly error: unknown }
   /** The call certainly never reached the node's code. */
   | { readonly type: "refused" }
-  /** The call was sent, but no answer came: the node died, or the timeout passed. */
+  /** The request was sent but no response arrived, because the node died or the timeout expired. */
   | { readonly type: "unknown"; readonly why: "died" | "timeout" };
 
 export interface ClientOptions {
@@ -92,9 +92,8 @@ export class SimClient<TNode extends SimNode> {
   }
 
   /**
-   * Runs `run` on a node, inside that node's process. It waits while the process is paused, and is lost if the process
-   * dies. The request and its answer each travel for a moment. `timeoutMs` is virtual time; `what` names the call in a
-   * trace.
+   * Runs `run` inside a node's process. The call waits while the process is paused, and is lost if it dies. The request
+   * and the response each have a network delay. `timeoutMs` is virtual time, and `what` names the call in a trace.
    */
   call<T>(
     node: number,

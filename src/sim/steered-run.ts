@@ -26,7 +26,7 @@ import { simKernels } from "./sim-kernels.ts";
 import { SimProcess } from "./sim-process.ts";
 import { EventKind, type SimHost, World } from "./world.ts";
 
-/** What can be done to a running cluster. A link is both directions between two nodes. */
+/** A command to a running cluster. A link comprises both directions between two nodes. */
 export type Order =
   /** The machine loses its power. It stays off until `start`. */
   | { readonly type: "stop" | "start"; readonly node: number }
@@ -35,7 +35,7 @@ export type Order =
   | { readonly type: "cut" | "heal"; readonly a: number; readonly b: number }
   /** Cuts or heals all links of a node. */
   | { readonly type: "isolate" | "rejoin"; readonly node: number }
-  /** What is sent on this link from now on arrives after `forMs` at the earliest. */
+  /** Delays later messages on this link by at least `forMs`. */
   | { readonly type: "hold"; readonly a: number; readonly b: number; readonly forMs: number }
   | { readonly type: "lose"; readonly packet: number }
   /** A request that the plan understands. */
@@ -56,7 +56,7 @@ export interface SteeredPlan<TNode extends SimNode> {
   readonly kernels?: Kernels;
   /** A client that runs from the start: it fills the cluster with data, for example. */
   readonly client?: (client: SimClient<TNode>) => Promise<void>;
-  /** Does what an order asks for. Called with a client of its own. */
+  /** Handles an `ask` command, with a client of its own. */
   readonly ask?: (client: SimClient<TNode>, what: string) => Promise<void>;
   /** The frames that an order may lose. Default: none. */
   readonly mayLose?: (frame: Uint8Array) => boolean;
@@ -184,7 +184,7 @@ export class SteeredRun<TNode extends SimNode> {
     return this.#network.topology.isCut(from, to);
   }
 
-  /** What is on its way between nodes. */
+  /** Returns the packets that are in flight between nodes. */
   packets(): readonly Packet[] {
     return this.#network.packets();
   }

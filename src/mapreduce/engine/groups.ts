@@ -7,7 +7,7 @@ import { type Codec, type KeyCodec, prefixEnd } from "../codecs.ts";
 import { copyRange, Cursor } from "./arena.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
-/** The values of a group, in the order of their keys. They can be gone through once. */
+/** The values of a group, in key order. They can be iterated only once. */
 export interface Values<V, K = unknown> extends Iterable<V> {
   /** The whole key of the latest value. It changes within a group if the job has `groupBy`. */
   readonly key: K;

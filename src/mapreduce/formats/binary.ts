@@ -11,7 +11,7 @@ export interface WholeFile {
   readonly bytes: Uint8Array;
 }
 
-/** One record a file. It must fit into memory. */
+/** One record for each file, which must fit in memory. */
 export function files(paths: string | readonly string[] = [], ...extra: never[]): Input<WholeFile> {
   return { format: wholeFiles, paths: inputPaths("files", paths, extra) };
 }
@@ -39,12 +39,12 @@ const wholeFiles: Format<WholeFile> = {
   },
 };
 
-/** Records of `size` bytes each. What a map gets is valid until it returns: keep a copy if you need one. */
+/** Records of `size` bytes. A record is valid only until `map` returns; copy it to retain it. */
 export function fixed(size: number, paths: string | readonly string[] = [], ...extra: never[]): Input<Uint8Array> {
   return input(size, inputPaths("fixed", paths, extra), (bytes, from, to) => bytes.subarray(from, to));
 }
 
-/** The same as slices, which are faster: `record.part(0, 10)` costs a tenth of `subarray`. */
+/** Like `fixed`, but with slices: `record.part(0, 10)` costs a tenth of `subarray`. */
 export function byteRecords(size: number, paths: string | readonly string[] = [], ...extra: never[]): Input<Slice> {
   const record = new Slice();
   return input(size, inputPaths("byteRecords", paths, extra), (bytes, from, to) => record.move(bytes, from, to));

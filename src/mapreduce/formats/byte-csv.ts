@@ -24,7 +24,7 @@ const SHOWN_BYTES = 1_000;
 
 /** A row. It and its fields are valid until the map returns. */
 export interface ByteRow {
-  /** The field of a column, without quotes. By its number if the file has no row of names. */
+  /** Returns a field without its quotes, by column name, or by index if the file has no header. */
   field(column: string | number): Slice;
 }
 

@@ -15,7 +15,7 @@ const RETURN = 13;
 /** For `marks`. */
 const NEWLINES = NEWLINE * 0x01_01_01;
 
-/** One slice a line, without its end. Text is not checked: it may be no UTF-8. */
+/** One slice for each line, without its terminator. The bytes are not validated as UTF-8. */
 export function byteLines(paths: string | readonly string[] = [], ...extra: never[]): Input<Slice> {
   return { format, paths: inputPaths("byteLines", paths, extra) };
 }

@@ -15,7 +15,7 @@ import { LineReader } from "./lines.ts";
 import { RowStarts } from "./quoted-rows.ts";
 
 export interface CsvOptions {
-  /** Whether the first row names the columns. Then a record is an object, otherwise a list. */
+  /** Whether the first row names the columns. If so, a record is an object, and otherwise an array. */
   readonly header?: boolean;
   /** One character, a comma by default. */
   readonly separator?: string;

@@ -4,7 +4,7 @@ import { inputPaths } from "../paths.ts";
 import type { Format } from "./format.ts";
 import { LineReader } from "./lines.ts";
 
-/** `T` is what the caller knows of the values. Nothing checks it: a map that meets something else throws, and the record is a bad one. */
+/** One JSON value for each line. `T` is an unchecked assertion by the caller. */
 export function jsonl<T = unknown>(paths: string | readonly string[] = [], ...extra: never[]): Input<T> {
   return { format: format as Format<T>, paths: inputPaths("jsonl", paths, extra) };
 }

@@ -116,7 +116,7 @@ const shown = (line: Uint8Array): string => String.fromCharCode(...line.subarray
 
 const none: readonly string[] = [];
 
-/** The words of a line: letters, digits and underscores, also those of other languages than English. */
+/** Splits a line into words: runs of Unicode letters, digits and underscores. */
 export function words(line: string): readonly string[] {
   return textWords().find(line) ?? line.match(/[^\0-\x7f]/.test(line) ? /[\p{L}\p{N}\p{M}_]+/gu : /\w+/g) ?? none;
 }

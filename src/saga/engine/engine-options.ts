@@ -1,4 +1,4 @@
-/** What an engine needs and what can be set. */
+/** The ports, settings and events of an engine. */
 
 import type { Calendar } from "../../ports/calendar.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -9,10 +9,10 @@ import type { RunStatus } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
 import type { AnySaga } from "../saga.ts";
 
-/** What somebody may want to hear of. A run that needs a person is told once, by the process that owns it. */
+/** Events for logging and alerting. The worker that owns a parked or stuck run reports it once. */
 export type SagaEvent =
   | { readonly type: "run-parked" | "run-stuck"; readonly run: string; readonly saga: string; readonly reason: string }
-  /** `reason`: of an aborted run. */
+  /** `reason` is set if the run was aborted. */
   | {
       readonly type: "run-ended";
       readonly run: string;
@@ -20,47 +20,47 @@ export type SagaEvent =
       readonly status: RunStatus;
       readonly reason: string | undefined;
     }
-  /** No process executes the run, because none has registered its version, or has room. One run is named for all of that version. */
+  /** No worker has registered the run's version or has capacity for it. Emitted for one run of each version. */
   | { readonly type: "run-unserved"; readonly run: string; readonly saga: string; readonly reason: string }
-  /** A schedule could not start this run, and goes on with its next time. */
+  /** A schedule could not start this run, and continues with its next occurrence. */
   | { readonly type: "schedule-failed"; readonly run: string; readonly saga: string; readonly reason: string }
-  /** This process was silent for too long. Others go on with its runs; it begins anew. */
+  /** This worker missed its heartbeats. Other workers take over its runs, and it rejoins as a new worker. */
   | { readonly type: "worker-ended"; readonly runs: number }
-  /** This process has as many runs as `maxRuns` allows. It takes no others until some of them have ended. */
+  /** This worker has reached `maxRuns`, and accepts no more runs until some have ended. */
   | { readonly type: "worker-full"; readonly runs: number }
-  /** Another process is silent, and its runs are taken over. */
+  /** Another worker missed its heartbeats, and its runs are being taken over. */
   | { readonly type: "worker-lost"; readonly worker: string }
-  /** The thread that sends heartbeats while a step blocks the event loop has failed. Such a step now loses its run after three seconds. */
+  /** The heartbeat thread has failed. A step that blocks the event loop now loses its run after three seconds. */
   | { readonly type: "heartbeat-thread-failed"; readonly error: unknown }
   /** A row of the journal cannot be read, and was skipped. Corrupt entries and signals park their run instead. */
   | { readonly type: "journal-corrupt"; readonly message: string }
   | { readonly type: "journal-failed"; readonly operation: string; readonly error: unknown };
 
 export interface StartRunOptions {
-  /** Starting twice under one id gives the same run. Default: a random id. */
+  /** Makes the start idempotent: the same id returns the same run. At most 128 characters. Default: a random id. */
   readonly id?: string;
-  /** It begins when it is its turn there. Some process must serve the queue: `openEngine(…, { queues })`. */
+  /** The queue in which the run waits. A worker must declare it in `openEngine(…, { queues })`. */
   readonly queue?: string;
 }
 
 export interface QueueOptions {
-  /** Runs at a time. Default: no limit. */
+  /** The maximum number of concurrent runs, across all workers. Default: no limit. */
   readonly concurrency?: number;
-  /** Runs that begin in a period. Default: no limit. */
+  /** At most `count` runs start in any period of `perMs` milliseconds. Default: no limit. */
   readonly rate?: { readonly count: number; readonly perMs: number };
 }
 
 export interface Schedule {
-  /** The ids of its runs begin with it: `report@2026-12-24T08:00:00Z`. */
+  /** The prefix of the run ids, as in `report@2026-12-24T08:00:00Z`. */
   readonly id: string;
-  /** As in cron: minute, hour, day of the month, month, day of the week. With a sixth field, the first one is the second. */
+  /** A cron expression: minute, hour, day of month, month, day of week. An optional leading field is the second. */
   readonly cron: string;
-  /** As in `Atlantic/Reykjavik`. Default `UTC`. */
+  /** An IANA time zone such as `Atlantic/Reykjavik`. Default `UTC`. */
   readonly timeZone?: string;
   readonly saga: AnySaga;
   readonly input?: unknown;
   readonly queue?: string;
-  /** How long ago a time may be that was missed and is made up for. Default 60,000: as long as a restart takes. */
+  /** A missed occurrence still starts if it is at most this many milliseconds old. Default 60,000. */
   readonly catchupWindowMs?: number;
 }
 
@@ -87,18 +87,19 @@ export interface EnginePorts {
 }
 
 export interface EngineSettings {
-  /** Sagas that this process executes. With none it can still start runs, look at them and signal them. */
+  /** The sagas that this process executes. Without any, it can still start, inspect and signal runs. */
   readonly sagas: readonly AnySaga[];
-  /** Runs in memory at the same time. More of them wait in the journal. Default 10,000. */
+  /** The maximum number of runs in memory. Further runs wait in the journal. Default 10,000. */
   readonly maxRuns: number;
-  /** How long ended runs are kept. Default a week. */
+  /** How long ended runs are retained, in milliseconds. Default: one week. */
   readonly retentionMs: number;
   /** How long `close()` waits for the attempts in flight, before it aborts them. Default 10,000. */
   readonly shutdownTimeoutMs?: number;
+  /** Receives events. By default, those that need an operator are emitted as process warnings. */
   readonly onEvent: (event: SagaEvent) => void;
-  /** Queues that this process serves, by name. Their limits count for all processes together, and must be the same in all. */
+  /** The queues that this process serves, by name. All workers must declare the same limits for a queue. */
   readonly queues?: Readonly<Record<string, QueueOptions>>;
-  /** Runs that begin by the calendar, in whichever process. */
+  /** Cron schedules. Each occurrence starts one run, regardless of how many workers declare the schedule. */
   readonly schedules?: readonly Schedule[];
   /** An attempt begins, or has ended and is not recorded yet. For tests, which let the process die there. */
   readonly onAttempt?: (at: "begin" | "end") => void;

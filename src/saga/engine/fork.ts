@@ -13,9 +13,9 @@ import { hasEnded, unknownRunError } from "../journals/journal-rules.ts";
 import { batchSizes } from "./engine-options.ts";
 
 export interface ForkOptions {
-  /** The first step that is done anew, as `timeline()` has it. Default: the first one that failed or was undone. */
+  /** The path of the first step to execute again. Default: the first step that failed or was compensated. */
   readonly before?: string;
-  /** Of the new run. Default: a random id. */
+  /** The id of the new run. Default: a random id. */
   readonly id?: string;
 }
 

@@ -44,6 +44,7 @@ export interface ApprovalDecision {
 
 const answerOptions = ["by", "note"] as const satisfies readonly (keyof ApprovalDecision)[];
 
+/** A handle for one execution of a saga, which may execute in any process. */
 export class Run<O = unknown> {
   readonly id: string;
   readonly #access: RunAccess;
@@ -58,8 +59,9 @@ export class Run<O = unknown> {
   }
 
   /**
-   * The result of the saga. Fails with AlthingError SAGA_ABORTED when it failed and everything was compensated, SAGA_PARKED when it waits for a
-   * person or no process has had its version for a minute, NOT_FOUND.
+   * Waits for the result of the saga. Fails with `AlthingError` SAGA_ABORTED if the run failed and was compensated,
+   * SAGA_PARKED if it needs an operator or no worker has registered its version for a minute, or NOT_FOUND. `timeoutMs`
+   * and `signal` end only the wait, with TIMEOUT and ABORTED.
    */
   async result(options?: CallerOptions): Promise<O> {
     checkKnownOptions("wait for the result", options, callerOptions);
@@ -104,8 +106,8 @@ export class Run<O = unknown> {
   }
 
   /**
-   * Sends a signal to the saga. It is durable when this resolves, and is received once. The same `id` twice is one signal. Fails with
-   * AlthingError NOT_FOUND, or CONFLICT if the run has ended.
+   * Sends a signal, which is durable when this resolves and is delivered once. Signals with the same `id` are
+   * deduplicated. Fails with `AlthingError` NOT_FOUND, REQUEST_TOO_LARGE, or CONFLICT if the run has ended.
    */
   async signal(name: string, data?: JsonCompatible, options: { readonly id?: string } = {}): Promise<void> {
     checkName("send a signal", name);
@@ -117,21 +119,21 @@ export class Run<O = unknown> {
     await this.#send("signal", name, encodePayload(data), options.id);
   }
 
-  /** Says yes to `ctx.approve(name)`. Fails as `signal` does. */
+  /** Approves the request of `ctx.approve(name)`. Fails like `signal`. */
   async approve(name: string, answer: ApprovalDecision = {}): Promise<void> {
     checkKnownOptions(`approve ${name}`, answer, answerOptions);
     await this.signal(name, { ...answer, ok: true });
   }
 
-  /** Says no to `ctx.approve(name)`. */
+  /** Rejects the request of `ctx.approve(name)`. Fails like `signal`. */
   async reject(name: string, answer: ApprovalDecision = {}): Promise<void> {
     checkKnownOptions(`reject ${name}`, answer, answerOptions);
     await this.signal(name, { ...answer, ok: false });
   }
 
   /**
-   * Has the run compensated, unless it has passed its pivot. An attempt under way ends first. A run that is parked, paused or queued goes on for that. Fails as
-   * `signal` does.
+   * Cancels and compensates the run, unless it has passed its pivot. A running attempt ends first. A parked, paused or
+   * queued run is resumed for the compensation. Fails like `signal`.
    */
   async cancel(reason = "it was cancelled"): Promise<void> {
     await this.#send("cancel", cut(reason), undefined, undefined);
@@ -141,14 +143,14 @@ export class Run<O = unknown> {
     this.#access.changed(this.id);
   }
 
-  /** Stops the run until somebody resumes it. What an attempt under way does is done again then. Fails as `signal` does. */
+  /** Suspends the run until `resume`. An interrupted attempt is then repeated. Fails like `signal`. */
   async pause(reason = "somebody has paused it"): Promise<void> {
     const { status } = await this.#stored();
     if (status === "paused" || status === "parked") return; // else it would stop again when it is resumed
     await this.#send("pause", cut(reason), undefined, undefined);
   }
 
-  /** Does not wait for the next attempt of a step or of a compensation that fails. A run that is parked goes on. Fails as `signal` does. */
+  /** Retries a failing step or compensation now, or resumes a parked run. Fails like `signal`. */
   async retry(): Promise<void> {
     const { status } = await this.status();
     if (status === "parked") await this.resume();
@@ -156,8 +158,8 @@ export class Run<O = unknown> {
   }
 
   /**
-   * Says that the compensation of a step is not needed any more, because somebody made it by hand. Fails as `signal` does, with NOT_FOUND if the
-   * run has no such step, and with CONFLICT if the step is not to be undone.
+   * Marks the compensation of a step as unnecessary, for example because it was done manually. Fails like `signal`,
+   * with NOT_FOUND if the run has no such step, or with CONFLICT if the step is not being compensated.
    */
   async skip(path: string): Promise<void> {
     const record = new RunRecord();
@@ -176,8 +178,8 @@ export class Run<O = unknown> {
   }
 
   /**
-   * Goes on with a run that is parked or paused. If it was started in a queue, it is the next one there. Fails with AlthingError NOT_FOUND, or CONFLICT if
-   * it is neither, or no process has registered its version.
+   * Resumes a parked or paused run. A run in a queue moves to its front. Fails with `AlthingError` NOT_FOUND, or with
+   * CONFLICT if the run has another status or no worker has registered its version.
    */
   async resume(): Promise<void> {
     const stored = await this.#stored();
@@ -191,7 +193,7 @@ export class Run<O = unknown> {
     this.#access.changed(this.id);
   }
 
-  /** Fails with AlthingError NOT_FOUND. */
+  /** Returns the current state of the run. Fails with `AlthingError` NOT_FOUND. */
   async status(): Promise<RunView> {
     const stored = await this.#stored();
     const [shown = stored] = await asShown(this.#access.journal, [stored]);
@@ -204,12 +206,12 @@ export class Run<O = unknown> {
     return view;
   }
 
-  /** Everything that has happened in the run, in order. */
+  /** Returns the journal entries of the run, in order. */
   async entries(): Promise<readonly RecordedEntry[]> {
     return (await this.#access.journal.entries(this.id)).flatMap(decodeEntries);
   }
 
-  /** One row for each step: what became of it, what it waits for, whether it is to be undone. */
+  /** Returns one row for each step, timer and signal, with its outcome and the state of its compensation. */
   async timeline(): Promise<readonly TimelineRow[]> {
     return timelineOf(await this.entries());
   }

@@ -15,24 +15,27 @@ import { UNDO_SUFFIX } from "../journal.ts";
 import type { Barrier, Passed } from "./barrier.ts";
 
 export interface ServiceCall<B = unknown> extends Branch {
-  /** The idempotency key: the same in each attempt. For services of others that you call. */
+  /** The idempotency key, which is the same in every attempt. Pass it to downstream services. */
   readonly key: string;
-  /** What was sent. */
+  /** The request body. */
   readonly body: B;
 }
 
 export interface ParticipantOptions<C, B = unknown> {
-  /** The secret that the engine has for this service. Absent: anybody may call. */
+  /** The secret that the engine signs its requests with. Without it, requests are not authenticated. */
   readonly secret?: string;
-  /** Checks the body, which comes from outside: a schema of valibot, zod, arktype or others. Absent: the body is `unknown`. */
+  /** Validates the request body with a valibot, zod or arktype schema. Without it, the body is `unknown`. */
   readonly body?: StandardSchema<B>;
-  /** `pgBarrier(pool)` or `mysqlBarrier(pool)`. Absent: the handlers themselves look at the key. */
+  /** `pgBarrier(pool)` or `mysqlBarrier(pool)`. Without it, the handlers must deduplicate by `key`. */
   readonly barrier?: Barrier<C>;
-  /** Hears errors that are answered with 500. Default: they are printed as warnings. */
+  /** Receives errors that cause a response with status 500. By default they are emitted as process warnings. */
   readonly onError?: (error: unknown) => void;
 }
 
-/** `db`: the connection whose transaction also writes the barrier. What a handler returns is the result of the step; `SagaAbort` says no. */
+/**
+ * `db` is the connection whose transaction also writes the barrier row. A handler's return value is the result of the
+ * step. Throw `SagaAbort` for a business failure.
+ */
 export interface Handlers<C, B = unknown> {
   readonly action: (call: ServiceCall<B>, db: C) => unknown;
   readonly compensate?: (call: ServiceCall<B>, db: C) => unknown;

@@ -27,15 +27,15 @@ import { decodePayload } from "../payload.ts";
 import { VirtualClock } from "./virtual-clock.ts";
 
 export interface RehearsalOptions<O> {
-  /** The process dies at the point with this number, from 0, and another one goes on. */
+  /** Crashes the worker at this crash point, counted from 0. Another worker resumes the run. */
   readonly crash?: number;
-  /** Another process goes on after every write: whatever the program does between two steps is done again. */
+  /** Moves the run to a new worker after every write, which replays the saga function each time. */
   readonly replay?: boolean;
-  /** Answers the requests of `ctx.http`. An error is a service that nobody reaches. */
+  /** Responds to the requests of `ctx.http`. Throwing an error simulates an unreachable service. */
   readonly services?: (request: OutboundRequest) => ServiceReply | Promise<ServiceReply>;
-  /** The database of `ctx.tx`, made by `memoryDatabase`. Default: an empty one. */
+  /** The database for `ctx.tx`, from `memoryDatabase()`. Default: an empty one. */
   readonly db?: api.Database;
-  /** What somebody else does interact: signals, a cancellation. `wait` waits in virtual time. */
+  /** Runs concurrently with the saga, to send signals or cancel it. `wait` waits in virtual time. */
   readonly interact?: (run: Run<O>, wait: (ms: number) => Promise<void>) => Promise<void>;
 }
 
@@ -48,14 +48,14 @@ export interface ServiceReply {
 
 export interface Rehearsal<O> {
   readonly status: "completed" | "aborted" | "parked";
-  /** Of a completed run. */
+  /** The result of a completed run. */
   readonly output: O | undefined;
-  /** Why it was aborted or is parked. */
+  /** The reason why the run was aborted or parked. */
   readonly reason: string | undefined;
   readonly entries: readonly Entry[];
-  /** How long it took in virtual time. */
+  /** The duration of the run in virtual milliseconds. */
   readonly durationMs: number;
-  /** How many points it has passed at which the process could die. */
+  /** The number of crash points that the run has passed. */
   readonly points: number;
 }
 

@@ -25,7 +25,7 @@ export interface ExportedRun {
 export interface ReplayedRun {
   readonly run: string;
   readonly saga: string;
-  /** How the program differs from the one that wrote the journal; undefined: it does not. */
+  /** The first difference between the code and the journal, or undefined if they are compatible. */
   readonly difference: string | undefined;
 }
 

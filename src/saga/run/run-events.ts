@@ -5,14 +5,14 @@ import type { Outcome } from "./outcome.ts";
 import type { RetryRule } from "./retry-rule.ts";
 
 /**
- * - `queued`: it waits for its turn in a queue.
- * - `running`: steps are done, or it waits.
- * - `compensating`: what was done is undone.
- * - `stuck`: a step or a compensation fails again and again. It is still tried; somebody should look.
- * - `paused`: somebody has stopped it, and will resume it.
- * - `parked`: it cannot go on before somebody has changed something: the program, or the journal.
- * - `completed`: it has a result.
- * - `aborted`: it has failed, and everything is compensated.
+ * - `queued`: waiting in a queue.
+ * - `running`: executing steps, or waiting for a timer, signal or lock.
+ * - `compensating`: undoing its steps.
+ * - `stuck`: a step or compensation keeps failing. It is still retried, but needs attention.
+ * - `paused`: suspended by an operator.
+ * - `parked`: cannot continue until its code or journal is fixed.
+ * - `completed`: ended with a result.
+ * - `aborted`: failed, and fully compensated.
  */
 export type RunStatus = "queued" | "running" | "compensating" | "stuck" | "paused" | "parked" | "completed" | "aborted";
 
