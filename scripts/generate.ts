@@ -1,6 +1,7 @@
 /** `npm run generate [NAME…]`: writes the generated files. Tests in `test/repository` fail if one is out of date. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { apiPage, apiPagePath } from "./lib/api-page.ts";
 import { errorsPage, errorsPagePath } from "./lib/errors-page.ts";
 import { invariantsPage, invariantsPagePath } from "./lib/invariants-page.ts";
 import { kernelCode, kernelCodePath } from "./lib/kernel-code.ts";
@@ -14,6 +15,7 @@ function sources(): ReadonlyMap<string, string> {
 }
 
 const generators = new Map<string, readonly [path: string, content: () => string]>([
+  ["api", [apiPagePath, apiPage]],
   ["errors", [errorsPagePath, errorsPage]],
   ["invariants", [invariantsPagePath, () => invariantsPage(sources())]],
   ["kernel", [kernelCodePath, kernelCode]],
