@@ -9,6 +9,7 @@ import { s3Page, s3PagePath } from "../../scripts/lib/s3-page.ts";
 import { sqlPage, sqlPagePath } from "../../scripts/lib/sql-page.ts";
 import { operations } from "../../src/protocols/s3/operations.ts";
 import { errors } from "../../src/base/errors.ts";
+import { backoffFormulas } from "./lib/backoff.ts";
 import { citationsWithoutTarget } from "./lib/citations.ts";
 import { missingHeaders, missingSources, unknownInvariants } from "./lib/headers.ts";
 import { brokenLinks } from "./lib/links.ts";
@@ -71,6 +72,23 @@ describe("citationsWithoutTarget()", () => {
       expect.stringMatching(/^src\/txn\/b\.ts:1: cites "the design's"/),
       expect.stringMatching(/^src\/txn\/b\.ts:1: cites "reference\/nowhere\.md"/),
     ]);
+  });
+});
+
+describe("backoffFormulas()", () => {
+  it("finds none in the repository", () => expect(backoffFormulas(repository)).toEqual([]));
+  it.each([
+    "await sleep(clock, Math.min(MAX_MS, RETRY_MS * 2 ** (attempt - 1)));",
+    "const delayMs = 2 ** failures * initialDelayMs;",
+    "const delay = 100 * Math.pow(2, attempt);",
+    "this.#pauseMs = Math.min(this.#pauseMs * 1.5, MAX_MS);",
+    "peer.delayMs = Math.min(MAX_MS, 2 * peer.delayMs);",
+    "delayMs *= 2;",
+    "const DELAYS_MS: readonly number[] = [20, 100, 400];",
+  ])("finds %s", (line) => expect(backoffFormulas(tree({ "src/txn/a.ts": line }))).toHaveLength(1));
+  it("accepts other arithmetic", () => {
+    const text = "const MAX_DELAY_MS = 2 ** 31 - 1;\nconst leaseMs = 2 * electionMs;\nconst size = 2 ** bits;";
+    expect(backoffFormulas(tree({ "src/txn/a.ts": text }))).toEqual([]);
   });
 });
 
