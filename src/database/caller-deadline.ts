@@ -4,21 +4,7 @@
  */
 import { AlthingError } from "../base/errors.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
-
-export interface CallerOptions {
-  /** Aborts the call, which then fails with ABORTED. */
-  readonly signal?: AbortSignal;
-  /** The time limit of the call in milliseconds, including retries. Default: none. */
-  readonly timeoutMs?: number;
-}
-
-export const callerOptions: readonly (keyof CallerOptions)[] = ["timeoutMs", "signal"];
-
-/** Throws `AlthingError` REQUEST_INVALID for an invalid value. `action` completes the message "Cannot …". */
-export function checkCallerOptions(action: string, { timeoutMs }: CallerOptions): void {
-  if (timeoutMs === undefined || timeoutMs >= 0) return;
-  throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: timeoutMs must be at least 0`);
-}
+import type { WaitOptions } from "../ports/deadline.ts";
 
 export class CallerDeadline {
   readonly #signal: AbortSignal | undefined;
@@ -37,7 +23,7 @@ export class CallerDeadline {
     );
   };
 
-  constructor(clock: Clock, { signal, timeoutMs }: CallerOptions) {
+  constructor(clock: Clock, { signal, timeoutMs }: WaitOptions) {
     this.#signal = signal;
     if (signal?.aborted === true) this.#onAbort();
     else signal?.addEventListener("abort", this.#onAbort, { once: true });

@@ -3,7 +3,7 @@
  * `database-transaction.ts` have further members, which only Althing's own subsystems use.
  * Source  `docs/guide/transactions.md`.
  */
-import type { CallerOptions } from "./caller-deadline.ts";
+import type { WaitOptions } from "../ports/deadline.ts";
 import type { Key } from "./database-key.ts";
 import type { Entry, LockOptions, Reader, ScanOptions } from "./database-transaction.ts";
 import type { KeyChange, KeyWatch } from "./key-watch.ts";
@@ -26,17 +26,17 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
    */
   transaction<R>(work: (tx: DatabaseTransaction<V>) => R | Promise<R>, options?: TransactionOptions): Promise<R>;
   /** Runs `work` on a consistent, read-only snapshot. It takes no locks and does not block writers. */
-  snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: CallerOptions): Promise<R>;
+  snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: WaitOptions): Promise<R>;
   /** Returns the value, or undefined if the key does not exist. */
-  get<T extends V = V>(key: Key, options?: CallerOptions): Promise<T | undefined>;
+  get<T extends V = V>(key: Key, options?: WaitOptions): Promise<T | undefined>;
   /** Returns one value for each key, all from one snapshot. */
-  getMany<T extends V = V>(keys: readonly Key[], options?: CallerOptions): Promise<readonly (T | undefined)[]>;
+  getMany<T extends V = V>(keys: readonly Key[], options?: WaitOptions): Promise<readonly (T | undefined)[]>;
   /** Iterates over one snapshot in key order, fetching pages on demand. `timeoutMs` limits the whole iteration. */
-  scan<K extends Key = Key, T extends V = V>(options?: ScanOptions<K> & CallerOptions): AsyncIterable<Entry<K, T>>;
+  scan<K extends Key = Key, T extends V = V>(options?: ScanOptions<K> & WaitOptions): AsyncIterable<Entry<K, T>>;
   /** Inserts or replaces a value. Resolves when the write is durable. */
-  put(key: Key, value: V, options?: CallerOptions): Promise<void>;
+  put(key: Key, value: V, options?: WaitOptions): Promise<void>;
   /** Deletes a key, which need not exist. */
-  delete(key: Key, options?: CallerOptions): Promise<void>;
+  delete(key: Key, options?: WaitOptions): Promise<void>;
   /**
    * Atomically replaces the value of a key with the result of `change`, and resolves with the new value. undefined
    * means that the key does not exist, or is to be deleted. `change` must be synchronous and may be retried. If it
@@ -48,7 +48,7 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
   update<T extends V = V>(
     key: Key,
     change: (value: T | undefined) => T | undefined,
-    options?: CallerOptions,
+    options?: WaitOptions,
   ): Promise<T | undefined>;
   /**
    * Creates a watch that calls `listener` when a key changes. Call `await watch.add(keys)`, read the keys, and repeat

@@ -1,7 +1,7 @@
 /** The database as programs use it. Its gateway is tested in `gateway.test.ts`, crashes during a commit in `test/sim/txn`. */
 import { describe, expect, it } from "vitest";
 import { AlthingError } from "../base/errors.ts";
-import type { CallerOptions } from "./caller-deadline.ts";
+import type { WaitOptions } from "../ports/deadline.ts";
 import type { Database } from "./database.ts";
 import type { DatabaseTransaction } from "./database-transaction.ts";
 import { collected, MemoryCluster } from "./testing/memory-database.ts";
@@ -681,7 +681,7 @@ it("refuses 100,000 deletions in one transaction by the name of the limit, befor
 });
 
 describe("signal and timeoutMs of single calls", () => {
-  const calls = (db: MemoryCluster["db"], options: CallerOptions): readonly (() => Promise<unknown>)[] => [
+  const calls = (db: MemoryCluster["db"], options: WaitOptions): readonly (() => Promise<unknown>)[] => [
     () => db.put("a", 2, options),
     () => db.update<number>("a", (n = 0) => n + 1, options),
     () => db.get("a", options),

@@ -7,8 +7,9 @@
 import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import type { Clock } from "../ports/clock.ts";
+import { checkWaitOptions, type WaitOptions, waitOptionNames } from "../ports/deadline.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
-import { CallerDeadline, type CallerOptions, callerOptions, checkCallerOptions } from "./caller-deadline.ts";
+import { CallerDeadline } from "./caller-deadline.ts";
 import type * as api from "./database-api.ts";
 import { kindOf } from "./database-errors.ts";
 import { encodeSpan, type Key } from "./database-key.ts";
@@ -106,31 +107,31 @@ class RunnerDatabase<V> implements Database<V> {
     return this.#runner.run((calls) => work(new DatabaseTransaction(calls, this.#codec, this.#reach)), options);
   }
 
-  async snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: CallerOptions): Promise<R> {
-    checkKnownOptions("read a snapshot", options, callerOptions);
+  async snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: WaitOptions): Promise<R> {
+    checkKnownOptions("read a snapshot", options, waitOptionNames);
     return await this.#run(work, { ...options, ...SNAPSHOT });
   }
 
-  get<T extends V = V>(key: Key, options?: CallerOptions): Promise<T | undefined> {
+  get<T extends V = V>(key: Key, options?: WaitOptions): Promise<T | undefined> {
     return this.#read((snapshot) => snapshot.get<T>(key), options);
   }
 
-  getMany<T extends V = V>(keys: readonly Key[], options?: CallerOptions): Promise<readonly (T | undefined)[]> {
+  getMany<T extends V = V>(keys: readonly Key[], options?: WaitOptions): Promise<readonly (T | undefined)[]> {
     return this.#read((snapshot) => snapshot.getMany<T>(keys), options);
   }
 
-  async #read<R>(read: (snapshot: Reader<V>) => Promise<R>, options: CallerOptions | undefined): Promise<R> {
+  async #read<R>(read: (snapshot: Reader<V>) => Promise<R>, options: WaitOptions | undefined): Promise<R> {
     if (options === undefined) return await this.#run(read, SINGLE_READ);
     if (options !== null && Object.hasOwn(options, "lock")) {
       throw new AlthingError("REQUEST_INVALID", "Cannot get: to lock a key, read it in db.transaction()");
     }
-    checkKnownOptions("get", options, callerOptions);
+    checkKnownOptions("get", options, waitOptionNames);
     return await this.#run(read, { ...options, ...SINGLE_READ });
   }
 
-  scan<K extends Key = Key, T extends V = V>(given: ScanOptions<K> & CallerOptions = {}): AsyncIterable<Entry<K, T>> {
-    checkKnownOptions("scan", given, [...scanOptions, ...callerOptions]);
-    checkCallerOptions("scan", given);
+  scan<K extends Key = Key, T extends V = V>(given: ScanOptions<K> & WaitOptions = {}): AsyncIterable<Entry<K, T>> {
+    checkKnownOptions("scan", given, [...scanOptions, ...waitOptionNames]);
+    checkWaitOptions("scan", given);
     const { signal, timeoutMs, ...options } = given;
     const { pageRowsMax, keyBytesMax } = this.#runner.service.limits;
     const isSingleRead =
@@ -139,15 +140,15 @@ class RunnerDatabase<V> implements Database<V> {
     const calls = new TransactionCalls(this.#runner.service, how);
     const entries = new DatabaseTransaction(calls, this.#codec, this.#reach).scan<K, T>(options);
     const hasDeadline = signal !== undefined || timeoutMs !== undefined;
-    return thenEnd(hasDeadline ? withDeadline(entries, this.#ports.clock, given) : entries, () => calls.giveUp());
+    return thenEnd(hasDeadline ? untilDeadline(entries, this.#ports.clock, given) : entries, () => calls.giveUp());
   }
 
-  async put(key: Key, value: V, options?: CallerOptions): Promise<void> {
+  async put(key: Key, value: V, options?: WaitOptions): Promise<void> {
     if (options !== undefined) return await this.#writeWithin("put", options, (tx) => tx.put(key, value));
     await this.#write("put", key, encodeValue("put", this.#codec, value));
   }
 
-  async delete(key: Key, options?: CallerOptions): Promise<void> {
+  async delete(key: Key, options?: WaitOptions): Promise<void> {
     if (options !== undefined) return await this.#writeWithin("delete", options, (tx) => tx.delete(key));
     await this.#write("delete", key, undefined);
   }
@@ -155,7 +156,7 @@ class RunnerDatabase<V> implements Database<V> {
   async update<T extends V = V>(
     key: Key,
     change: (value: T | undefined) => T | undefined,
-    options?: CallerOptions,
+    options?: WaitOptions,
   ): Promise<T | undefined> {
     if (typeof change !== "function") throw invalidChange(`a function, not ${kindOf(change)}`);
     const { limits } = this.#runner.service;
@@ -186,10 +187,10 @@ class RunnerDatabase<V> implements Database<V> {
 
   #writeWithin<R>(
     action: string,
-    options: CallerOptions,
+    options: WaitOptions,
     write: (tx: DatabaseTransaction<V>) => R | Promise<R>,
   ): Promise<R> {
-    checkKnownOptions(action, options, callerOptions);
+    checkKnownOptions(action, options, waitOptionNames);
     return this.#run(write, options);
   }
 
@@ -218,10 +219,10 @@ async function* thenEnd<T>(items: AsyncIterable<T>, end: () => void): AsyncGener
 }
 
 /** Fails when the deadline passes, even while a page is being fetched. The deadline starts with the iteration. */
-async function* withDeadline<T>(
+async function* untilDeadline<T>(
   items: AsyncIterable<T>,
   clock: Clock,
-  options: CallerOptions,
+  options: WaitOptions,
 ): AsyncGenerator<T, void, undefined> {
   const deadline = new CallerDeadline(clock, options);
   const iterator = items[Symbol.asyncIterator]();

@@ -20,10 +20,11 @@
  */
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
+import { checkWaitOptions, type WaitOptions } from "../ports/deadline.ts";
 import type { Random } from "../ports/random.ts";
 import { Retries, type RetryPolicy } from "../ports/retry.ts";
 import type { PlainWrite, TransactionService } from "../txn/transaction-service.ts";
-import { CallerDeadline, type CallerOptions, checkCallerOptions } from "./caller-deadline.ts";
+import { CallerDeadline } from "./caller-deadline.ts";
 import { errorOf } from "./database-errors.ts";
 import { type IsolationOption, isolationLevelOf } from "./isolation-level.ts";
 import { TransactionCalls } from "./transaction-calls.ts";
@@ -33,7 +34,8 @@ export interface RunPorts {
   readonly random: Random;
 }
 
-export interface TransactionOptions extends CallerOptions {
+/** `timeoutMs` covers all attempts and fails with TXN_TIMEOUT. After that error or ABORTED, nothing was written. */
+export interface TransactionOptions extends WaitOptions {
   /** Default `serializable`. */
   readonly isolation?: IsolationOption;
   /** Rejects writes with REQUEST_INVALID. Default false. */
@@ -159,7 +161,7 @@ async function commitWithin<R>(caller: CallerDeadline, calls: TransactionCalls, 
 }
 
 function checkRunOptions(options: RunOptions): void {
-  checkCallerOptions("run the transaction", options);
+  checkWaitOptions("run the transaction", options);
   const { maxAttempts } = options;
   if (maxAttempts !== undefined && !(maxAttempts >= 1)) throw invalid("maxAttempts must be at least 1");
 }

@@ -1,14 +1,9 @@
 /** A run as its starter sees it: its result, and what people may do to it. */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
-import {
-  CallerDeadline,
-  type CallerOptions,
-  callerOptions,
-  checkCallerOptions,
-} from "../../database/caller-deadline.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
 import { decodeEntries, type JsonValue, type RecordedEntry } from "../entry.ts";
 import { cut, type Failure, Mistake } from "../failure.ts";
 import type { InboxMessage, Journal, RunView } from "../journal.ts";
@@ -63,40 +58,24 @@ export class Run<O = unknown> {
    * SAGA_PARKED if it needs an operator or no worker has registered its version for a minute, or NOT_FOUND. `timeoutMs`
    * and `signal` end only the wait, with TIMEOUT and ABORTED.
    */
-  async result(options?: CallerOptions): Promise<O> {
-    checkKnownOptions("wait for the result", options, callerOptions);
+  async result(options: WaitOptions = {}): Promise<O> {
+    checkKnownOptions("wait for the result", options, waitOptionNames);
     const current = this.#access.currentRun();
     if (current === this.id || current?.startsWith(`${this.id}/`) === true) {
       throw new Mistake(`a step of the run ${this.id} waits for the result of its own run, which would never come`);
     }
-    const { status, data, note, isUnserved } = await (options === undefined
-      ? this.#ended()
-      : this.#endedWithin(options));
+    const { status, data, note, isUnserved } = await withDeadline(
+      this.#access.clock,
+      `wait for the run ${this.id}`,
+      options,
+      () => this.#ended(),
+    );
     if (status === "completed") return decodePayload<O>(data);
     if (status === "aborted") throw abortedError(this.id, data);
     const next = isUnserved === true ? "" : "; repair the cause, then resume the run";
     throw new AlthingError("SAGA_PARKED", `Cannot go on with the run ${this.id}: ${note ?? "it is parked"}${next}`, {
       details: { run: this.id },
     });
-  }
-
-  async #endedWithin(options: CallerOptions): Promise<RunEnd> {
-    checkCallerOptions("wait for the result", options);
-    const deadline = new CallerDeadline(this.#access.clock, options);
-    try {
-      return await deadline.race(this.#ended());
-    } catch (error) {
-      if (deadline.end === undefined || error !== deadline.end) throw error;
-      const aborted = deadline.end.code === "ABORTED";
-      const reason = aborted ? "the signal was aborted" : `it did not end within ${options.timeoutMs} ms`;
-      const message = `Cannot wait for the run ${this.id}: ${reason}; the run continues`;
-      throw new AlthingError(aborted ? "ABORTED" : "TIMEOUT", message, {
-        details: { run: this.id },
-        cause: deadline.end.cause,
-      });
-    } finally {
-      deadline.close();
-    }
   }
 
   async #ended(): Promise<RunEnd> {

@@ -1,14 +1,14 @@
 /** `ctx.tx` in the cluster's database: the work and its compensation take effect exactly once. */
 import { expect, it } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
+import type { DatabaseTransaction } from "../../database/database-api.ts";
 import { crashEverywhere, memoryDatabase, rehearse } from "../../saga-testing.ts";
 import type { SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
 import { intercepted, SagaRig } from "../testing/saga-rig.ts";
-import type { Transaction } from "./tx-step.ts";
 
-async function log(tx: Transaction, line: string): Promise<string> {
+async function log(tx: DatabaseTransaction, line: string): Promise<string> {
   tx.put("log", [...((await tx.get<string[]>("log")) ?? []), line]);
   return line;
 }
