@@ -686,13 +686,11 @@ describe("signal and timeoutMs of single calls", () => {
     () => db.update<number>("a", (n = 0) => n + 1, options),
     () => db.get("a", options),
     () => db.getMany(["a"], options),
-    async () =>
-      (
-        await db
-          .scan({ prefix: "a", ...options })
-          [Symbol.asyncIterator]()
-          .next()
-      ).value,
+    () =>
+      db
+        .scan({ prefix: "a", ...options })
+        [Symbol.asyncIterator]()
+        .next(),
     () => db.delete("a", options),
     () => db.get("a", options),
   ];
@@ -701,7 +699,7 @@ describe("signal and timeoutMs of single calls", () => {
     const cluster = new MemoryCluster();
     const results: unknown[] = [];
     for (const call of calls(cluster.db, { timeoutMs: 10_000 })) results.push(await cluster.until(call()));
-    expect(results).toEqual([undefined, 3, 3, [3], ["a", 3], undefined, undefined]);
+    expect(results).toEqual([undefined, 3, 3, [3], { done: false, value: ["a", 3] }, undefined, undefined]);
   });
 
   it("reject with ABORTED and write nothing", async () => {

@@ -6,9 +6,9 @@ function instantClock(): RetryPorts["clock"] {
   let nowMs = 0;
   return {
     monotonicMs: () => nowMs,
-    timer(delayMs, callback) {
+    timer(delayMs, fire) {
       nowMs += delayMs;
-      void Promise.resolve().then(callback);
+      void Promise.resolve().then(() => fire());
       return { cancel: () => undefined };
     },
   };
