@@ -138,7 +138,7 @@ class Nodes {
       this.#children.map(
         (child, i) =>
           new Promise<Reply>((done, failed) => {
-            const onExit = (): void => failed(new Error(`Cannot go on: node ${i + 1} ended`));
+            const onExit = (): void => failed(new Error(`Cannot continue: node ${i + 1} ended`));
             child.once("exit", onExit);
             child.once("message", (reply: Reply) => {
               child.off("exit", onExit);

@@ -124,7 +124,7 @@ test("each example, exported, gives the same between `sort` and a shell", async 
   const lines =
     shell("JOB map 5", visits, { mapreduce_map_input_file: "hdfs://h/a/visits.jsonl" }) + shell("JOB map 5 0", users);
   expect(shell("sort | JOB reduce 5", lines)).toBe("Ann\t/a\n");
-  expect(() => shell("JOB map 5", "")).toThrow("Cannot tell which input");
+  expect(() => shell("JOB map 5", "")).toThrow("Cannot determine which input");
   expect(() => shell("JOB map 5 0", "", { mapreduce_map_input_start: "9" })).toThrow("from its middle");
 
   let ranks = "a c\nb a\nb c\nc a\n";

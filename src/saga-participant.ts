@@ -52,7 +52,7 @@ export function participant<C = undefined, B = unknown>(
   const { onError = warn } = options;
   // From an environment variable that is not set. Without this, the service would be open to everybody.
   if (Object.hasOwn(options, "secret") && (options.secret ?? "") === "") {
-    const next = "set it, or leave `secret` out if anybody may call";
+    const next = "set it, or leave `secret` out to allow unauthenticated calls";
     throw new AlthingError("REQUEST_INVALID", `Cannot serve sagas: the secret is empty; ${next}`);
   }
   return async (request, response) => {

@@ -7,7 +7,7 @@ export interface Hardware {
   readonly cores: number;
   readonly memoryGiB: number;
   readonly kernel: string;
-  /** The file system of the data folder, and its block device. */
+  /** The file system of the data directory, and its block device. */
   readonly disk: string;
   readonly node: string;
 }

@@ -87,7 +87,7 @@ function termsIn(cluster: Cluster): ReadonlyMap<string, number> {
     for (const line of log.split("\n")) {
       if (!line.includes('"event":"role"')) continue;
       const { group, role, term, why } = JSON.parse(line) as { group: number; role: string; term: number; why: string }; // a node's log
-      if (why === "asked by the leader") handedOver = `${group} ${term}`;
+      if (why === "leadership transfer") handedOver = `${group} ${term}`;
       const isElection = role === "leader" && `${group} ${term}` !== handedOver;
       if (isElection) elections.set(String(group), 1 + (elections.get(String(group)) ?? 0));
     }

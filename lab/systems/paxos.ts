@@ -57,9 +57,7 @@ class PaxosNarrator implements Narrator {
       );
     } else if (role === "pre-candidate") {
       const cause =
-        reason === "election timeout"
-          ? "timed out waiting for a leading proposer"
-          : "did not get a majority in time";
+        reason === "election timeout" ? "timed out waiting for a leading proposer" : "did not get a majority in time";
       emit(`Node ${node} ${cause}. It requests pre-votes.`, "ask", "paxos-pre-vote");
     } else if (role === "candidate") {
       emit(`Phase 1: proposer ${node} picks a new ballot and sends prepare requests.`, "ask", "paxos-prepare");
@@ -73,7 +71,7 @@ class PaxosNarrator implements Narrator {
       emit(`Proposer ${node} lost contact with the majority and steps down.`, "no", "check-quorum");
     } else if (reason === "a higher ballot was promised" && (was === "candidate" || was === "leader")) {
       emit(`Proposer ${node} sees a higher ballot and abandons its own.`, "no", "paxos-promise");
-    } else if (reason === "a leader was heard") {
+    } else if (reason === "message from the leader") {
       emit(`Node ${node} follows proposer ${String(leader)}.`, "quiet", "paxos-promise");
     }
   }

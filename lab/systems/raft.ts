@@ -56,7 +56,7 @@ class RaftNarrator implements Narrator {
       );
     } else if (reason.startsWith("check-quorum")) {
       emit(`Node ${node} lost contact with the majority for an election timeout. It steps down.`, "no", "check-quorum");
-    } else if (reason === "a leader was heard") {
+    } else if (reason === "message from the leader") {
       emit(`Node ${node} follows node ${String(leader)} in term ${String(term)}.`, "quiet", "newer-term");
     } else if (reason === "the vote was lost") {
       emit(`Node ${node} lost the election in term ${String(term)}.`, "no", "majority");

@@ -1,5 +1,5 @@
 /**
- * Giving and taking rights. A user has at most one right for each bucket and prefix, so a list of rights can be read by
+ * Giving and taking rights. A user has at most one right for each bucket and prefix, so a list of permissions can be read by
  * people, and what was given can be taken again.
  */
 import { actions, type Right } from "./users.ts";

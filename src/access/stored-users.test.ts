@@ -179,7 +179,7 @@ describe("StoredUsers", () => {
     expect(users.isEmpty).toBe(true);
   });
 
-  test("asks again whether it is up to date, when no leader answers", async () => {
+  test("asks again whether it is up to date, when no leader is reachable", async () => {
     const directory = new MapDirectory();
     const clock = new ManualClock();
     let asked = 0;

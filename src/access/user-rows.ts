@@ -83,7 +83,7 @@ export function checkUser({ name, rights }: Pick<User, "name" | "rights">): void
     const must = `a name has 1 to ${USER_NAME_MAX} letters, digits and _ . @ -, and begins with a letter, a digit or _`;
     throw invalid(`Cannot make the user ${name.slice(0, USER_NAME_MAX)}: ${must}`);
   }
-  const refuse = (why: string): AlthingError => invalid(`Cannot give rights to ${name}: ${why}`);
+  const refuse = (why: string): AlthingError => invalid(`Cannot grant permissions to ${name}: ${why}`);
   if (rights.length > RIGHTS_OF_USER_MAX) throw refuse(`a user has at most ${RIGHTS_OF_USER_MAX}`);
   for (const { actions: allowed, bucket, prefix } of rights) {
     if (allowed.length === 0) throw refuse("one of them allows nothing");

@@ -17,7 +17,7 @@ export type Term = Brand<"Term">;
 /** A position in a group's log, from 1. 0 is the position before the first entry. */
 export type LogIndex = Brand<"LogIndex">;
 /**
- * The random id of a data folder. If a node returns under its old id after its disk was wiped, it has another one. 48
+ * The random id of a data directory. If a node returns under its old id after its disk was wiped, it has another one. 48
  * bits.
  */
 export type Incarnation = Brand<"Incarnation">;
@@ -39,7 +39,7 @@ export const term = (value: number): Term => checked(value, 0, "term") as Term;
 export const logIndex = (value: number): LogIndex => checked(value, 0, "log index") as LogIndex;
 export const incarnation = (value: number): Incarnation => checked(value, 1, "incarnation") as Incarnation;
 /**
- * Whether a data folder replaces one that was lost: then its number is odd. The node may have made promises that such a
+ * Whether a data directory replaces one that was lost: then its number is odd. The node may have made promises that such a
  * folder does not know of. So the folder does not count before a configuration names it.
  */
 export const isReplacement = (folder: number): boolean => folder % 2 === 1;

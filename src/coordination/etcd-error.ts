@@ -82,12 +82,12 @@ export const etcdErrors = {
   /** Not in etcd. The code is none that clients repeat by themselves, because the same read might end the next thread too. */
   READER_LOST: {
     grpc: grpcCode.resourceExhausted,
-    text: "etcdserver: the thread that did this read ended or did not answer; read smaller ranges, or try again",
+    text: "etcdserver: the reader thread exited or did not respond; read smaller ranges, or retry",
   },
   /** Not in etcd, which keeps a snapshot open for ever. */
   SNAPSHOT_NOT_TAKEN: {
     grpc: grpcCode.deadlineExceeded,
-    text: "etcdserver: nothing of the snapshot was read for ten minutes; ask for a new one",
+    text: "etcdserver: nothing of the snapshot was read for ten minutes; request a new one",
   },
   UNSUPPORTED: { grpc: grpcCode.unimplemented, text: "etcdserver: not supported" },
 } as const satisfies Readonly<Record<string, Row>>;

@@ -380,7 +380,7 @@ export class KvService {
   }
 }
 
-/** Ends the work when its answer is not wanted any more. */
+/** Ends the work when its result is no longer needed. */
 function* whileWanted<T>(steps: Steps<T>, admit: Admit): Steps<T> {
   try {
     for (let slices = 0; ; slices++) {

@@ -15,11 +15,9 @@ export class CallerDeadline {
   readonly #onAbort = (): void => {
     const cause = this.#signal?.reason;
     this.#over(
-      new AlthingError(
-        "ABORTED",
-        "Cannot go on with the transaction: its signal was aborted; nothing of it has happened",
-        { cause },
-      ),
+      new AlthingError("ABORTED", "Cannot continue the transaction: its signal was aborted; nothing was committed", {
+        cause,
+      }),
     );
   };
 
@@ -32,7 +30,7 @@ export class CallerDeadline {
       this.#over(
         new AlthingError(
           "TXN_TIMEOUT",
-          `Cannot go on with the transaction: it took more than ${timeoutMs} ms; nothing of it has happened`,
+          `Cannot continue the transaction: it took more than ${timeoutMs} ms; nothing was committed`,
         ),
       );
     });

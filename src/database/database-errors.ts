@@ -12,8 +12,8 @@ const retryTexts: Readonly<Record<RetryReason, string>> = {
   intent: "another transaction was writing the same key, or had locked it",
   forbidden: "another node rolled it back because this process was silent for too long, or it is too old",
   contention: "other transactions came first, again and again",
-  unavailable: "a tablet did not answer in time",
-  "disk-full": "the disk of a tablet's leader has no room for it, so delete rows or add space",
+  unavailable: "a tablet did not respond in time",
+  "disk-full": "the disk of a tablet's leader is full; delete rows or add disk space",
 };
 
 const NOTHING = "nothing of it has happened";
@@ -25,7 +25,7 @@ export function errorOf(outcome: Failure): AlthingError {
     case "unknown":
       return new AlthingError(
         "OUTCOME_UNKNOWN",
-        "Cannot tell whether the transaction was committed: no answer came in time; read its keys before you repeat it",
+        "Cannot determine whether the transaction was committed: the response timed out; read its keys before you retry",
       );
     case "retry": {
       const { why } = outcome;
@@ -42,7 +42,7 @@ function abortError(why: Extract<TransactionOutcome, { readonly type: "aborted" 
     case "deadlock":
       return new AlthingError(
         "TXN_DEADLOCK",
-        `Cannot go on with the transaction: it and ${why.with.length} more waited for each other's locks; ${NOTHING}`,
+        `Cannot continue the transaction: deadlock with ${why.with.length} other transaction${why.with.length === 1 ? "" : "s"}; ${NOTHING}`,
         { details: { with: why.with } },
       );
     case "lock-timeout":
@@ -52,9 +52,9 @@ function abortError(why: Extract<TransactionOutcome, { readonly type: "aborted" 
         { details: { holders: why.holders } },
       );
     case "statement-timeout":
-      return new AlthingError("TXN_TIMEOUT", `Cannot go on with the transaction: a step took too long; ${NOTHING}`);
+      return new AlthingError("TXN_TIMEOUT", `Cannot continue the transaction: a step took too long; ${NOTHING}`);
     case "rollback":
-      return new AlthingError("ABORTED", `Cannot go on with the transaction: it was rolled back; ${NOTHING}`);
+      return new AlthingError("ABORTED", `Cannot continue the transaction: it was rolled back; ${NOTHING}`);
   }
 }
 

@@ -123,7 +123,7 @@ class NodeThread {
   #lost(cause: unknown): void {
     if (this.#state === "ended") return;
     const why = cause instanceof Error ? cause.message : String(cause);
-    const reason = new AlthingError("CLOSED", `Cannot go on with the node: its thread has ended: ${why}`, { cause });
+    const reason = new AlthingError("CLOSED", `Cannot continue the node: its thread has ended: ${why}`, { cause });
     this.#state = "ended";
     this.port.close(unanswered(reason), reason);
     this.#observer?.observe({
@@ -180,7 +180,7 @@ class NodeThread {
 
 /** The node may have carried the call out before it ended. */
 function unanswered(reason: AlthingError): AlthingError {
-  const message = `Cannot tell whether the call was carried out: ${reason.message}`;
+  const message = `Cannot determine whether the call was carried out: ${reason.message}`;
   return new AlthingError("OUTCOME_UNKNOWN", message, { cause: reason });
 }
 

@@ -191,7 +191,7 @@ export class AcceptorGroup<Result, Query, Answer> implements GroupHandle<Result,
     const able = this.members.filter((m) => m.acceptor === undefined).map((m) => m.id);
     return new AlthingError(
       "GROUP_NO_LEADER",
-      `Cannot ${what} here: node ${this.nodeId} is an acceptor and holds no state; ask ${able.length > 0 ? `node ${able.join(", ")}` : "another node"}`,
+      `Cannot ${what} here: node ${this.nodeId} is an acceptor and holds no state; send the request to ${able.length > 0 ? `node ${able.join(", ")}` : "another node"}`,
       { details: { nodes: able } },
     );
   }

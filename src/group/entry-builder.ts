@@ -23,7 +23,7 @@ interface WaitingPart {
 
 export interface EntryBuilderPort {
   /**
-   * False before the voters are bound to their data folders (M2 of `membership.ts`), and while the consensus engine has
+   * False before the voters are bound to their data directorys (M2 of `membership.ts`), and while the consensus engine has
    * to finish something first. Both end with a new configuration, which causes another turn.
    */
   mayPropose(): boolean;

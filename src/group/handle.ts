@@ -11,7 +11,7 @@ import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
 import type { Outcome, ReadLevel } from "./outcome.ts";
 import type { PeerRefusal } from "./peers/hello.ts";
 
-/** `isStranger`: it has another data folder than the member of that id, so it has not that member's vote. */
+/** `isStranger`: it has another data directory than the member of that id, so it has not that member's vote. */
 export interface Caller {
   readonly from: NodeId;
   readonly isStranger: boolean;

@@ -20,7 +20,7 @@ export function diskError(doing: string, error: unknown, options: { readonly fin
   if (error instanceof AlthingError) return error;
   const errno = errnoOf(error);
   const full = FULL.has(errno) && options.final !== true;
-  const why = FULL.has(errno) ? `the disk is full (${errno})` : `the disk answered ${errno}`;
+  const why = FULL.has(errno) ? `the disk is full (${errno})` : `the disk returned ${errno}`;
   return new AlthingError(full ? "DISK_FULL" : "DISK_FAILED", `Cannot ${doing}: ${why}`, {
     details: { errno },
     cause: error,

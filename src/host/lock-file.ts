@@ -90,7 +90,7 @@ function lockedBy(path: string, ownerPath: string, cause: unknown): AlthingError
   } catch {
     // The holder has not written its name yet.
   }
-  const advice = "stop it first, or give this node another data folder";
+  const advice = "stop it first, or give this node another data directory";
   return new AlthingError("DATA_LOCKED", `Cannot lock ${path}: ${owner} holds it; ${advice}`, {
     details: { path, owner },
     cause,

@@ -17,7 +17,7 @@ test("makeFolder() makes missing folders, accepts existing ones, and fails if a 
     for (const name of ["file", "file/below"]) {
       await expect(makeFolder(join(root, name), { mode: 0o700 })).rejects.toMatchObject({
         code: "CONFIG_INVALID",
-        message: expect.stringMatching(/^Cannot use the folder .*: .*\/file is a file$/),
+        message: expect.stringMatching(/^Cannot use the directory .*: .*\/file is a file$/),
         details: { errno: "ENOTDIR", at: join(root, "file") },
       });
     }
@@ -32,7 +32,7 @@ const onLinux = process.platform === "linux" ? test : undefined;
 onLinux?.("makeFolder() fails where nothing can be made", async () => {
   await expect(makeFolder("/proc/althing/x", { mode: 0o700 })).rejects.toMatchObject({
     code: "CONFIG_INVALID",
-    message: "Cannot use the folder /proc/althing/x: the system answers ENOENT for /proc/althing",
+    message: "Cannot use the directory /proc/althing/x: the system returned ENOENT for /proc/althing",
   });
 });
 onLinux?.("openNodeDisk() fails where nothing can be made", async () => {

@@ -44,8 +44,8 @@ export async function makeFolder(folder: string, options: { readonly mode: numbe
   const trouble = await tryMakeFolder(folder, options.mode);
   if (trouble === undefined) return;
   const { at, errno, cause } = trouble;
-  const why = errno === "ENOTDIR" ? `${at} is a file` : `the system answers ${errno} for ${at}`;
-  throw new AlthingError("CONFIG_INVALID", `Cannot use the folder ${resolve(folder)}: ${why}`, {
+  const why = errno === "ENOTDIR" ? `${at} is a file` : `the system returned ${errno} for ${at}`;
+  throw new AlthingError("CONFIG_INVALID", `Cannot use the directory ${resolve(folder)}: ${why}`, {
     details: { folder: resolve(folder), at, errno },
     cause,
   });

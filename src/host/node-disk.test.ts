@@ -98,7 +98,7 @@ describe("NodeDisk names", () => {
 
   test("a path that leaves the folder is a bug", async () => {
     for (const path of ["../x", "/etc/passwd", "a/../../x", "a//b", "a/.", "a\0b"]) {
-      await expect(disk.open(path, { create: true })).rejects.toThrow("a path leaves the data folder");
+      await expect(disk.open(path, { create: true })).rejects.toThrow("a path leaves the data directory");
     }
   });
 

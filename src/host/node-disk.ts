@@ -122,7 +122,7 @@ export class NodeDisk implements Disk {
   }
 
   async makeFolder(folder: string): Promise<void> {
-    await makeBelow(this.#resolve(folder), `make the folder ${folder}`);
+    await makeBelow(this.#resolve(folder), `create the directory ${folder}`);
   }
 
   async rename(from: string, to: string): Promise<void> {
@@ -132,7 +132,7 @@ export class NodeDisk implements Disk {
   /** Removes a file or an empty folder. A name that does not exist is no error. */
   async remove(path: string): Promise<void> {
     const full = this.#resolve(path);
-    assert(full !== this.folder, "the data folder itself is not removed");
+    assert(full !== this.folder, "the data directory itself is not removed");
     try {
       await removeFile(full);
     } catch (error) {
@@ -153,7 +153,7 @@ export class NodeDisk implements Disk {
         await closeFd(fd);
       }
     } catch (error) {
-      throw latch(this.#health, `sync the folder ${folder}`, error);
+      throw latch(this.#health, `sync the directory ${folder}`, error);
     }
   }
 
@@ -174,7 +174,7 @@ export class NodeDisk implements Disk {
   #resolve(path: string): string {
     if (path === "" || path === ".") return this.folder;
     for (const part of path.split("/")) {
-      assert(part !== "" && part !== "." && part !== ".." && !part.includes("\0"), "a path leaves the data folder", {
+      assert(part !== "" && part !== "." && part !== ".." && !part.includes("\0"), "a path leaves the data directory", {
         path,
       });
     }

@@ -33,7 +33,7 @@ export function openMemoryPorts(options: Omit<NodePortsOptions, "folder">): Port
 }
 
 export interface NodePortsOptions extends ConnectionOptions {
-  /** The data folder; made if it is missing. */
+  /** The data directory; made if it is missing. */
   readonly folder: string;
   readonly observer: Observer;
 }

@@ -15,9 +15,9 @@ let database: Promise<PGlite> | undefined;
 
 async function open(): Promise<PGlite> {
   const { PGlite: Database } = await import("@electric-sql/pglite").catch(() => {
-    throw Object.assign(new Error("the catalog cannot be asked: the package @electric-sql/pglite is not installed"), {
+    throw Object.assign(new Error("the catalog cannot be queried: the package @electric-sql/pglite is not installed"), {
       code: "0A000",
-      hint: "Install it beside althing: npm install @electric-sql/pglite@0.5.17",
+      hint: "Install it in the same project as althing: npm install @electric-sql/pglite@0.5.17",
     });
   });
   const pg = (await copied(Database)) ?? (await made(Database));

@@ -23,7 +23,7 @@ test("without PGlite each question fails with the name of the package", async ()
   };
   const refusal = {
     sqlState: "0A000",
-    message: "the catalog cannot be asked: the package @electric-sql/pglite is not installed",
+    message: "the catalog cannot be queried: the package @electric-sql/pglite is not installed",
     fields: { hint: expect.stringContaining("npm install @electric-sql/pglite@") },
   };
   await expect(mirror.describe(question)).rejects.toMatchObject(refusal);

@@ -153,8 +153,8 @@ export class ChildSchemaMirror implements SchemaMirror {
     }
     running.child.kill();
     running.waiting?.reject(
-      new SqlError("57P02", "the process that answers questions about the catalog has ended", {
-        hint: "Ask again: another one starts.",
+      new SqlError("57P02", "the process that evaluates catalog queries has exited", {
+        hint: "Retry the query, which starts a new process.",
       }),
     );
     running.waiting = undefined;

@@ -77,6 +77,6 @@ export async function exportJob(file: string, output: string): Promise<void> {
 }
 
 function noVite(why: string, cause?: unknown): AlthingError {
-  const next = `install it beside althing with npm install --save-dev vite@${VITE_MIN}`;
+  const next = `install it in the same project as althing with npm install --save-dev vite@${VITE_MIN}`;
   return new AlthingError("CONFIG_INVALID", `Cannot export the job: ${why}; nothing was written; ${next}`, { cause });
 }

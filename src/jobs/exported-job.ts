@@ -84,7 +84,7 @@ function inputOf({ input: inputs }: AnyJob, given: string | undefined, file: str
   const [only, ...more] = inputs.flatMap(({ paths }, i) => (paths.some(isIn) ? i : []));
   if (only !== undefined && more.length === 0) return only;
   const next = `write \`map STAGE INPUT\`, with an input from 0 to ${inputs.length - 1}`;
-  throw new AlthingError("REQUEST_INVALID", `Cannot tell which input of the job ${file} is; ${next}`);
+  throw new AlthingError("REQUEST_INVALID", `Cannot determine which input of the job ${file} is; ${next}`);
 }
 
 function map(job: AnyJob, given: string | undefined): Counters {

@@ -281,7 +281,7 @@ class Executor {
 
   #kept(): RunKeeping {
     if (this.#keeping === undefined)
-      throw new AlthingError("REQUEST_INVALID", "Cannot run the task: this process is beside no node");
+      throw new AlthingError("REQUEST_INVALID", "Cannot run the task: this process does not belong to a node");
     return this.#keeping;
   }
 
@@ -414,7 +414,7 @@ async function loadStages(file: string): Promise<readonly AnyJob[]> {
   const names = jobs.flatMap(({ outputs }) => Object.keys(outputs));
   const twice = names.find((name, i) => names.indexOf(name) < i);
   if (twice !== undefined) {
-    const why = `two stages have an output "${twice}", and all outputs are folders beside each other`;
+    const why = `two stages have an output "${twice}", and all outputs are sibling directories`;
     throw new AlthingError("REQUEST_INVALID", `Cannot run ${file}: ${why}; rename one of them`);
   }
   return jobs;

@@ -49,13 +49,13 @@ export async function outputPlace(
   if (path === undefined)
     throw new AlthingError(
       "REQUEST_INVALID",
-      "Cannot run the job: it has no output folder; name one with --output FOLDER, or `output` in the job or in run()",
+      "Cannot run the job: it has no output directory; set one with --output DIR, or `output` in the job or in run()",
     );
   const output = await storages.placeOf(path.replace(/(?<=.)\/+$/, ""));
   if (output.path.startsWith(TABLE))
     throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: tables are inputs only; write CSV, and COPY it`);
   if (output.type === "keyspace" && stages.some(({ outputs }) => Object.keys(outputs).length > 0))
-    throw new AlthingError("REQUEST_INVALID", "Cannot write rows: the job has named outputs, which need a folder");
+    throw new AlthingError("REQUEST_INVALID", "Cannot write rows: the job has named outputs, which need a directory");
   if (output.type === "cluster" && !output.path.includes("/")) {
     throw new AlthingError(
       "REQUEST_INVALID",
@@ -66,7 +66,7 @@ export async function outputPlace(
     if (output.type !== "keyspace")
       throw new AlthingError(
         "REQUEST_INVALID",
-        `Cannot use a pointer: ${path} is a folder, and appears at once anyway`,
+        `Cannot use a pointer: ${path} is a directory, which already appears atomically`,
       );
     checkPointer(pointer, output.path);
   }

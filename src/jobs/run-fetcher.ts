@@ -58,7 +58,7 @@ export class RunFetcher {
           if (retries.attempt > 1) retries = new Retries(ports, RETRY_POLICY);
           this.#pulse();
         }
-        if (behind(asked, length).length > 0) throw new Error("the answer is too short");
+        if (behind(asked, length).length > 0) throw new Error("the response is too short");
       } catch (error) {
         if (hasCode(error, "NOT_FOUND")) {
           if (asked.length === 1) throw lostRuns(attempt, error.message, error);

@@ -138,7 +138,9 @@ export class S3Storage implements JobStorage {
     for (let target: string | undefined = first; target !== undefined; ) {
       const text = await this.#textOf(await this.#get({ path, bucket, target }));
       const page = await readXml(text, "ListBucketResult").catch((cause: unknown) => {
-        throw new AlthingError("REQUEST_INVALID", `Cannot list ${path}: the answer is not that of an S3`, { cause });
+        throw new AlthingError("REQUEST_INVALID", `Cannot list ${path}: the response is not from an S3 server`, {
+          cause,
+        });
       });
       const isEncoded = textOf(page, "EncodingType") === "url";
       for (const object of childrenOf(page, "Contents")) {
@@ -226,5 +228,5 @@ const changed = (path: string): AlthingError =>
 const noOutput = (): AlthingError =>
   new AlthingError(
     "REQUEST_INVALID",
-    "Cannot write to s3://: an output appears at once, which S3 cannot do; name a folder of this machine or of the cluster",
+    "Cannot write to s3://: output must appear atomically, which S3 does not support; use a local directory or a folder of the cluster",
   );

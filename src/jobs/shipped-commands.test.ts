@@ -20,7 +20,7 @@ test("programs travel with the files that they name and with those that are adde
   expect(names.sort()).toEqual(["lib", "lib/a.py", "map.py", "stop words", "sum.awk"]);
   expect((await stat(join(node, "map.py"))).mode & 0o100).toBe(0o100);
   expect(packCommands({ ...commands, combiner: "../outside" })).toEqual({
-    refusal: "it needs ../outside, which is outside of this folder",
+    refusal: "it needs ../outside, which is outside this directory",
   });
   const absolute = { ...commands, combiner: join(root, "outside") };
   const before = packCommands(absolute);

@@ -44,7 +44,7 @@ export function packCommands(streaming: StreamingCommands): PackedProgram {
   const paths = [...named.map((word) => resolve(folder, word)), ...added.flatMap((path) => filesOf(folder, path))];
   const names = [...new Set(paths.map((path) => relative(folder, path)))].sort();
   const outside = names.find((name) => /^\.\.[/\\]/.test(name));
-  if (outside !== undefined) return { refusal: `it needs ${outside}, which is outside of this folder` };
+  if (outside !== undefined) return { refusal: `it needs ${outside}, which is outside this directory` };
   const found = names.map((name) => ({ name, stats: statSync(join(folder, name)) }));
   if (found.reduce((sum, { stats }) => sum + stats.size, 0) > PROGRAM_BYTES_MAX)
     return { refusal: `its files have more than ${PROGRAM_BYTES_MAX / 2 ** 20} MiB` };
@@ -104,7 +104,9 @@ function filesOf(folder: string, added: string): readonly string[] {
     const below = readdirSync(path, { recursive: true, encoding: "utf8" });
     return below.map((name) => join(path, name)).filter(isFile);
   } catch (cause) {
-    throw new AlthingError("NOT_FOUND", `Cannot send ${added} with the job: it is no file and no folder`, { cause });
+    throw new AlthingError("NOT_FOUND", `Cannot send ${added} with the job: it is neither a file nor a directory`, {
+      cause,
+    });
   }
 }
 

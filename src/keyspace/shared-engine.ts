@@ -215,7 +215,7 @@ export class SharedEngine implements EngineReader {
     if (keptBytes > 0 && !this.#hasRoomForDeleted(this.#keptBytes + keptBytes)) {
       throw new AlthingError(
         "DISK_FULL",
-        "Cannot write a checkpoint yet: no room for the old versions of deleted rows",
+        "Cannot write a checkpoint yet: no space for the old versions of deleted rows",
       );
     }
     this.#keptBytes += keptBytes;

@@ -38,7 +38,7 @@ export interface TabletDescriptor {
    */
   readonly hasStickyEnd: boolean;
   /**
-   * The first members of the group, each with the id of its data folder. undefined: the tablet was split off and
+   * The first members of the group, each with the id of its data directory. undefined: the tablet was split off and
    * inherits its parent's members, or its range has changed since it was created; then a first member without a replica
    * gets the state from the others.
    */

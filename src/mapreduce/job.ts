@@ -176,8 +176,9 @@ export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Jo
   }
   for (const [named, { path }] of Object.entries(outputs)) {
     if (!/^[a-zA-Z][\w-]{0,99}$/.test(named))
-      throw invalid(`"${named}" in \`outputs\` cannot be the name of a folder: use letters, digits and "-"`);
-    if (path !== undefined) throw invalid(`"${named}" in \`outputs\` has a path, and is in the folder of \`output\``);
+      throw invalid(`"${named}" in \`outputs\` is not a valid directory name: use letters, digits and "-"`);
+    if (path !== undefined)
+      throw invalid(`"${named}" in \`outputs\` has a path, but belongs in the directory of \`output\``);
   }
   checkKnownOptions("define the job: badRecords", badRecords, ["max"]);
   if (!(badRecords.max >= 0)) throw invalid("`badRecords.max` must be a number from 0");

@@ -143,7 +143,7 @@ async function keysBelow(tx: DatabaseTransaction<string>, prefix: string, limit:
 const tooMany = (prefix: string): AlthingError =>
   new AlthingError(
     "REQUEST_TOO_LARGE",
-    `Cannot write keyspace:${prefix} at once: there are more than ${WHOLE.rows} rows or ${WHOLE.bytes / 2 ** 20} MiB. ` +
+    `Cannot write keyspace:${prefix} atomically: there are more than ${WHOLE.rows} rows or ${WHOLE.bytes / 2 ** 20} MiB. ` +
       `With --pointer '["current"]' they are written in parts, and that row names them when all are there`,
   );
 

@@ -1,4 +1,4 @@
-/** Which node a data folder belongs to. The simulator tests crashes between its writes. */
+/** Which node a data directory belongs to. The simulator tests crashes between its writes. */
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";

@@ -1,5 +1,5 @@
 /**
- * The node's data folder: which node it belongs to, and the lock that lets only one process use it.
+ * The node's data directory: which node it belongs to, and the lock that lets only one process use it.
  * Layout  `lock`; `identity` (JSON, this file); `wal/`; `meta/` (the meta group's engine and snapshots); `groups` and
  *         `groups.d/` (groups that are created while the node runs: `group-registry.ts`, `group-host.ts`).
  *
@@ -99,23 +99,23 @@ export async function openDataFolder(
       if (stored.nodeId !== owner.nodeId || stored.cluster !== owner.cluster) {
         throw new AlthingError(
           "DATA_FOREIGN",
-          `Cannot use the data folder: it belongs to node ${stored.nodeId} of cluster "${stored.cluster}", ` +
-            `not to node ${owner.nodeId} of "${owner.cluster}"; choose another folder or the matching id and cluster`,
+          `Cannot use the data directory: it belongs to node ${stored.nodeId} of cluster "${stored.cluster}", ` +
+            `not to node ${owner.nodeId} of "${owner.cluster}"; choose another directory or the matching id and cluster`,
         );
       }
       if (stored.consensus !== owner.consensus) {
         throw new AlthingError(
           "DATA_FOREIGN",
-          `Cannot use the data folder: its log was written by ${stored.consensus}, and this node is to run ${owner.consensus}; ` +
-            `set consensus to ${stored.consensus}, or choose another folder`,
+          `Cannot use the data directory: its log was written by ${stored.consensus}, and this node is to run ${owner.consensus}; ` +
+            `set consensus to ${stored.consensus}, or choose another directory`,
         );
       }
       if (stored.acceptor !== owner.acceptor) {
         const kind = (acceptor?: true): string => (acceptor === true ? "an acceptor" : "a node that holds the state");
         throw new AlthingError(
           "DATA_FOREIGN",
-          `Cannot use the data folder: it is that of ${kind(stored.acceptor)}, and this node is to be ${kind(owner.acceptor)}; ` +
-            "what one keeps is no use to the other: choose another folder, or start the node as what it was",
+          `Cannot use the data directory: it is that of ${kind(stored.acceptor)}, and this node is to be ${kind(owner.acceptor)}; ` +
+            "the two roles store different data: choose another directory, or start the node as what it was",
         );
       }
       if (stored.programGroup !== owner.programGroup) {
@@ -123,8 +123,8 @@ export async function openDataFolder(
           group === true ? "the state machine of a program, replicated by itself" : "a node of a cluster";
         throw new AlthingError(
           "DATA_FOREIGN",
-          `Cannot use the data folder: it holds ${kind(stored.programGroup)}, and is wanted for ${kind(owner.programGroup)}; ` +
-            "nothing in it was changed: choose another folder",
+          `Cannot use the data directory: it holds ${kind(stored.programGroup)}, and is wanted for ${kind(owner.programGroup)}; ` +
+            "nothing in it was changed: choose another directory",
         );
       }
       return { identity: stored, lock };
@@ -162,7 +162,7 @@ export async function openStoppedFolder(
   return undefined;
 }
 
-/** The log of a member is gone: from now on this is another data folder, and its incarnation says so (F1). */
+/** The log of a member is gone: from now on this is another data directory, and its incarnation says so (F1). */
 export async function renewIncarnation(
   ports: { readonly disk: Disk; readonly random: Random },
   identity: Identity,
@@ -220,7 +220,7 @@ function parseIdentity(text: string): Identity {
   try {
     value = JSON.parse(text);
   } catch (cause) {
-    throw new AlthingError("DATA_CORRUPT", "Cannot read the data folder: its identity file is not JSON", { cause });
+    throw new AlthingError("DATA_CORRUPT", "Cannot read the data directory: its identity file is not JSON", { cause });
   }
   const field = (name: string): unknown =>
     typeof value === "object" && value !== null ? Reflect.get(value, name) : undefined;
@@ -238,13 +238,13 @@ function parseIdentity(text: string): Identity {
     typeof cluster !== "string" ||
     typeof data !== "number"
   ) {
-    throw new AlthingError("DATA_CORRUPT", "Cannot read the data folder: its identity file lacks a field");
+    throw new AlthingError("DATA_CORRUPT", "Cannot read the data directory: its identity file lacks a field");
   }
   const consensus = consensusEngines.find((known) => known === engine);
   if (consensus === undefined) {
     throw new AlthingError(
       "DATA_NEWER",
-      "Cannot use the data folder: its log was written by a consensus engine that this version does not know; start the newer version",
+      "Cannot use the data directory: its log was written by a consensus engine that this version does not know; start the newer version",
     );
   }
   const joined = field("joined") === true;
@@ -265,7 +265,7 @@ function parseKey(identity: unknown, secret: unknown): { readonly key?: ClusterK
   } catch (cause) {
     if (!(cause instanceof BytesError)) throw cause;
     const why = "its identity file has no whole clusterIdentity and clusterSecret";
-    throw new AlthingError("DATA_CORRUPT", `Cannot read the data folder: ${why}`, { cause });
+    throw new AlthingError("DATA_CORRUPT", `Cannot read the data directory: ${why}`, { cause });
   }
 }
 

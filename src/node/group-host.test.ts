@@ -111,7 +111,7 @@ describe.each(consensusEngines)("GroupHost on %s", (consensus) => {
     await stop(two);
   });
 
-  test("a node whose data folder is not the one in the bootstrap configuration begins nothing (J2)", async () => {
+  test("a node whose data directory is not the one in the bootstrap configuration begins nothing (J2)", async () => {
     const one = await start(new FolderDisk(), consensus);
     const configuration = alone(one.runtime);
     const [me] = configuration.members;

@@ -8,7 +8,7 @@
  * J1. A replica is entered into the registry before anything of it is written to the log or to its folder, and marked
  *     as destroyed there before any of that is deleted. So after a crash at any point the replica exists or does not,
  *     and the next start deletes files that belong to none.
- * J2. A bootstrap configuration names each first member with the id of its data folder. If it names this node with
+ * J2. A bootstrap configuration names each first member with the id of its data directory. If it names this node with
  *     another folder, the node had a replica and has lost it. Then it does not begin the group again, but waits for the
  *     state from the other members.
  * J3. A replica that was destroyed is created again by an explicit order only. A message from another node is no such
@@ -53,7 +53,7 @@ const CLEAR_EVERY_MS = 200;
 export interface HostOptions<Result, Query, Answer> {
   readonly machine: StateMachine<Result, Query, Answer>;
   /**
-   * The first members of a new group, each with the id of its data folder (J2). Equal on all of them, as is the state
+   * The first members of a new group, each with the id of its data directory (J2). Equal on all of them, as is the state
    * of the machine at that time, which may be empty. The log begins after index 1. It is passed again after a restart:
    * it completes a bootstrap that a crash interrupted, and is ignored if the replica has anything. Undefined: an empty
    * replica, which waits until a leader sends it the state.
@@ -163,7 +163,7 @@ export class GroupHost {
     return this.#port.registry.replica(group)?.type === "hosted";
   }
 
-  /** Whether this node had a replica of the group in this data folder, and destroyed it. */
+  /** Whether this node had a replica of the group in this data directory, and destroyed it. */
   hasDestroyed(group: GroupId): boolean {
     return this.#port.registry.replica(group)?.type === "destroyed";
   }
@@ -197,7 +197,7 @@ export class GroupHost {
     if (before?.type === "destroyed" && options.recreate !== true) {
       throw new AlthingError(
         "MEMBERSHIP_REFUSED",
-        `Cannot open group ${group}: this node has destroyed its replica and was not told to create another one`,
+        `Cannot open group ${group}: this node has destroyed its replica and was not instructed to create another one`,
       );
     }
     this.#busy.add(group);

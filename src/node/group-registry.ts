@@ -132,7 +132,7 @@ export class GroupRegistry {
     await this.#change(group, { ...replica, promises: NO_PROMISES });
   }
 
-  /** This is another data folder from now on: the promises of the former one bind nobody (F1 of `data-folder.ts`). */
+  /** This is another data directory from now on: the promises of the former one bind nobody (F1 of `data-folder.ts`). */
   async forgetPromises(): Promise<void> {
     for (const [group, replica] of this.#replicas) {
       if (replica.type === "hosted") this.#replicas.set(group, { ...replica, promises: NO_PROMISES });

@@ -1,5 +1,5 @@
 /**
- * What all groups of a node share: the data folder, the write-ahead log, and the connections to other nodes. The same
+ * What all groups of a node share: the data directory, the write-ahead log, and the connections to other nodes. The same
  * code runs on Node.js and in the simulator, because it reaches the outside only through `ports`.
  */
 import { assert } from "../base/assert.ts";
@@ -39,7 +39,7 @@ const cores: Readonly<Record<NodeConfig["consensus"], CoreFactory>> = { raft: re
 
 type OpenGroup = Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange" | "applied">;
 
-/** What a data folder is used for. Neither use can read the data of the other. */
+/** What a data directory is used for. Neither use can read the data of the other. */
 export type FolderUse = "cluster-node" | "program-group";
 
 export class NodeRuntime {
@@ -348,7 +348,7 @@ function demandSameSecret({ key }: Identity, { clusterSecret }: NodeConfig): voi
   const why = "its cluster has another secret than the one in the settings; nothing was changed";
   throw new AlthingError(
     "DATA_FOREIGN",
-    `Cannot use the data folder: ${why}: leave the secret out, because the folder has it, or choose another folder`,
+    `Cannot use the data directory: ${why}: leave the secret out, because the directory stores it, or choose another directory`,
   );
 }
 
@@ -373,7 +373,7 @@ function bootstrapText({ initialMembers, quorums = { type: "majority" } }: NodeC
   return `members ${ids.join(",")}${kinds} with quorums ${formatQuorums(quorums)}`;
 }
 
-/** The group has a committed configuration that names data folders, so the settings no longer matter. */
+/** The group has a committed configuration that names data directorys, so the settings no longer matter. */
 function hasBootstrapped(group: OpenGroup): boolean {
   const { configuration, configurationIndex, commit } = group.status();
   return configurationIndex <= commit && configuration.members.some((m) => m.incarnation !== 0);
@@ -414,11 +414,11 @@ async function openRegistry(
 function lossOf(recovery: WalRecovery, identity: Identity): string | undefined {
   const isEmpty = recovery.groups.size === 0 && recovery.damage.length === 0;
   if (isEmpty)
-    return identity.joined ? "it was a member of a cluster, and its log (the folder wal) is gone" : undefined;
+    return identity.joined ? "it was a member of a cluster, and its log (the directory wal) is gone" : undefined;
   const nameless = recovery.damage.find((damage) => damage.record === undefined);
   return nameless === undefined
     ? undefined
-    : `its log is damaged, and nobody can tell which records are lost (${nameless.segment})`;
+    : `its log is damaged, and it is unknown which records are lost (${nameless.segment})`;
 }
 
 /**

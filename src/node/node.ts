@@ -173,7 +173,7 @@ export class AlthingNode {
     return this.#runtime.peers.address ?? this.config.peerListen;
   }
 
-  /** The id of this node's data folder. It is another one after the disk was lost. */
+  /** The id of this node's data directory. It is another one after the disk was lost. */
   get incarnation(): Incarnation {
     return this.#runtime.identity.incarnation;
   }

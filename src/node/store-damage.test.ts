@@ -101,7 +101,7 @@ describe("a single node whose store is damaged", () => {
     expect(node.unreadiness()).toEqual(["the store is damaged, and the node is about to stop"]);
     expect(ended).toMatchObject({
       code: "DATA_CORRUPT",
-      message: `Cannot go on: the store is damaged (${why}); there is no other copy of the store: restore from a backup`,
+      message: `Cannot continue: the store is damaged (${why}); there is no other copy of the store: restore from a backup`,
     });
     const before = disk.files.get(ENGINE);
     await closed(site, node);

@@ -96,7 +96,7 @@ export class DamageHandler {
     if (this.#isClosed) return; // the node is stopping already
     const next = isAlone ? NO_OTHER_COPY : "started again, the node takes a copy of the store from its peers";
     fail(
-      new AlthingError("DATA_CORRUPT", `Cannot go on: the store is damaged (${damage.message}); ${next}`, {
+      new AlthingError("DATA_CORRUPT", `Cannot continue: the store is damaged (${damage.message}); ${next}`, {
         details: damage.details,
         cause: damage,
       }),

@@ -1,5 +1,5 @@
 /**
- * The part of a file system that a node uses. Paths are relative to the node's data folder and have `/` between their
+ * The part of a file system that a node uses. Paths are relative to the node's data directory and have `/` between their
  * parts. Both implementations follow these rules, because real disks do:
  * - `write` reaches the page cache only; `sync` makes the file's data and length durable;
  * - a created, renamed or removed name is durable only after `syncDirectory` of its folder;

@@ -96,7 +96,7 @@ it("a service that never answers makes its run stuck, and somebody is told once"
   const options = { timeoutMs: 100, retry: { maxDelayMs: 100 } };
   const { rig, run, failure } = await begin((ctx) => ctx.http("ask", "https://bank.example/", options));
   await rig.clock.advance(5_000);
-  const reason = expect.stringContaining('the step "ask" failed 10 times: no answer within 100 ms');
+  const reason = expect.stringContaining('the step "ask" failed 10 times: no response within 100 ms');
   expect(await rig.until(run.status())).toMatchObject({ status: "stuck", note: reason });
   expect(rig.events).toEqual([{ type: "run-stuck", run: run.id, saga: "tested", reason }]);
   await rig.until(run.cancel());

@@ -74,7 +74,7 @@ export function etcdMetrics(numbers: EtcdNumbers, calls: CallCounts): readonly S
     {
       name: "etcd_server_version",
       type: "gauge",
-      help: "The version of etcd that clients are told.",
+      help: "The etcd version that is reported to clients.",
       samples: [{ labels: { server_version: numbers.version }, value: 1 }],
     },
     {
@@ -123,7 +123,7 @@ export function requestMetrics(traffic: Traffic): readonly SampledMetric[] {
     {
       name: "althing_request_seconds",
       type: "histogram",
-      help: "Requests of clients by service, from their arrival to the answer. Watches and waiting for locks do not count.",
+      help: "Latency of client requests by service. Watches and lock waits are excluded.",
       samples: services.flatMap((service) => {
         const { counts, seconds } = traffic.total(service);
         return histogramSamples({ service }, { bounds, counts, sum: seconds });

@@ -78,7 +78,7 @@ afterEach(async () => {
 
 describe("explainedStatus()", () => {
   it.each([
-    ["NO_LEADER", "no majority: node 3 does not answer"],
+    ["NO_LEADER", "no majority: node 3 is unreachable"],
     ["NO_SPACE", "the disks of nodes 1, 2 and 4 are full"],
     ["KEY_NOT_FOUND", undefined],
   ] as const)("adds the cause of %s in a field of its own", (name, detail) => {

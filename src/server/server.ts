@@ -54,7 +54,7 @@ import { withoutListening } from "./without-ports.ts";
 
 export interface ServerOptions {
   readonly node: NodeConfig;
-  /** The data folder. It is created if it is missing. Undefined: everything is in memory, and ends with the server. */
+  /** The data directory. It is created if it is missing. Undefined: everything is in memory, and ends with the server. */
   readonly dir: string | undefined;
   /** `host:port` of the public port; port 0 picks a free one. `false`: the node has no public port. */
   readonly listen: string | false;
@@ -75,7 +75,7 @@ export interface ServerOptions {
    * application.
    */
   readonly processMetrics: boolean;
-  /** As in `ProtocolServerOptions`. Default: only without a data folder. */
+  /** As in `ProtocolServerOptions`. Default: only without a data directory. */
   readonly loadsOnDemand?: boolean;
   /** The first transaction will come at once. In a new folder it needs a thread that writes, which then starts beside the node. */
   readonly expectsRows?: boolean;

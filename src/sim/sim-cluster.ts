@@ -166,7 +166,7 @@ export class SimCluster<TNode extends SimNode> {
   #stoppedItself(machine: Machine, process: SimProcess, why: unknown): void {
     if (why instanceof AssertionError) this.#parts.world.fail(why, machine.node);
     if (!process.alive || machine.process !== process || this.#closing) return;
-    this.#end(machine, `stopped by itself: ${why instanceof Error ? why.message : "no reason given"}`);
+    this.#end(machine, `stopped unexpectedly: ${why instanceof Error ? why.message : "no reason given"}`);
   }
 
   #notStarted(machine: Machine, process: SimProcess, error: unknown): void {

@@ -4,7 +4,7 @@
  * disks hang, and records are damaged. Then all faults end, and the cluster must make progress within a limit.
  *
  * F1. The faults stay within what cores must survive. Disks lose only what was not synced. One node at a time may have
- *     one damaged record, an entry or a vote, and its host knows it. Runs with `wipes` also lose whole data folders
+ *     one damaged record, an entry or a vote, and its host knows it. Runs with `wipes` also lose whole data directorys
  *     (`fuzz-folders.ts`), but harm fewer than a quorum of the voters at once.
  * F2. All random numbers come from the seed, also those of the cores. So a seed always gives the same run.
  */
@@ -40,7 +40,7 @@ export interface FuzzOptions {
   readonly damages?: boolean;
   /** The cluster starts with random quorums and changes them. Some changes ask for unsafe ones. */
   readonly quorums?: boolean;
-  /** Nodes also lose their data folders, and the leaders' hosts bind members to new ones. Excludes `changes`. */
+  /** Nodes also lose their data directorys, and the leaders' hosts bind members to new ones. Excludes `changes`. */
   readonly wipes?: boolean;
   /** Gets everything that happens, also as a line of text to compare runs by. */
   readonly observe?: (line: string, fact: Fact) => void;
@@ -60,7 +60,7 @@ export interface FuzzTally {
   damages: number;
   lostVotes: number;
   repairs: number;
-  /** Lost data folders, those among them of which the host knew, and reconciliations that began a change. */
+  /** Lost data directorys, those among them of which the host knew, and reconciliations that began a change. */
   wipes: number;
   replacements: number;
   bindings: number;
@@ -94,7 +94,7 @@ const HEARTBEAT_MS = 10;
 const NODES_MAX = 7;
 const FLIGHTS_MAX = 60;
 const ARCHIVE_MAX = 40;
-/** The chance that hosts reconcile their members in a step, and that a crash also loses the data folder. */
+/** The chance that hosts reconcile their members in a step, and that a crash also loses the data directory. */
 const RECONCILE_CHANCE = 0.1;
 const WIPE_CHANCE = 0.4;
 /** After healing: elections, repairs, joint changes and snapshots each take a few election timeouts at most. */

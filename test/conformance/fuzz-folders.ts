@@ -1,5 +1,5 @@
 /**
- * Nodes lose their data folders in a random run, and come back with another folder under the old id. A loss is of one
+ * Nodes lose their data directorys in a random run, and come back with another folder under the old id. A loss is of one
  * of two kinds:
  *
  *   unknown   The disk came back empty. The node does not know that it ever had data, and starts as a founder of the
@@ -55,7 +55,7 @@ export class FuzzFolders {
     this.#governor.damage(id);
   }
 
-  /** A stopped node loses its data folder. It stays down until it is started. */
+  /** A stopped node loses its data directory. It stays down until it is started. */
   lose(id: NodeId, loss: "unknown" | "known"): void {
     this.markHarmed(id);
     const machine = this.#cluster.machine(id);

@@ -345,7 +345,7 @@ export const groupMutants: readonly Mutant[] = [
         replace: "const isStranger = expected < 0 && isReplacement(from.incarnation);",
       },
     ],
-    why: "votes and acknowledgements of a new data folder under an old id count",
+    why: "votes and acknowledgements of a new data directory under an old id count",
   },
   {
     name: "wiped-member-stays-a-voter",
@@ -368,7 +368,7 @@ export const groupMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/consensus/paxos/paxos.ts",
-        find: `if (isStranger) return this.#ignore(from, message.type, "another data folder under a member's id");`,
+        find: `if (isStranger) return this.#ignore(from, message.type, "another data directory under a member's id");`,
         replace: "",
       },
       {

@@ -302,7 +302,7 @@ describe("PMS §3 implementing a state machine", () => {
     cluster.cut(nodeId(1), nodeId(3));
     for (const c of ["lost", "kept"]) cluster.propose(nodeId(1), c);
     const [lost, kept] = accepts(cluster, 2);
-    if (lost === undefined || kept === undefined) throw new Error("Cannot go on: two accepts are on their way");
+    if (lost === undefined || kept === undefined) throw new Error("Cannot continue: two accepts are on their way");
     cluster.lose(lost);
     cluster.deliver(kept);
     cluster.run(5);
@@ -423,7 +423,7 @@ describe("FP §3 which quorums must meet", () => {
 describe("FP §4, §5 other shapes", () => {
   test("majorities are the special case in which both phases have the same quorums", () => {
     const verdict = verdictOf({ type: "majority" }, 5);
-    if (verdict.type !== "system") throw new Error("Cannot go on: majorities meet");
+    if (verdict.type !== "system") throw new Error("Cannot continue: majorities meet");
     for (let mask = 0; mask < 32; mask++) {
       expect(verdict.system.isPhase1(mask)).toBe(verdict.system.isPhase2(mask));
     }
@@ -438,7 +438,7 @@ describe("FP §4, §5 other shapes", () => {
       [d, e, f],
     ];
     const verdict = verdictOf({ type: "grid", rows }, 6);
-    if (verdict.type !== "system") throw new Error("Cannot go on: a row meets every column");
+    if (verdict.type !== "system") throw new Error("Cannot continue: a row meets every column");
     expect(verdict.system.isPhase2(0b000111)).toBe(true);
     expect(verdict.system.isPhase2(0b111000)).toBe(true);
     expect(verdict.system.isPhase1(0b001001)).toBe(true);

@@ -246,7 +246,7 @@ export class Cluster {
     machine.damagedUpTo ??= logIndex(this.safety.durableLast(id)); // a lost vote counts as damage too
   }
 
-  /** Gives a stopped node an empty disk and starts it: a new data folder under the old id. */
+  /** Gives a stopped node an empty disk and starts it: a new data directory under the old id. */
   wipe(id: NodeId): void {
     const machine = this.machine(id);
     assert(machine.core === undefined, "only a stopped machine is wiped", { id });
@@ -573,7 +573,7 @@ export class Cluster {
     return machine.clockMs;
   }
 
-  /** Whether `id` has another data folder than the configuration of `at` names. Hosts learn it in their handshake. */
+  /** Whether `id` has another data directory than the configuration of `at` names. Hosts learn it in their handshake. */
   #isStranger(at: NodeId, id: NodeId): boolean {
     const bound = findMember(this.core(at).status().configuration, id)?.incarnation ?? 0;
     return bound !== 0 && bound !== this.machine(id).incarnation;

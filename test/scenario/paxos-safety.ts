@@ -52,7 +52,7 @@ interface WatchedNode {
   readonly open: { readonly ticket: number; readonly records: readonly LogRecord[] }[];
   nextTicket: number;
   promised: number;
-  /** The highest durable promise of each data folder that the node had. */
+  /** The highest durable promise of each data directory that the node had. */
   readonly promises: Map<number, number>;
   term: number;
   commit: number;
@@ -295,7 +295,7 @@ export class PaxosSafetyChecker implements SafetyChecker {
     this.#checkVisible(slot);
   }
 
-  /** Whether the node has the data folder that the configuration of the era names. */
+  /** Whether the node has the data directory that the configuration of the era names. */
   #isBoundFolder(era: Era, id: NodeId): boolean {
     const bound = findMember(era.configuration, id)?.incarnation ?? 0;
     return bound === 0 || bound === this.#nodes.get(id)?.incarnation;
@@ -500,7 +500,7 @@ export class PaxosSafetyChecker implements SafetyChecker {
     }
     const era = this.#chosen.era(eraOf(ballot));
     assert(era !== undefined, "O7: leads an era that has not begun", { id, ballot: ballotText(ballot) });
-    // Promises of a lost data folder still count, because that folder accepts nothing any more.
+    // Promises of a lost data directory still count, because that folder accepts nothing any more.
     const mask = maskOf(era, (voter) => this.#promisedBy(era, voter) >= ballot);
     assert(era.system.isPhase1(mask), "O7: leads without a quorum of durable promises", {
       id,
@@ -509,7 +509,7 @@ export class PaxosSafetyChecker implements SafetyChecker {
     });
   }
 
-  /** The highest durable promise of the data folder that the configuration of the era names. */
+  /** The highest durable promise of the data directory that the configuration of the era names. */
   #promisedBy(era: Era, id: NodeId): number {
     const bound = findMember(era.configuration, id)?.incarnation ?? 0;
     const promises = this.#nodes.get(id)?.promises;

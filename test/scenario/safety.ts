@@ -38,7 +38,7 @@ export interface StartState {
   readonly start: LogStart;
   readonly readable: readonly LogRecord[];
   readonly damagedUpTo: number;
-  /** Number of the data folder. */
+  /** Number of the data directory. */
   readonly incarnation: number;
 }
 
@@ -103,7 +103,7 @@ interface WatchedNode {
   /** The disk had everything up to this index as part of a checkpoint. */
   installed: number;
   /**
-   * The same for data folders that were lost. Their acknowledgements may still be counted, because they were true. Runs
+   * The same for data directorys that were lost. Their acknowledgements may still be counted, because they were true. Runs
    * lose fewer folders than a quorum has, and I4 checks that the entries survive.
    */
   readonly lost: { readonly durable: Map<number, Set<number>>; installed: number };
@@ -227,7 +227,7 @@ export class RaftSafetyChecker implements SafetyChecker {
     node.open.length = 0;
   }
 
-  /** The disk was lost. The node continues with a new data folder, which is not bound by the votes of the old one. */
+  /** The disk was lost. The node continues with a new data directory, which is not bound by the votes of the old one. */
   wiped(id: NodeId): void {
     const node = this.#node(id);
     node.durable = new RecordedLog();

@@ -20,7 +20,7 @@
  *   disk n1 held|free                 held: writes stay open; `sync n1 [k]` completes the first k (all)
  *   stall n1 on|off                   the host tells n1 that its disk hangs, or that it works again
  *   crash n1 [k]                      kills n1; k records of open writes still reach the disk; `start n1`: starts it
- *   wipe n1                           the stopped n1 starts with an empty disk: a new data folder under the old id
+ *   wipe n1                           the stopped n1 starts with an empty disk: a new data directory under the old id
  *   damage n1 5                       entry 5 of the stopped n1 becomes unreadable; `damage n1 vote`: its newest vote
  *   checkpoint n1 [keeping k]         n1 writes a checkpoint and trims its log, except for k entries
  *   recycle n1                        removes records from n1's disk that recovery does not need

@@ -269,7 +269,7 @@ describe("the simulator", () => {
       /R3: waited 2000 ms for the cluster to be ready/,
     );
     await expect(
-      broken(() => Promise.reject(new AlthingError("DATA_NEWER", "Cannot open the data folder: newer"))),
+      broken(() => Promise.reject(new AlthingError("DATA_NEWER", "Cannot open the data directory: newer"))),
     ).rejects.toThrow(/newer/);
   });
 

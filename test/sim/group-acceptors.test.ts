@@ -145,7 +145,7 @@ test(
         );
         if (read.type !== "answer") continue;
         expect(read.value).not.toBe("served");
-        if (read.value.includes("is an acceptor and holds no state; ask")) refusals++;
+        if (read.value.includes("is an acceptor and holds no state; send")) refusals++;
       }
     };
     for (let seed = from; seed < from + count; seed++) {

@@ -54,7 +54,7 @@ const found: readonly Run[] = [
   // A node that wrote nothing did not learn that its log had failed.
   { variant: "storm", nodes: 3, seed: 291, durationMs: 20_000, consensus: "raft" },
   { variant: "snapshots", nodes: 5, seed: 812, durationMs: 20_000, consensus: "raft" },
-  // An old data folder replaced the binding of a newer one.
+  // An old data directory replaced the binding of a newer one.
   { variant: "snapshots", nodes: 5, seed: 2_660, durationMs: 20_000, consensus: "raft" },
   // A folder without its log voted for a candidate that did not know any binding yet. In the first two runs it had
   // acknowledged what it had lost.

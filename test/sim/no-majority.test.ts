@@ -80,7 +80,9 @@ describe.each(consensusEngines)("a node without a majority on %s", (consensus) =
       while (one.nowMs < LOST_MS + GONE_MS - 1_000) {
         for (const call of [put, read, timestamp, database]) {
           const { result, tookMs } = await timed(one, call);
-          expect(causeOf(result)).toMatch(/^Cannot .*: no majority: nodes 2 and 3 do not answer; nothing was changed$/);
+          expect(causeOf(result)).toMatch(
+            /^Cannot .*: no majority: nodes 2 and 3 are unreachable; nothing was changed$/,
+          );
           assert(tookMs < AT_ONCE_MS, "known unavailability is told at once", { tookMs });
           refused++;
         }
@@ -118,7 +120,7 @@ describe.each(consensusEngines)("a node without a majority on %s", (consensus) =
         assert(transaction.tookMs < KNOWN_MS, "transactions end too", transaction);
         expect(causeOf(result)).toBe(
           // the leader has it in its log
-          "Cannot say whether the write happened: no majority: nodes 2 and 3 do not answer; read the data to find out",
+          "Cannot determine whether the write happened: no majority: nodes 2 and 3 are unreachable; read the data to find out",
         );
         assert(tookMs < KNOWN_MS, "known unavailability is told at once", { tookMs });
         while (!own.stopping) {

@@ -127,7 +127,7 @@ describe("db", () => {
     });
     const again = await txn(input);
     expect(again).toMatchObject({ code: 5, stdout: "" });
-    expect(again.stderr).toContain("Cannot go on: the key has another value (check stock 10); nothing was changed");
+    expect(again.stderr).toContain("Cannot continue: the key has another value (check stock 10); nothing was changed");
     expect(await txn("put a")).toMatchObject({ code: 2, stderr: expect.stringContaining('"put a" has no value') });
   });
 });
@@ -359,10 +359,10 @@ describe("endpoints", () => {
   });
 
   test("a temporary refusal is retried; an unknown outcome is reported and not retried", async () => {
-    keyspace.admin.failure = new AlthingError("GROUP_NO_LEADER", "Cannot split: no leader answers");
+    keyspace.admin.failure = new AlthingError("GROUP_NO_LEADER", "Cannot split: no leader is reachable");
     expect((await run("tablet", "split", "4")).code).toBe(0);
     keyspace.admin.changes.length = 0;
-    keyspace.admin.failure = new AlthingError("OUTCOME_UNKNOWN", "Cannot tell whether it was split");
+    keyspace.admin.failure = new AlthingError("OUTCOME_UNKNOWN", "Cannot determine whether it was split");
     expect(await run("tablet", "split", "4", "--json")).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('"code":"OUTCOME_UNKNOWN"'),

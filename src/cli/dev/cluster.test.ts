@@ -16,7 +16,7 @@ import { planCluster } from "./plan.ts";
 const PROGRAM = `
   const say = (line) => process.stdout.write(JSON.stringify(line) + "\\n");
   if (require("node:fs").existsSync(process.argv[1])) {
-    say({ event: "failed", message: "Cannot go on: it is broken" });
+    say({ event: "failed", message: "Cannot continue: it is broken" });
     process.exitCode = 1;
   } else {
     say({ event: "ready", id: 1, pid: process.pid, address: "a:1", peerAddress: "a:2" });
@@ -82,7 +82,7 @@ describe("DevCluster", () => {
     process.kill(pid(), "SIGKILL");
     await expect.poll(types).toContain("node-given-up");
     const causes = events.flatMap((event) => (event.type === "node-exited" ? [event.exit.why] : []));
-    expect(causes).toEqual([undefined, ...Array<string>(3).fill("Cannot go on: it is broken")]);
+    expect(causes).toEqual([undefined, ...Array<string>(3).fill("Cannot continue: it is broken")]);
     const waits = events.flatMap((event) => (event.type === "node-restarts" ? [event.inMs] : []));
     expect(waits).toEqual([5, 10, 20]);
     expect(events.at(-1)).toEqual({ type: "node-given-up", id: 1, attempts: 3, log: cluster.logFile(1) });
@@ -139,7 +139,7 @@ describe("DevCluster", () => {
     expect(state()).toBe("ready");
   });
 
-  test("the data folder and the log exist", async () => {
+  test("the data directory and the log exist", async () => {
     await cluster.start();
     await expect(
       Promise.all([access(cluster.logFile(1)), access(path.join(directory, "node-1"))]),

@@ -67,11 +67,11 @@ describe("judge() advises by what a member reports", () => {
       "node 1 belongs to cluster 38ba460a, and node 3 to cluster d752b891",
       "belongs to another cluster",
     ],
-    ["no-majority", "no majority: nodes 1 and 3 do not answer", "peer ports of those nodes"],
-    ["secret-mismatch", "node 4 was told another secret", "same --cluster-secret-file"],
+    ["no-majority", "no majority: nodes 1 and 3 are unreachable", "peer ports of those nodes"],
+    ["secret-mismatch", "node 4 received a different secret", "same --cluster-secret-file"],
     [
       "bootstrap-pending",
-      "a new cluster begins when all its initial members have met, and node 3 did not answer yet",
+      "a new cluster starts when all its initial members have connected, and node 3 did not respond yet",
       "start every node",
     ],
     ["a-future-code", "something new", "check that node's log"],
@@ -86,7 +86,7 @@ describe("judge() advises by what a member reports", () => {
   test("a lost majority is reported only once", () => {
     const lost = up(1n, {
       leader: 0n,
-      errors: ["no majority: nodes 2 and 3 do not answer"],
+      errors: ["no majority: nodes 2 and 3 are unreachable"],
       errorCodes: ["no-majority"],
     });
     const problems = judge([lost, down(2n), down(3n)]).map((advice) => advice.problem);

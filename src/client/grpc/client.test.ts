@@ -297,10 +297,10 @@ describe("several endpoints", () => {
     let asked = 0;
     const alone = await serve((stream, headers) => {
       asked++;
-      refuse(14, "etcdserver: no leader", { "althing-detail": "no majority: node 2 does not answer" })(stream, headers);
+      refuse(14, "etcdserver: no leader", { "althing-detail": "no majority: node 2 is unreachable" })(stream, headers);
     });
     const failure = await failureOf(connect(alone, DEAD).unary(write, "x", { timeoutMs: 60_000 }));
-    expect(failure).toMatchObject({ message: "etcdserver: no leader", detail: "no majority: node 2 does not answer" });
+    expect(failure).toMatchObject({ message: "etcdserver: no leader", detail: "no majority: node 2 is unreachable" });
     expect(asked).toBe(1);
   });
 });

@@ -34,7 +34,7 @@ describe("callFailure()", () => {
 
   test.each([
     ["not-sent", grpcCode.unavailable, "connection refused", "unreachable"],
-    ["lost", grpcCode.deadlineExceeded, "no answer within 5 ms", "timeout"],
+    ["lost", grpcCode.deadlineExceeded, "no response within 5 ms", "timeout"],
     ["answered", grpcCode.unavailable, "etcdserver: request timed out", "timeout"],
     ["lost", grpcCode.unavailable, "the connection broke", "failure"],
     ["answered", grpcCode.notFound, "etcdserver: requested lease not found", "notFound"],
@@ -73,7 +73,7 @@ describe("callFailure()", () => {
   });
 
   test("the cause that the node names comes before etcd's text", () => {
-    const detail = "no majority: nodes 2 and 3 do not answer";
+    const detail = "no majority: nodes 2 and 3 are unreachable";
     const error = new GrpcError(14, etcdErrors.NO_LEADER.text, { progress: "answered", endpoint, detail });
     expect(callFailure(error, [endpoint])).toMatchObject({
       message: `Cannot complete the request at ${endpoint}: ${detail}`,
@@ -88,7 +88,7 @@ describe("callFailure()", () => {
   });
 
   test("the error of a failed read does not mention writes", () => {
-    const late = new GrpcError(grpcCode.deadlineExceeded, "no answer within 5 ms", { progress: "lost", endpoint });
+    const late = new GrpcError(grpcCode.deadlineExceeded, "no response within 5 ms", { progress: "lost", endpoint });
     const timedOut = new GrpcError(14, "etcdserver: request timed out", { progress: "answered", endpoint });
     const broken = new GrpcError(14, "the connection broke", { progress: "lost", endpoint });
     expect(callFailure(late, [endpoint]).message).toContain("; a write may still happen");

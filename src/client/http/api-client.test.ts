@@ -93,18 +93,18 @@ describe("ApiClient", () => {
     let asked = 0;
     const leaderless = await serve((request, response) => {
       asked++;
-      const error = { code: "GROUP_NO_LEADER", message: "Cannot read: no leader answers", retry: "safe" };
+      const error = { code: "GROUP_NO_LEADER", message: "Cannot read: no leader is reachable", retry: "safe" };
       answer({ error }, 503)(request, response);
     });
     const start = performance.now();
     const failure = await failureOf(connect([leaderless, DEAD], 2_000).post("x", {}, anyResponse));
-    expect(failure).toMatchObject({ exit: "unhealthy", message: "Cannot read: no leader answers" });
+    expect(failure).toMatchObject({ exit: "unhealthy", message: "Cannot read: no leader is reachable" });
     expect(asked).toBeGreaterThan(1);
     expect(performance.now() - start).toBeLessThan(30_000);
   });
 
   test("api-client/one-deadline: a call is not repeated when its answer would come too late", async () => {
-    const error = { code: "GROUP_NO_LEADER", message: "Cannot write: no leader answers", retry: "safe" };
+    const error = { code: "GROUP_NO_LEADER", message: "Cannot write: no leader is reachable", retry: "safe" };
     let asked = 0;
     const slow = await serve((request, response) => {
       asked++;
@@ -118,7 +118,7 @@ describe("ApiClient", () => {
     const asked = { lost: 0, electing: 0 };
     const refusal = {
       code: "GROUP_NO_LEADER",
-      message: "Cannot read: no majority: node 2 does not answer",
+      message: "Cannot read: no majority: node 2 is unreachable",
       retry: "safe",
     };
     const lost = await serve((request, response) => {

@@ -217,7 +217,8 @@ async function attempt<T>(
     if (deadline.end !== undefined) throw deadline.end;
     const { tag } = await run("COMMIT").catch((cause: unknown) => {
       if (cause !== deadline.end) throw cause;
-      const message = "Cannot tell whether the transaction has committed: the call was cancelled during the commit";
+      const message =
+        "Cannot determine whether the transaction has committed: the call was cancelled during the commit";
       throw new AlthingError("OUTCOME_UNKNOWN", message, { cause });
     });
     if (tag === "COMMIT") return result;

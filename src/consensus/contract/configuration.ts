@@ -19,7 +19,7 @@ export type MemberRole = "voter" | "learner";
 
 export interface Member {
   readonly id: NodeId;
-  /** The data folder of the node. 0 until the leader has connected to the member and recorded its folder here. */
+  /** The data directory of the node. 0 until the leader has connected to the member and recorded its folder here. */
   readonly incarnation: number;
   readonly role: MemberRole;
   /** The leader makes this learner a voter as soon as it has caught up. */
@@ -71,7 +71,7 @@ export function isVoter(configuration: Configuration, id: NodeId): boolean {
 }
 
 /**
- * True if this node is a stranger: its data folder is not the one that `configuration` names for the id. Another folder
+ * True if this node is a stranger: its data directory is not the one that `configuration` names for the id. Another folder
  * has voted, promised and acknowledged under this id, and this one does not know what, so it must not vote.
  *
  * The node learns that in one of three ways: its host knows that the old folder was lost (`isReplacement`), a peer says

@@ -30,7 +30,7 @@ export interface LogStart {
 
 export type Input =
   | { readonly type: "tick" }
-  /** `isStranger`: the sender's data folder is not the one that the configuration names, so its votes do not count. */
+  /** `isStranger`: the sender's data directory is not the one that the configuration names, so its votes do not count. */
   | { readonly type: "message"; readonly from: NodeId; readonly frame: Uint8Array; readonly isStranger?: boolean }
   /**
    * Append one batch of commands; the answer is `Effects.outcome`. `waiting`: peers whose clients wait for this entry.
@@ -54,7 +54,7 @@ export type Input =
   | { readonly type: "transfer"; readonly to: NodeId }
   /** The connection to a peer broke. The peer may be dead, but need not be. */
   | { readonly type: "peer-lost"; readonly peer: NodeId }
-  /** A peer knows this node's id with another data folder (see `isStrangerFolder`). One such input is enough. */
+  /** A peer knows this node's id with another data directory (see `isStrangerFolder`). One such input is enough. */
   | { readonly type: "replaced" }
   /**
    * The oldest unfinished disk write takes longer than the host's limit. A leader resigns; nobody campaigns until
@@ -157,7 +157,7 @@ export interface PeerStatus {
   readonly match: LogIndex;
   readonly state: "probe" | "replicate" | "snapshot";
   /**
-   * When this peer last answered the present leader, from the data folder that the configuration names; -Infinity:
+   * When this peer last answered the present leader, from the data directory that the configuration names; -Infinity:
    * never.
    */
   readonly lastHeardMs: number;
@@ -240,7 +240,7 @@ export interface Recovered {
 export interface CoreOptions {
   readonly id: NodeId;
   /**
-   * The number of this node's data folder; 0 or absent: unknown. If the configuration names another folder for `id`, it
+   * The number of this node's data directory; 0 or absent: unknown. If the configuration names another folder for `id`, it
    * has no vote.
    */
   readonly incarnation?: number;

@@ -185,7 +185,7 @@ export class LeaderMonitor {
     this.#heardMs = timing.leaseMs > 0 ? nowMs : Number.NEGATIVE_INFINITY;
   }
 
-  /** A leader of the current or a newer term was heard. */
+  /** A leader of the current or received a newer term. */
   hear(nowMs: number): void {
     this.#heardMs = nowMs;
   }

@@ -53,7 +53,7 @@ describe("acceptorTrimIndex()", () => {
     expect(trimIndex(group(kinds), holding(...indexes))).toBe(upTo);
   });
 
-  test("does not count a voter without a recorded data folder", () => {
+  test("does not count a voter without a recorded data directory", () => {
     const { members } = group("FFA");
     const loose = members.map((m) => (m.id === 2 ? { ...m, incarnation: 0 } : m));
     expect(trimIndex({ members: loose, outgoing: [] }, holding(9, 9, 0))).toBeUndefined();
@@ -102,7 +102,7 @@ describe("isStateKept()", () => {
     expect(kept("FFA", "FfAAA", [9, 9, 9])).toBe(false);
   });
 
-  test("a voter with a new data folder does not count as the old one", () => {
+  test("a voter with a new data directory does not count as the old one", () => {
     const now = group("FFFAA");
     const members = now.members.map((m) => (m.id === 3 ? { ...m, incarnation: 7 } : m));
     const same = { ...now, members: now.members.map((m) => (m.id === 1 ? { ...m, address: "elsewhere:1" } : m)) };
@@ -142,7 +142,7 @@ describe("Offers", () => {
     expect(at(new Offers().add(n(4), offer(9, { fromAcceptor: true })))).toBe(9);
   });
 
-  test("add() ignores a data folder that the configuration does not name", () => {
+  test("add() ignores a data directory that the configuration does not name", () => {
     const offers = new Offers();
     expect(offers.add(n(1), offer(9))).toBeUndefined();
     expect(offers.add(n(2), offer(9, { folder: 3 }))).toBeUndefined();

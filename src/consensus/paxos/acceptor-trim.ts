@@ -69,7 +69,7 @@ export function isStateKept(
   return true;
 }
 
-/** The voters of `mask` that vote in both configurations, with the same data folder and of the same kind. */
+/** The voters of `mask` that vote in both configurations, with the same data directory and of the same kind. */
 function sameVoters(
   mask: number,
   now: Configuration,
@@ -98,7 +98,7 @@ export function hasSameVoting(a: Configuration, b: Configuration): boolean {
 const votingText = ({ members, quorums }: Configuration): string =>
   JSON.stringify([members.filter((m) => m.role === "voter").map((m) => [m.id, m.acceptor === true]), quorums ?? 0]);
 
-/** A voter whose data folder is not recorded yet does not count: another folder could take its place unnoticed. */
+/** A voter whose data directory is not recorded yet does not count: another folder could take its place unnoticed. */
 function keepsState(configuration: Configuration, id: NodeId): boolean {
   const member = findMember(configuration, id);
   return member?.acceptor === undefined && (member?.incarnation ?? 0) !== 0;

@@ -100,7 +100,7 @@ export class Candidacy {
     const mask = replica.maskOf((id) => (id === replica.id ? counts : this.#phaseOne.isComplete(id)));
     if (!replica.quorums.isPhase1(mask)) return WAIT;
     this.#hasQuorum = true;
-    if (this.#isStuck) return { type: "give-up", why: "the node with the missing values does not answer" };
+    if (this.#isStuck) return { type: "give-up", why: "the node with the missing values is unreachable" };
     const { chosen, start, by } = this.#phaseOne.furthest;
     if (start > log.chosen) return { type: "give-up", why: "another node has trimmed slots that are missing here" };
     if (chosen > log.chosen) {

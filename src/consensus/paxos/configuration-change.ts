@@ -9,7 +9,7 @@
  * it and chooses another change in slot 8; leader 3 finds slot 9 and chooses it. Of two stop entries in one era only
  * one is ever chosen (P10), so that cannot happen with stop entries.
  *
- * A voter is a data folder, not only an id. So recording a member's folder ends an era too. Every node that has
+ * A voter is a data directory, not only an id. So recording a member's folder ends an era too. Every node that has
  * accepted anything after that entry knows the folder, and gives no promise to an empty disk under the old id.
  *
  * P15. The quorums of two eras need not overlap, only those of the two phases of one era. For nothing is decided in an

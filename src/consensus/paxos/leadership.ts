@@ -390,7 +390,7 @@ export class Leadership {
     });
     if (!connected) {
       this.#isOver = true;
-      this.#listener.stepDown("check-quorum: no phase-2 quorum heard for an election timeout", undefined);
+      this.#listener.stepDown("check-quorum: no phase-2 quorum responded within an election timeout", undefined);
       return;
     }
     if (this.transfer !== undefined && nowMs >= this.transfer.deadlineMs) this.transfer = undefined;

@@ -87,7 +87,7 @@ export class Membership {
     for (const member of configuration.members) {
       const peer = this.#leadership.peers.get(member.id);
       if (member.role === "voter" || !member.promote || peer === undefined) continue;
-      if (member.incarnation === 0) continue; // the log must name its data folder before it votes
+      if (member.incarnation === 0) continue; // the log must name its data directory before it votes
       const round = peer.catchUp;
       if (round !== undefined && peer.chosen < round.target) continue;
       const isLate = round !== undefined && nowMs - round.startedMs >= options.electionMs;

@@ -162,7 +162,7 @@ export interface MoveStart {
 /** To an acceptor whose missing slots are trimmed at the sender: says where the sender's log begins. */
 export interface OfferStart {
   readonly type: "offer-start";
-  /** The data folder of the sender. */
+  /** The data directory of the sender. */
   readonly folder: number;
   /**
    * The sender is an acceptor too, so P16 allows any acceptor this start. Otherwise it only shows how far the sender's
@@ -345,7 +345,7 @@ function readMessage(input: ByteReader, tag: number): PaxosMessage {
       const promised = readBallot(input);
       const chosen = readIndex(input);
       const why = refusalWhys[input.u8()];
-      if (why === undefined) throw new BytesError("unknown reason of a refusal");
+      if (why === undefined) throw new BytesError("unknown rejection reason");
       return { type: "refusal", ballot, promised, chosen, why };
     }
     case tags.accept: {

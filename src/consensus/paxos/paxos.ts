@@ -285,7 +285,7 @@ export class Paxos implements ConsensusCore {
         if (state.type !== "leader") this.#catchUp.learn(from, message); // a leader learns from its own phase 2
         return;
       case "move-start":
-        if (isStranger) return this.#ignore(from, "move-start", "another data folder under a member's id");
+        if (isStranger) return this.#ignore(from, "move-start", "another data directory under a member's id");
         return this.#responder.moveStart(from, message);
       case "offer-start":
         return this.#catchUp.offered(from, message);
@@ -295,19 +295,19 @@ export class Paxos implements ConsensusCore {
         return this.#refused(from, message);
       case "timeout-now":
         if (state.type !== "follower" || state.leader !== from || state.ballot !== message.ballot) return;
-        if (this.#mayCampaign) this.#campaign("asked by the leader", true);
+        if (this.#mayCampaign) this.#campaign("leadership transfer", true);
         return;
       case "pre-vote-response":
       case "promise":
       case "accepted-values":
       case "accepted":
       case "heartbeat-response":
-        if (isStranger) return this.#ignore(from, message.type, "another data folder under a member's id");
+        if (isStranger) return this.#ignore(from, message.type, "another data directory under a member's id");
         return this.#answered(from, message);
     }
   }
 
-  /** Answers count only from the configured data folder, and only for the ballot of the request. */
+  /** Answers count only from the configured data directory, and only for the ballot of the request. */
   #answered(
     from: NodeId,
     message: Of<"pre-vote-response" | "promise" | "accepted-values" | "accepted" | "heartbeat-response">,
@@ -420,7 +420,7 @@ export class Paxos implements ConsensusCore {
     const state = this.#state;
     this.#announcer.leaderHeard();
     if (state.type !== "follower" || state.leader !== leader || state.ballot !== ballot) {
-      this.#becomeFollower({ leader, ballot }, "a leader was heard");
+      this.#becomeFollower({ leader, ballot }, "message from the leader");
     } else state.deadlineMs = this.#drawDeadline();
   }
 
@@ -467,12 +467,12 @@ export class Paxos implements ConsensusCore {
     this.#enter(this.#follower(undefined, state.ballot, deadlineMs), "the connection to the leader broke");
   }
 
-  /** P6: another data folder had this id, so this node may have no vote, and must not win an election. */
+  /** P6: another data directory had this id, so this node may have no vote, and must not win an election. */
   #replaced(): void {
     this.#replica.isReplaced = true;
     const { type } = this.#state;
     if ((type === "pre-candidate" || type === "candidate") && this.#replica.isStranger) {
-      this.#becomeFollower(undefined, "another data folder had this id");
+      this.#becomeFollower(undefined, "another data directory had this id");
     }
   }
 

@@ -32,11 +32,11 @@ export class Peer {
   readonly bit: number;
   /** The next slot to send. */
   next: LogIndex;
-  /** The data folder that the configuration names; 0: none yet. */
+  /** The data directory that the configuration names; 0: none yet. */
   readonly folder: number;
   /** Up to here the replica's disk holds the chosen slots, as it says. */
   chosen: LogIndex;
-  /** `provenChosen` of this data folder, as it has told the present leader (P16). */
+  /** `provenChosen` of this data directory, as it has told the present leader (P16). */
   recoverable: LogIndex = logIndex(0);
   /** Acceptors: the log start that was last sent. */
   sentStart = 0;

@@ -70,7 +70,7 @@ export class Replica {
   nowMs: number;
   /** The nodes to which values are still on their way. They are not sent there again. */
   sendingTo: readonly NodeId[] = NONE;
-  /** A peer knows this id with another data folder (P6). */
+  /** A peer knows this id with another data directory (P6). */
   isReplaced = false;
   /** This node has no state machine: `logOnly` of `traits.ts`. */
   readonly keepsLogOnly: boolean;
@@ -192,7 +192,7 @@ export class Replica {
     return isStrangerFolder(this.log.configuration, this.id, this.options.incarnation ?? 0, this.isReplaced);
   }
 
-  /** True if this data folder has a vote. An empty disk under a voter's id has none. */
+  /** True if this data directory has a vote. An empty disk under a voter's id has none. */
   get isVoter(): boolean {
     const own = this.options.incarnation ?? 0;
     const member = this.#me;

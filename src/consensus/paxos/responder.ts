@@ -189,7 +189,7 @@ export class Responder {
     const { ballot } = message;
     if (nodeOf(ballot) !== from) return this.#ignore(from, "prepare", `the ballot ${ballotText(ballot)} is another's`);
     if (isStranger) {
-      this.#ignore(from, "prepare", "another data folder under a member's id");
+      this.#ignore(from, "prepare", "another data directory under a member's id");
       return this.#catchUp.fetch(from, message.chosen); // perhaps our configuration is too old to name that folder
     }
     if (message.keepAlive) return this.#roles.extendTimeout(ballot);

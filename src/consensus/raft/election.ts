@@ -6,11 +6,11 @@
  * Leaves  timeouts and the sticky vote to `contract/election.ts`, the durable vote to `replica.ts`.
  *
  * R7. A node that lost acknowledged entries neither votes nor campaigns until a leader has sent them again. A node that
- *     lost its whole log does neither until the configuration names its new data folder.
+ *     lost its whole log does neither until the configuration names its new data directory.
  * R9. An initial member with an empty log that has never voted may have lost its disk, and with it any entries. Until a
  *     leader has sent it entries, it votes only for candidates whose log is empty too. That is enough to start a new
  *     group: at its first election all logs are empty. It also votes for a candidate whose configuration names this
- *     very data folder, because the node still has the folder with which the group took it in.
+ *     very data directory, because the node still has the folder with which the group took it in.
  *
  * Example of R7. Entry 5 is committed on nodes 1 and 2; node 3 does not have it. The disk of node 2 damages the entry,
  * and node 1 stops.
@@ -61,7 +61,7 @@ export class Election {
         replica.effects.ignore(from, "vote", "a live leader is known"); // thesis 4.2.3
         return;
       }
-      replica.becomeFollower(request.term, undefined, "a newer term was heard");
+      replica.becomeFollower(request.term, undefined, "received a newer term");
     }
     const { state } = replica;
     const isFree = replica.votedFor === undefined || replica.votedFor === from; // R1
@@ -94,7 +94,7 @@ export class Election {
     return request.lastTerm > lastTerm || (request.lastTerm === lastTerm && request.lastIndex >= lastIndex);
   }
 
-  /** R9: true if the candidate's configuration names this very data folder. */
+  /** R9: true if the candidate's configuration names this very data directory. */
   #namesThisFolder({ boundTo }: VoteRequest): boolean {
     const own = this.#replica.options.incarnation ?? 0;
     return own !== 0 && boundTo === own;
@@ -119,7 +119,7 @@ export class Election {
   timeoutNow(asked: Term): void {
     const replica = this.#replica;
     if (asked === replica.term && replica.state.type === "follower" && mayCampaign(replica)) {
-      this.#campaign("asked by the leader", true);
+      this.#campaign("leadership transfer", true);
     }
   }
 
@@ -164,7 +164,7 @@ export class Election {
   voteResponse(from: NodeId, response: VoteResponse): void {
     const replica = this.#replica;
     if (response.term > replica.term && !(response.pre && response.granted)) {
-      replica.becomeFollower(response.term, undefined, "a newer term was heard");
+      replica.becomeFollower(response.term, undefined, "received a newer term");
       return;
     }
     const { state } = replica;

@@ -123,7 +123,7 @@ export class FollowerReplication {
       term: message.term,
     });
     if (message.term > replica.term || state.type !== "follower" || state.leader !== from) {
-      replica.becomeFollower(message.term, from, "a leader was heard");
+      replica.becomeFollower(message.term, from, "message from the leader");
     }
     if (replica.state.type === "follower") replica.state.deadlineMs = replica.nowMs + replica.drawTimeoutMs();
     replica.leaderMonitor.hear(replica.nowMs);

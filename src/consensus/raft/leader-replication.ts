@@ -102,7 +102,7 @@ export class LeaderReplication {
       for (const p of state.progress.values()) p.lastHeardMs = Math.max(p.lastHeardMs, leastMs);
     }
     if (!this.#isConnected(state)) {
-      replica.becomeFollower(replica.term, undefined, "check-quorum: no quorum heard for an election timeout");
+      replica.becomeFollower(replica.term, undefined, "check-quorum: no quorum responded within an election timeout");
       return;
     }
     this.#transfer.expire(state);
@@ -186,7 +186,7 @@ export class LeaderReplication {
   #leadershipFor(message: AppendResponse | HeartbeatResponse, isStranger: boolean): Leader | undefined {
     const replica = this.#replica;
     if (message.term > replica.term) {
-      replica.becomeFollower(message.term, undefined, "a newer term was heard");
+      replica.becomeFollower(message.term, undefined, "received a newer term");
       return undefined;
     }
     if (isStranger || message.term < replica.term) return undefined;

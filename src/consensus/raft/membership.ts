@@ -90,7 +90,7 @@ export class Membership {
     for (const member of configuration.members) {
       const p = state.progress.get(member.id);
       if (member.role === "voter" || !member.promote || p === undefined || p.state === "snapshot") continue;
-      if (member.incarnation === 0) continue; // the log must name its data folder before it votes
+      if (member.incarnation === 0) continue; // the log must name its data directory before it votes
       if (!this.#hasCaughtUp(member, p)) continue;
       const members = configuration.members.map((m) =>
         m.id === member.id ? { ...m, role: "voter" as const, promote: false } : m,

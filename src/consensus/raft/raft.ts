@@ -238,7 +238,7 @@ export class Raft implements ConsensusCore {
         return;
       case "vote-response":
         if (!isStranger) this.#election.voteResponse(from, message);
-        else this.#replica.effects.ignore(from, message.type, "another data folder under a member's id");
+        else this.#replica.effects.ignore(from, message.type, "another data directory under a member's id");
         return;
       case "append-response":
         this.#leaderReplication.appendResponse(from, message, isStranger);
@@ -275,7 +275,7 @@ export class Raft implements ConsensusCore {
     replica.isReplaced = true;
     const { type } = replica.state;
     if ((type === "pre-candidate" || type === "candidate") && replica.isStranger) {
-      replica.becomeFollower(replica.term, undefined, "another data folder had this id");
+      replica.becomeFollower(replica.term, undefined, "another data directory had this id");
     }
   }
 

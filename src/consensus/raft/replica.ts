@@ -47,7 +47,7 @@ export class Replica implements Eligibility {
   readonly leaderMonitor: LeaderMonitor;
   nowMs: number;
   isStalled = false;
-  /** A peer knows this id with another data folder (R7). */
+  /** A peer knows this id with another data directory (R7). */
   isReplaced = false;
   #term: Term;
   #votedFor: VotedFor;

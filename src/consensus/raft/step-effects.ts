@@ -33,7 +33,7 @@ export class StepEffects {
 
   /** For messages that say nothing about this node's disk. */
   sendNow(to: NodeId, message: ImmediateMessage): void {
-    assert(message.type !== "vote" || message.pre, "R2: a candidate's vote is durable before it asks others");
+    assert(message.type !== "vote" || message.pre, "R2: a candidate's vote is durable before it requests votes");
     this.#send.push({ to, frame: encodeRaftMessage(message), hasEntries: message.type === "append" });
   }
 

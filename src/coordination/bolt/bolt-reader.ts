@@ -147,7 +147,7 @@ function readPage(bytes: Uint8Array): Page {
     const valueBytes = isBranch ? 0 : input.u32();
     const middle = from + keyBytes;
     room -= keyBytes + valueBytes;
-    if (middle + valueBytes > bytes.length || room < 0) throw new BytesError("an entry has no room in its page");
+    if (middle + valueBytes > bytes.length || room < 0) throw new BytesError("an entry does not fit in its page");
     return { flags, key: bytes.subarray(from, middle), value: bytes.subarray(middle, middle + valueBytes), page };
   });
   return { bytes: bytes.length, isBranch, elements };

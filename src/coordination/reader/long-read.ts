@@ -82,7 +82,7 @@ async function readInThread<T>(store: ReplicatedStore, readers: ReaderLane, read
           const opened = (): void => {
             release();
             isReplaced = local.era !== planned.era; // L2
-            if (isReplaced) throw new AlthingError("ABORTED", "Cannot go on reading: the state was replaced");
+            if (isReplaced) throw new AlthingError("ABORTED", "Cannot continue reading: the state was replaced");
           };
           return { work, input, opened };
         },

@@ -125,7 +125,7 @@ function* readPlaces(
     const { kv } = decodeRecord(key, copies.copy(stored), latin1);
     const size = kv.key.length + kv.value.length;
     left -= size + FOUND_ROW_BYTES;
-    if (left < 0) throw new AlthingError("REQUEST_TOO_LARGE", "Cannot answer a range: it finds too much");
+    if (left < 0) throw new AlthingError("REQUEST_TOO_LARGE", "Cannot read the range: the result is too large");
     meter.spend(ROW_UNITS + size);
     yield kv;
   }

@@ -42,7 +42,7 @@ export function faultOfUpdate({ expect, changes }: DirectoryUpdate): DirectoryFa
   const tooLarge = (why: string): DirectoryFault => ({ isTooLarge: true, why });
   const invalid = (why: string): DirectoryFault => ({ isTooLarge: false, why });
   if (Math.max(expect.length, changes.length) > DIRECTORY_CHANGES_MAX) {
-    return tooLarge(`more than ${DIRECTORY_CHANGES_MAX} entries at once`);
+    return tooLarge(`more than ${DIRECTORY_CHANGES_MAX} entries in one request`);
   }
   const changed = new Set<string>();
   for (const { name } of [...expect, ...changes]) {

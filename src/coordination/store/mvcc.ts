@@ -438,7 +438,7 @@ export class Mvcc {
 
   /** Ends all `hold`s. Only for tests, which look at a state after its world has stopped in the middle of reads. */
   releaseAll(): void {
-    assert(!this.#isSuspended, "M5: nobody looks at half a transaction");
+    assert(!this.#isSuspended, "M5: a partial transaction is never visible");
     this.#pins.clear();
   }
 

@@ -141,7 +141,7 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Ending>, E
     const entry = this.#open.get(handle);
     if (entry === undefined) throw this.#notFound(handle);
     if (entry.isBusy) {
-      const why = "another request of it is being carried out; wait for its answer";
+      const why = "another of its requests is in progress; wait for that response";
       throw new AlthingError("CONFLICT", `Cannot use the transaction now: ${why}`);
     }
     entry.isBusy = true;

@@ -289,4 +289,7 @@ const mayAnotherNodeHelp = (error: unknown, number: number): boolean =>
   hasCode(error, "UNREACHABLE") || hasCode(error, "CLOSED") || (number === 1 && hasCode(error, "GROUP_NO_LEADER"));
 
 const wrongAnswer = (): AlthingError =>
-  new AlthingError("OUTCOME_UNKNOWN", "Cannot tell how the transaction ended: the node's answer is not for this call");
+  new AlthingError(
+    "OUTCOME_UNKNOWN",
+    "Cannot determine the transaction's outcome: the node's response belongs to another call",
+  );

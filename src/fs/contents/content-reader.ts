@@ -101,7 +101,7 @@ function errorOf(id: BlobId, { reasons }: TooFewNodes): AlthingError {
   const isAnswer = (reason: unknown): boolean => hasCode(reason, "NOT_FOUND") || hasCode(reason, "DATA_CORRUPT");
   const silent = reasons.filter((reason) => !isAnswer(reason));
   if (silent.length > 0) {
-    const why = `no node that answers has an intact copy, and ${silent.length} did not answer; try again when they are back`;
+    const why = `no reachable node has an intact copy, and ${silent.length} did not respond; retry when they are back`;
     return new AlthingError("UNREACHABLE", `${blob}: ${why}`, { cause: silent[0] });
   }
   return has("DATA_CORRUPT")

@@ -166,7 +166,7 @@ export class CopyWriter {
     try {
       await askUntilEnough({ clock, nodes: [...order], atOnce: 1, needed: 1, hedgeMs: HEDGE_MS, ask });
     } catch (error) {
-      const why = "the nodes that had its beginning have left the cluster or do not answer";
+      const why = "the nodes that had its beginning have left the cluster or are unreachable";
       throw new AlthingError("UNREACHABLE", `Cannot store the content: ${why}; no file was changed, send it again`, {
         cause: error,
       });

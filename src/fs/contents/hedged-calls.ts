@@ -31,7 +31,7 @@ export class TooFewNodes extends Error {
   readonly reasons: readonly unknown[];
 
   constructor(reasons: readonly unknown[]) {
-    super("too few nodes have answered");
+    super("too few nodes have responded");
     this.reasons = reasons;
   }
 }

@@ -104,7 +104,7 @@ export async function rename(
         const change = { from, to, snapshots: snapshotsOf(row) };
         const { old, id, left } = await names.renameFolder(rows, row.id, change).catch(asRefusal);
         if (await hidesFiles(rows, names, row, to)) {
-          const why = "a snapshot has the path of files in it, which nobody could reach then";
+          const why = "a snapshot has the path of files in it, which would become unreachable";
           throw new Refusal("precondition-failed", `Cannot rename ${from} to ${to}: ${why}`);
         }
         emptied.push(old);

@@ -254,7 +254,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         const [reason, why] =
           other === owner
             ? (["bucket-owned-by-you", "you have it already"] as const)
-            : (["bucket-exists", "somebody else has it"] as const);
+            : (["bucket-exists", "another user owns it"] as const);
         throw new Refusal(reason, `Cannot create the bucket ${name}: ${why}`);
       }
       let count = 0;

@@ -68,7 +68,7 @@ export class FilesReporter {
 }
 
 function problemsOf({ node, state }: NodeCopies, version: number): readonly string[] {
-  if (state === undefined) return [`node ${node} does not answer; its files are read from other nodes`];
+  if (state === undefined) return [`node ${node} is unreachable; its files are read from other nodes`];
   const problems: string[] = [];
   if (state.lost > 0)
     problems.push(`node ${node}: parts of files that no node has: ${state.lost}; restore from a backup`);

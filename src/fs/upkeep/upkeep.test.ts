@@ -206,7 +206,7 @@ describe("FilesReporter", () => {
     for (let i = 0; i < 3; i++) await untilAudited();
     const { healthy, problems } = await reporter().report();
     expect(healthy).toBe(false);
-    expect(problems.join()).toMatch(/node 1: parts of files that no node has: 1;.*node 4 does not answer/);
+    expect(problems.join()).toMatch(/node 1: parts of files that no node has: 1;.*node 4 is unreachable/);
     sessions = 0;
     expect((await reporter().report()).healthy).toBe(true);
     expect(await refusal(1)).toBe("removable");

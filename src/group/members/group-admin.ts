@@ -148,7 +148,7 @@ export class GroupAdmin {
       if (isLost || ports.clock.monotonicMs() >= deadlineMs || this.#driver.closed) {
         throw new AlthingError(
           "OUTCOME_UNKNOWN",
-          "Cannot say whether the members changed: there was no result in time; list the members to find out",
+          "Cannot determine whether the members changed: there was no result in time; list the members to find out",
         );
       }
       await sleep(ports.clock, POLL_MS);

@@ -97,6 +97,6 @@ describe("MajorityCheck", () => {
 });
 
 test("noMajorityText()", () => {
-  expect(noMajorityText(ids(2))).toBe("no majority: node 2 does not answer");
-  expect(noMajorityText(ids(1, 2, 5))).toBe("no majority: nodes 1, 2 and 5 do not answer");
+  expect(noMajorityText(ids(2))).toBe("no majority: node 2 is unreachable");
+  expect(noMajorityText(ids(1, 2, 5))).toBe("no majority: nodes 1, 2 and 5 are unreachable");
 });

@@ -12,7 +12,7 @@
  *
  * Example: nodes 2 and 3 of three nodes fail, with an election timeout of 500 ms.
  *      0 ms   their connections break; a put at node 1 waits
- *   1000 ms   the put ends with "no majority: nodes 2 and 3 do not answer"; later ones do so immediately. If it is in node
+ *   1000 ms   the put ends with "no majority: nodes 2 and 3 are unreachable"; later ones do so immediately. If it is in node
  *             1's log already, it ends as unknown, because it will happen if one of the others comes back
  *   5000 ms   node 2 is back and connected; a put waits again, for the election
  */
@@ -91,10 +91,10 @@ function isEnough(configuration: Configuration, isReached: (id: NodeId) => boole
   return system.isPhase2(mask) && (leads || system.isPhase1(mask));
 }
 
-/** "no majority: nodes 2 and 3 do not answer" */
+/** "no majority: nodes 2 and 3 are unreachable" */
 export function noMajorityText(missing: readonly NodeId[]): string {
-  const names = missing.length === 1 ? `node ${missing[0]} does` : `nodes ${listed(missing)} do`;
-  return `no majority: ${names} not answer`;
+  const names = missing.length === 1 ? `node ${missing[0]} is` : `nodes ${listed(missing)} are`;
+  return `no majority: ${names} unreachable`;
 }
 
 /** "1, 2 and 3" */

@@ -1,6 +1,6 @@
 /**
  * Follows the group's set of members.
- * Owns    which nodes this one connects to; which of them came with another data folder; when the leader reconciles the
+ * Owns    which nodes this one connects to; which of them came with another data directory; when the leader reconciles the
  *         members; publishing this node's name and addresses.
  * Leaves  what the leader changes (M1, M2) to `membership.ts`; connections to `peers.ts`.
  */
@@ -46,7 +46,7 @@ export class MemberTracker {
     this.#isPlaced = self.peerAddress === undefined || group !== META_GROUP; // addresses are changed in the meta group
   }
 
-  /** M2: there are members, but none is bound to a data folder yet. */
+  /** M2: there are members, but none is bound to a data directory yet. */
   get isUnbound(): boolean {
     return isUnbound(this.#followed);
   }
@@ -94,7 +94,7 @@ export class MemberTracker {
   }
 
   /**
-   * Records a node that came with another data folder, together with the folder that it replaces. If the configuration
+   * Records a node that came with another data directory, together with the folder that it replaces. If the configuration
    * names yet another folder by now, another leader has settled the matter, and this evidence is out of date.
    */
   noteStranger(peer: NodeId, met: Incarnation | undefined): void {
@@ -108,7 +108,7 @@ export class MemberTracker {
    */
   noteReplaced(): void {
     const { group, peers } = this.#driver.settings;
-    // Other groups are created with the data folders of their members.
+    // Other groups are created with the data directorys of their members.
     if (this.#isReplaced || !peers.isReplaced || group !== META_GROUP) return;
     this.#isReplaced = true;
     this.#driver.step({ type: "replaced" });

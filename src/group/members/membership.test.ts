@@ -19,7 +19,7 @@ function member(id: number, bound: number, role: Member["role"] = "voter"): Memb
   return { id: nodeId(id), incarnation: bound, role, promote: false, name: "", address: `n${id}`, clientUrls: [] };
 }
 
-/** Node 1 leads, with data folder 100. A node i that is connected has the data folder `met[i]`. */
+/** Node 1 leads, with data directory 100. A node i that is connected has the data directory `met[i]`. */
 class Rig implements MembershipPort {
   readonly nodeId = nodeId(1);
   readonly incarnation = incarnation(100);

@@ -1,16 +1,16 @@
 /**
  * How the leader keeps the set of members correct, and the requests with which users change it.
- * Owns    binding members to their data folders; making a member with a new, empty folder a learner; the bytes of
+ * Owns    binding members to their data directorys; making a member with a new, empty folder a learner; the bytes of
  *         `changeMembers` and `transferLeader`.
  *
  * M1. A member whose disk was lost returns as a learner. It becomes a voter again only when it has caught up.
- * M2. Every voter is bound to one data folder before the first command is proposed. A voter without a binding could
+ * M2. Every voter is bound to one data directory before the first command is proposed. A voter without a binding could
  *     acknowledge an entry, lose its disk, come back empty, and vote as if it had never seen the entry. The first
  *     binding needs a majority of the bootstrap members. Those that the leader has not met become learners, and voters
  *     again when they have come and caught up.
  *
  * Example for M1: n1, n2 and n3 are voters. Entry 9 is committed, because n1 and n3 have it.
- *   1. n3 loses its disk, and comes back with an empty folder under the same id.
+ *   1. n3 loses its disk, and comes back with an empty directory under the same id.
  *   2. If n3 kept its vote and n1 failed, n3 could elect n2, which lacks entry 9: a committed entry would be lost.
  *   3. As a learner n3 has no vote. The leader n1 sends it the log, and makes it a voter again once it has entry 9.
  */
@@ -31,7 +31,7 @@ import { majority } from "../../consensus/quorum/quorum.ts";
 import type { QuorumSpec } from "../../consensus/quorum/quorum-spec.ts";
 import { decodeQuorums, encodeQuorums, hasOnlyIntegers } from "../../consensus/quorum/spec-codec.ts";
 
-/** A node that came with a data folder other than the one that the configuration named at that time. */
+/** A node that came with a data directory other than the one that the configuration named at that time. */
 export interface Stranger {
   readonly met: Incarnation;
   readonly insteadOf: number;
@@ -47,13 +47,13 @@ export interface MembershipPort {
   change(members: readonly Member[]): StepOutcome;
 }
 
-/** No member is bound to a data folder: a new cluster before its first binding (M2). */
+/** No member is bound to a data directory: a new cluster before its first binding (M2). */
 export function isUnbound(configuration: Configuration): boolean {
   return configuration.members.length > 0 && configuration.members.every((m) => m.incarnation === 0);
 }
 
 /**
- * Proposes at most one change of members, if one is needed. `strangers` are nodes that came with another data folder;
+ * Proposes at most one change of members, if one is needed. `strangers` are nodes that came with another data directory;
  * those that a newer configuration has dealt with are removed from it. Returns true if a change was proposed.
  */
 export function reconcileMembers(port: MembershipPort, strangers: Map<NodeId, Stranger>): boolean {
@@ -161,7 +161,7 @@ export function decodeAdminRequest(bytes: Uint8Array): AdminRequest {
     if (to === 0) throw new BytesError("a transfer to nobody");
     return { type: "transfer", to };
   }
-  throw new AlthingError("REQUEST_INVALID", "Cannot answer the call: unknown control request");
+  throw new AlthingError("REQUEST_INVALID", "Cannot handle the call: unknown control request");
 }
 
 function invalid(why: string): AlthingError {

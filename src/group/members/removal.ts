@@ -7,7 +7,7 @@
  *         anyway and keeps its ticks: in Paxos it may still have to tell the new voters about the change.)
  *
  * A removed node keeps listening. If a later configuration contains it again, it takes part again. (An etcd member
- * exits when it is removed. Here the data folder may be added again, and an embedding program must not be stopped.)
+ * exits when it is removed. Here the data directory may be added again, and an embedding program must not be stopped.)
  *
  * D1. A node says "you were removed" only if its configuration in force is committed and not joint, and it says as of
  *     which committed index.

@@ -1,5 +1,5 @@
 /**
- * The key of a cluster, which each member stores in its data folder: a random identity and a secret.
+ * The key of a cluster, which each member stores in its data directory: a random identity and a secret.
  *
  * The identity says which cluster a folder belongs to. Everybody may know it. A name cannot do that, because two
  * clusters may have the same one: the clusters of two machines that were set up alike, or a cluster and the one that

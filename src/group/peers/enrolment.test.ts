@@ -116,7 +116,7 @@ describe("a new cluster", () => {
     expect(nodes[0]?.refusals).toEqual([
       {
         code: "bootstrap-pending",
-        why: "a new cluster begins when all its initial members have met, and node 3 did not answer yet",
+        why: "a new cluster starts when all its initial members have connected, and node 3 did not respond yet",
       },
     ]);
     nodes.push(await world.start(3));
@@ -303,7 +303,7 @@ describe("a stranger", () => {
     const reasons = world.observer.of("peer-refused").map(({ why }) => why);
     expect(reasons).toEqual([
       "node 1 does not know the cluster's secret; node 3 at n3 has called n1",
-      "the peer refused us: node 1 does not know the cluster's secret",
+      "the peer rejected the connection: node 1 does not know the cluster's secret",
     ]);
   });
 

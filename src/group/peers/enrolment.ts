@@ -42,7 +42,7 @@ import {
   readWelcome,
 } from "./invitation-frames.ts";
 
-/** What the data folder and the settings say. */
+/** What the data directory and the settings say. */
 export interface EnrolmentOptions {
   /** Undefined: the folder has none. */
   readonly key: ClusterKey | undefined;
@@ -140,7 +140,7 @@ export class Enrolment implements Membership {
       return `node ${enrolled.id} has a cluster already, and invites this node only if its list of members has this node's address`;
     }
     const nodes = missing.map(({ id }) => `node ${id}`).join(" and ");
-    return `a new cluster begins when all its initial members have met, and ${nodes} did not answer yet`;
+    return `a new cluster starts when all its initial members have connected, and ${nodes} did not respond yet`;
   }
 
   /** Also before the groups are open: the settings or the log have the list then. */
@@ -265,11 +265,11 @@ export class Enrolment implements Membership {
     if (answer.proof !== undefined) {
       const body = concatBytes([encodeInvite(invite), answer.nonce]);
       if (secret === undefined || !isSameProof(this.#proof(secret, HELD, body), answer.proof)) {
-        return this.#refuseSecret(invitation, `node ${to} was told another secret`);
+        return this.#refuseSecret(invitation, `node ${to} received a different secret`);
       }
       invitation.isProven = true;
     } else if (this.#options.toldSecret !== undefined) {
-      return this.#refuseSecret(invitation, `node ${to} was not told the cluster's secret`); // K3
+      return this.#refuseSecret(invitation, `node ${to} has not received the cluster's secret`); // K3
     }
     invitation.held = frame.slice();
     if (this.#key !== undefined) return this.#welcome(invitation, this.#key);
@@ -341,7 +341,7 @@ export class Enrolment implements Membership {
           );
           if (theirs === undefined || !isSameProof(expected, theirs)) {
             this.#port.failed(
-              `node ${invite.from} does not know the secret that this node was told`,
+              `node ${invite.from} does not know the secret that this node received`,
               "secret-mismatch",
             );
             return connection.close();
@@ -404,7 +404,7 @@ export class Enrolment implements Membership {
       run();
     } catch (error) {
       if (!(error instanceof BytesError)) throw error;
-      this.#port.failed(`an answer to an invitation: ${error.message}`);
+      this.#port.failed(`a response to an invitation: ${error.message}`);
       connection.close();
     }
   }

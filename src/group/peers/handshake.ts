@@ -11,7 +11,7 @@
  *   proof over both hellos                →
  *
  * K1. If this node has a key, the other end has proven the same secret before any of its frames is delivered. Each
- *     proof covers all bytes of both hellos: node ids, data folders, processes, the cluster's identity, and a nonce of
+ *     proof covers all bytes of both hellos: node ids, data directorys, processes, the cluster's identity, and a nonce of
  *     each side. So a recorded proof fits no other connection, process or node, and the acceptor's proof cannot be sent
  *     back as the dialler's.
  * K2. A node without a key completes no handshake, so it receives no frames.
@@ -57,7 +57,7 @@ export interface HandshakeParts {
   readonly membership: Membership;
   readonly kernels: Pick<Kernels, "hmacSha256">;
   readonly random: Random;
-  /** The data folder by which this node knows the other one; 0: by none. */
+  /** The data directory by which this node knows the other one; 0: by none. */
   readonly knownAs: (id: NodeId) => number;
   readonly send: (frame: Uint8Array) => void;
 }
@@ -111,7 +111,7 @@ export class Handshake {
     if (state.type === "greeting") return this.#greeted(bytes, state);
     const refusal = readRefusal(bytes);
     if (refusal !== undefined)
-      return { type: "refused", code: refusal.code, why: `the peer refused us: ${refusal.why}` };
+      return { type: "refused", code: refusal.code, why: `the peer rejected the connection: ${refusal.why}` };
     // Frames that were sent behind the proof cannot overtake it, except in the simulator's datagram mode.
     if (bytes[0] !== PROOF) return undefined;
     if (!isSameProof(state.expected, bytes.subarray(1)))

@@ -70,7 +70,7 @@ describe("readHello()", () => {
   });
 
   test("returns the refusal of a peer", () => {
-    const why = "the peer refused us: another cluster";
+    const why = "the peer rejected the connection: another cluster";
     expect(readHello(encodeRefusal("another cluster", "foreign-cluster"), one)).toEqual({
       type: "refused",
       byPeer: true,

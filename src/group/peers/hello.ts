@@ -50,7 +50,7 @@ export interface MembershipPart {
 
 export interface Hello {
   readonly process: RemoteProcess;
-  /** The data folder by which the peer knows this node; 0: by none. */
+  /** The data directory by which the peer knows this node; 0: by none. */
   readonly knownAs: number;
   readonly membership: MembershipPart;
 }
@@ -116,7 +116,12 @@ export function readRefusal(frame: Uint8Array): PeerRefusal | undefined {
 export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResult {
   const refusal = readRefusal(bytes);
   if (refusal !== undefined)
-    return { type: "refused", byPeer: true, code: refusal.code, why: `the peer refused us: ${refusal.why}` };
+    return {
+      type: "refused",
+      byPeer: true,
+      code: refusal.code,
+      why: `the peer rejected the connection: ${refusal.why}`,
+    };
   const input = new ByteReader(bytes);
   const kind = input.u8();
   if (kind !== HELLO || input.u32() !== MAGIC) return refuse("this is not an Althing peer");

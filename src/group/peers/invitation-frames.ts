@@ -74,7 +74,7 @@ export function readInviteAnswer(frame: Uint8Array): InviteAnswer {
   const input = new ByteReader(frame);
   const kind = input.u8();
   if (kind === KEYED) return { type: "keyed", identity: input.raw(IDENTITY_BYTES) };
-  if (kind !== HELD) throw new BytesError("not an answer to an invitation");
+  if (kind !== HELD) throw new BytesError("not a response to an invitation");
   const nonce = input.raw(NONCE_BYTES);
   return { type: "held", nonce, proof: input.remaining === 0 ? undefined : input.raw(PROOF_BYTES) };
 }

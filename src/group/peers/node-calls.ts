@@ -7,7 +7,7 @@
  *
  * C1. A request is sent at most once: nothing here repeats it. So a handler sees it at most once.
  * C2. UNREACHABLE means that no handler has seen the request. The caller may try again, there or elsewhere.
- * C3. There are no calls and streams to or from a node whose data folder the cluster does not know.
+ * C3. There are no calls and streams to or from a node whose data directory the cluster does not know.
  * C4. Replies do not delay heartbeats. A large reply waits while other large ones are queued for the same connection.
  *     Otherwise the heartbeats behind them would come too late, and the connection would be closed, with all frames of
  *     all groups.
@@ -74,7 +74,7 @@ export interface PeerCallsOptions {
   readonly nodeId: NodeId;
   readonly callTimeoutMs: number;
   /**
-   * The members of the meta group, with their data folders (C3). Absent: the members are unknown, so a node whose
+   * The members of the meta group, with their data directorys (C3). Absent: the members are unknown, so a node whose
    * folder replaced a lost one counts as a stranger.
    */
   readonly members?: () => readonly Member[];
@@ -221,7 +221,7 @@ export class PeerCalls implements NodeCalls {
     if (handler === undefined) {
       throw new AlthingError(
         "UNREACHABLE",
-        `Cannot answer the call: node ${this.#self} has no handler for service ${service}`,
+        `Cannot handle the call: node ${this.#self} has no handler for service ${service}`,
       );
     }
     const answer = await handler(input.raw(input.remaining), from);

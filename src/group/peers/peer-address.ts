@@ -1,4 +1,4 @@
-/** The address of another node, and the data folder that is expected there. */
+/** The address of another node, and the data directory that is expected there. */
 import type { NodeId } from "../../base/ids.ts";
 
 export interface PeerAddress {

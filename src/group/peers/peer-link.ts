@@ -32,7 +32,7 @@ export interface PeerLinkParts {
 }
 
 export interface PeerLinkListener {
-  /** Frames of groups may come from now on. `knownAs`: the data folder by which the peer knows this node; 0: by none. */
+  /** Frames of groups may come from now on. `knownAs`: the data directory by which the peer knows this node; 0: by none. */
   accepted(from: RemoteProcess, knownAs: number): void;
   /** The two nodes refuse each other. */
   refused(why: string, code: RefusalCode): void;

@@ -1,6 +1,6 @@
 /**
  * What the groups of this node know about one other node: whether they want a connection to it, its address, and the
- * data folder that each group has under its id (N1 of `peers.ts`).
+ * data directory that each group has under its id (N1 of `peers.ts`).
  *
  * Groups learn about a change at different times, so each has its own entry. If they have different addresses, the
  * group with the lowest number decides, because addresses are changed in the meta group.
@@ -40,7 +40,7 @@ export class PeerReferences {
   }
 
   /**
-   * The data folder that the group's configuration names; 0 if it names none, or if the group does not know the node.
+   * The data directory that the group's configuration names; 0 if it names none, or if the group does not know the node.
    */
   folderFor(group: GroupId): number {
     return this.#references.get(group)?.folder ?? 0;

@@ -167,7 +167,7 @@ test("Peers refuse another cluster, with the reason on both sides", async () => 
   const reasons = world.observer.of("peer-refused").map((event) => event["why"]);
   const why = "node 1 is of another cluster than node 2, which is of cluster number-10";
   expect(reasons).toContain(why);
-  expect(reasons).toContain(`the peer refused us: ${why}; node 1 of cluster orders at n1 has called n2`);
+  expect(reasons).toContain(`the peer rejected the connection: ${why}; node 1 of cluster orders at n1 has called n2`);
 });
 
 test("Peers that have all moved while they were stopped find each other at the addresses that the operator tells", async () => {
@@ -234,8 +234,8 @@ test("Peers refuse a node with another consensus engine, and report it once in t
   expect(reasons.toSorted()).toEqual([
     "node 1 runs raft, and node 2 runs paxos",
     "node 2 runs paxos, and node 1 runs raft",
-    "the peer refused us: node 1 runs raft, and node 2 runs paxos; node 1 of cluster orders at n1 has called n2",
-    "the peer refused us: node 2 runs paxos, and node 1 runs raft; node 2 of cluster orders at n2 has called n1",
+    "the peer rejected the connection: node 1 runs raft, and node 2 runs paxos; node 1 of cluster orders at n1 has called n2",
+    "the peer rejected the connection: node 2 runs paxos, and node 1 runs raft; node 2 of cluster orders at n2 has called n1",
   ]);
 });
 
@@ -329,7 +329,7 @@ test("Peers ignore a kind of frame that only a newer version knows", async () =>
   expect(two.isConnected(nodeId(1))).toBe(true);
 });
 
-test("Peers mark a member with another data folder as a stranger (N1)", async () => {
+test("Peers mark a member with another data directory as a stranger (N1)", async () => {
   const world = new World();
   const one = await world.start(1);
   const two = await world.start(2, { data: 777 });
@@ -347,7 +347,7 @@ test("Peers mark a member with another data folder as a stranger (N1)", async ()
   expect(world.of(1)).toEqual(["read of 2"]);
 });
 
-test("Peers tell a node that they know another data folder under its id, and it reports that once (N1)", async () => {
+test("Peers tell a node that they know another data directory under its id, and it reports that once (N1)", async () => {
   const world = new World();
   const one = await world.start(1);
   const two = await world.start(2, { data: 777 });
@@ -374,7 +374,7 @@ test("Peers mark a node whose folder replaced a lost one as a stranger while no 
   expect(world.of(1)).toEqual(["read of 2, a stranger", "read of 3"]);
 });
 
-test("Peers connect again when the configuration binds a member to another data folder (N1)", async () => {
+test("Peers connect again when the configuration binds a member to another data directory (N1)", async () => {
   const world = new World();
   const one = await world.start(1);
   const old = await world.start(2);

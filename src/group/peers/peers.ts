@@ -10,7 +10,7 @@
  * the peer dialled. Frames for a peer that cannot be reached are dropped, because every protocol above repeats what
  * matters.
  *
- * N1. A node id stands for one data folder, the one that the configuration names. A node that lost its disk and returns
+ * N1. A node id stands for one data directory, the one that the configuration names. A node that lost its disk and returns
  *     under its old id has another folder (another incarnation), so it is a stranger. Frames of strangers are marked,
  *     and their votes and acknowledgements do not count. What a stranger sends as a leader does count, because our own
  *     configuration may be out of date. If the configuration comes to name another folder, an older connection is
@@ -64,12 +64,12 @@ export interface PeerIdentity extends HandshakeIdentity {
 }
 
 export interface PeerListener {
-  /** `isStranger`: the sender has another data folder than the configuration names (N1). */
+  /** `isStranger`: the sender has another data directory than the configuration names (N1). */
   frame(from: NodeId, frame: PeerFrame, isStranger: boolean): void;
   connected(peer: NodeId, incarnation: Incarnation): void;
   /** A connection to or from the peer broke. */
   disconnected(peer: NodeId): void;
-  /** A peer connected whose data folder is not the one that the group's configuration names (N1). */
+  /** A peer connected whose data directory is not the one that the group's configuration names (N1). */
   stranger(peer: NodeId, incarnation: Incarnation): void;
 }
 
@@ -167,7 +167,7 @@ export class Peers {
   }
 
   /**
-   * A peer knows another data folder under this node's id (N1). Perhaps it has not heard yet that this folder replaced
+   * A peer knows another data directory under this node's id (N1). Perhaps it has not heard yet that this folder replaced
    * it.
    */
   get isReplaced(): boolean {
@@ -400,7 +400,7 @@ export class Peers {
   }
 
   /**
-   * N1: closes connections to other data folders than the configuration names now. Such a folder may be newer than the
+   * N1: closes connections to other data directorys than the configuration names now. Such a folder may be newer than the
    * configuration, or may be gone for long.
    */
   #dropOtherFolders(peer: Peer, named: number): void {
@@ -409,7 +409,7 @@ export class Peers {
       if (link?.peer === undefined || link.peer.incarnation === named) continue;
       // Another group names this folder, and may be more up to date.
       if (peer.references.hasFolder(link.peer.incarnation)) continue;
-      this.#abandon(link, "the member is another data folder");
+      this.#abandon(link, "the member is another data directory");
     }
   }
 
@@ -471,7 +471,7 @@ export class Peers {
           activity: link.activity,
           ping: () => void (isSending && link.connection.send(PING)),
           close: (silentMs) => {
-            const reason = `nothing was heard for ${Math.round(silentMs)} ms`;
+            const reason = `no message was received for ${Math.round(silentMs)} ms`;
             this.#abandon(link, reason);
             this.#retry(peer);
           },
@@ -514,7 +514,7 @@ export class Peers {
   #noteReplaced(by: NodeId): void {
     if (this.#isReplaced) return;
     this.#isReplaced = true;
-    const why = `node ${by} knows another data folder under this node's id; this node has no vote until a leader has sent it the state`;
+    const why = `node ${by} knows another data directory under this node's id; this node has no vote until a leader has sent it the state`;
     this.#ports.observer.observe({ type: "folder-replaced", level: "warn", why });
   }
 

@@ -85,7 +85,7 @@ export class PendingCalls {
       () =>
         new AlthingError(
           "OUTCOME_UNKNOWN",
-          `Cannot say whether node ${peer} carried out the request: the connection broke`,
+          `Cannot determine whether node ${peer} carried out the request: the connection broke`,
         ),
     );
   }
@@ -135,7 +135,7 @@ const SEPARATOR = "\n";
 
 function encodeError(error: unknown): Uint8Array {
   if (isCoreError(error)) return utf8(`${error.code}${SEPARATOR}${error.message}`);
-  if (error instanceof BytesError) return utf8(`REQUEST_INVALID${SEPARATOR}Cannot answer the call: ${error.message}`);
+  if (error instanceof BytesError) return utf8(`REQUEST_INVALID${SEPARATOR}Cannot handle the call: ${error.message}`);
   return utf8(`OUTCOME_UNKNOWN${SEPARATOR}${error instanceof Error ? error.message : String(error)}`);
 }
 

@@ -84,7 +84,7 @@ export class GroupCalls {
   async #execute(from: NodeId, request: Uint8Array, control: boolean, isStranger = false): Promise<Uint8Array> {
     if (control) return this.#adminHandler(request);
     if (this.#handler === undefined)
-      throw new AlthingError("REQUEST_INVALID", "Cannot answer the call: this node has no handler for it");
+      throw new AlthingError("REQUEST_INVALID", "Cannot handle the call: this node has no handler for it");
     return this.#handler(request, from, isStranger);
   }
 }

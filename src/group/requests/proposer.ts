@@ -390,7 +390,7 @@ export function outcomeError(outcome: Exclude<Outcome<unknown>, { type: "committ
     const why = outcome.missing === undefined ? outcome.reason : noMajorityText(outcome.missing);
     return new AlthingError(
       "OUTCOME_UNKNOWN",
-      `Cannot say whether the write happened: ${why}; read the data to find out`,
+      `Cannot determine whether the write happened: ${why}; read the data to find out`,
       {
         details: outcome,
       },
@@ -400,13 +400,13 @@ export function outcomeError(outcome: Exclude<Outcome<unknown>, { type: "committ
   if (cause !== undefined) return cause;
   switch (reason) {
     case "no-leader":
-      return new AlthingError("GROUP_NO_LEADER", "Cannot write: no leader answers; nothing was changed");
+      return new AlthingError("GROUP_NO_LEADER", "Cannot write: no leader is reachable; nothing was changed");
     case "overloaded":
       return new AlthingError("GROUP_OVERLOADED", "Cannot write: too many writes are waiting; nothing was changed");
     case "too-large":
       return new AlthingError("REQUEST_TOO_LARGE", "Cannot write: the command is over the limit; nothing was changed");
     case "disk-full":
-      return new AlthingError("DISK_FULL", "Cannot write: the disk is full; nothing was changed, reads go on");
+      return new AlthingError("DISK_FULL", "Cannot write: the disk is full; nothing was changed, and reads still work");
     case "closed":
       return new AlthingError("CLOSED", "Cannot write: the node is shutting down; nothing was changed");
   }

@@ -152,7 +152,7 @@ describe("a stream", () => {
     if (writer === undefined) throw new Error("no stream was opened");
     const heard = endsOf(writer);
     pair.settle();
-    expect(heard).toEqual([{ type: "aborted", reason: "nobody wants this stream here" }]);
+    expect(heard).toEqual([{ type: "aborted", reason: "this stream has no receiver" }]);
   });
 });
 

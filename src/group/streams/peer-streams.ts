@@ -171,7 +171,7 @@ export class PeerStreams {
     });
     this.#readers.set(id, reader);
     if (this.#port.opened(frame.group, reader)) reader.giveCredit();
-    else reader.abort("nobody wants this stream here");
+    else reader.abort("this stream has no receiver");
   }
 
   /** Undefined: the stream has ended here, and the other side does not know it yet. Throws `BytesError`. */

@@ -59,14 +59,14 @@ export function lmdbOpener(dataFolder: string, options: LmdbOptions = {}): Engin
   };
 }
 
-/** The folders that this process has open. The data folder's lock keeps other processes away. */
+/** The folders that this process has open. The data directory's lock keeps other processes away. */
 const openFolders = new Set<string>();
 
 function makeFolder(folder: string): void {
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
   } catch (error) {
-    throw diskError(`make the folder ${folder}`, error);
+    throw diskError(`create the directory ${folder}`, error);
   }
 }
 

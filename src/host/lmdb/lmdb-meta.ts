@@ -104,7 +104,7 @@ function damaged(path: string, why: string): AlthingError {
 function checkFreeSpace(folder: string): void {
   const stats = statfsSync(folder);
   if (stats.bavail * stats.bsize >= NEW_BYTES) return;
-  throw new AlthingError("DISK_FULL", `Cannot open ${folder}: the disk has no room for a new file`, {
+  throw new AlthingError("DISK_FULL", `Cannot open ${folder}: the disk has no space for a new file`, {
     details: { folder },
   });
 }

@@ -71,7 +71,7 @@ export class NodeNetwork implements Network {
     const unreachable = (why: string, cause?: unknown): AlthingError =>
       new AlthingError("UNREACHABLE", `Cannot reach ${address}: ${why}`, { details: { address }, cause });
     return await new Promise<Connection>((resolve, reject) => {
-      const deadline = setTimeout(() => fail(unreachable(`no answer within ${timeoutMs} ms`)), timeoutMs);
+      const deadline = setTimeout(() => fail(unreachable(`no response within ${timeoutMs} ms`)), timeoutMs);
       const onAbort = (): void => fail(signal?.reason);
       const settle = (): void => {
         clearTimeout(deadline);

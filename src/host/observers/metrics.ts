@@ -93,7 +93,7 @@ export const counters: Readonly<Record<CounterKey, Metric>> = {
   },
   longTurns: {
     name: "althing_long_turns_total",
-    help: "Turns of the event loop over 20 ms, by what took longest in them. Meanwhile the node answers nobody.",
+    help: "Event-loop iterations that took more than 20 ms, by their main cause. The node serves no requests during one.",
     labels: ["cause"],
   },
   longTurnSeconds: {
@@ -111,7 +111,7 @@ export const counters: Readonly<Record<CounterKey, Metric>> = {
 export const gauges: Readonly<Record<GaugeKey, Metric>> = {
   walHasRoom: {
     name: "althing_wal_has_room",
-    help: "1 while there is room for new data, 0 while writes are refused because the disk is full.",
+    help: "1 while the disk has space for new data, 0 while writes are rejected because it is full.",
     labels: [],
   },
   walRecoverySeconds: {
@@ -171,7 +171,7 @@ export const gauges: Readonly<Record<GaugeKey, Metric>> = {
   },
   diskFreeBytes: {
     name: "althing_disk_free_bytes",
-    help: "Free space of the disk that holds the data folder.",
+    help: "Free space of the disk that holds the data directory.",
     labels: [],
   },
   filesBytes: {

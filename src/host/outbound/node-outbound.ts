@@ -98,7 +98,7 @@ async function read(response: IncomingMessage, url: URL, bytesMax: number): Prom
       response.destroy();
       throw new AlthingError(
         "REQUEST_TOO_LARGE",
-        `Cannot read the answer of ${url.origin}: it has more than ${bytesMax} bytes`,
+        `Cannot read the response of ${url.origin}: it has more than ${bytesMax} bytes`,
       );
     }
     pieces.push(piece);

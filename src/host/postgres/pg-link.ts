@@ -169,7 +169,7 @@ export class PgLink implements PostgresLink {
     const why = cause instanceof Error && cause.message !== "" ? cause.message : String(cause);
     const where = host === undefined || host === "" ? "PostgreSQL" : `PostgreSQL at ${host}`;
     if (!mayBeDone) return new AlthingError("UNREACHABLE", `Cannot reach ${where}: ${why}`, { cause });
-    return new AlthingError("OUTCOME_UNKNOWN", `Cannot tell whether ${where} has done it: ${why}`, { cause });
+    return new AlthingError("OUTCOME_UNKNOWN", `Cannot determine whether ${where} has done it: ${why}`, { cause });
   }
 }
 

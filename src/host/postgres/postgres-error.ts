@@ -25,7 +25,7 @@ export function verdictOn(error: unknown, isSent: boolean): Verdict {
   const { message } = error;
   if (passing.has(state)) return "again";
   if (noAccess.has(state)) {
-    const next = "check the user, its password and its rights";
+    const next = "check the user, its password and its permissions";
     return new AlthingError("ACCESS_DENIED", `Cannot use PostgreSQL: ${message}; ${next}`, { cause: error });
   }
   if (state === "3D000") {

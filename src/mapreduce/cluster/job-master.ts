@@ -460,7 +460,7 @@ const passingCodes: ReadonlySet<ErrorCode> = new Set([
   "UNREACHABLE",
 ]);
 
-const closedError = (): AlthingError => new AlthingError("CLOSED", "Cannot go on with the job: this process ends");
+const closedError = (): AlthingError => new AlthingError("CLOSED", "Cannot continue the job: this process ends");
 
 /** If somebody has removed the bucket, it is done. */
 export async function removeAll(storage: JobStorage, folder: string): Promise<void> {

@@ -492,7 +492,7 @@ async function checkMaster(tx: Tx, master: Mastership): Promise<void> {
 }
 
 const replacedError = (job: string): AlthingError =>
-  new AlthingError("CONFLICT", `Cannot go on with the job ${job}: another node is its master, or it has ended`, {
+  new AlthingError("CONFLICT", `Cannot continue the job ${job}: another node is its master, or it has ended`, {
     details: { isReplaced: true, job },
   });
 

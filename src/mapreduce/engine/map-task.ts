@@ -148,7 +148,8 @@ export class MapTask {
       this.#counters.add(counterNames.badRecords, 1);
       const { max } = this.#job.badRecords;
       if (this.#counters.get(counterNames.badRecords) > max) {
-        const hint = max === 0 ? ". With `badRecords: { max: 100 }` the job goes on, and keeps bad records apart" : "";
+        const hint =
+          max === 0 ? ". With `badRecords: { max: 100 }` the job continues, and stores bad records separately" : "";
         const record = raw.slice(0, 200);
         const what =
           raw === "" ? "" : `. The record ${raw === record ? "is" : "begins with"} ${JSON.stringify(record)}`;

@@ -31,7 +31,7 @@ export function shufflePlan(job: AnyJob): ShufflePlan {
   if (combiner !== undefined && !combiner.isValue && combiner.tag !== reducer?.tag) {
     throw new AlthingError(
       "REQUEST_INVALID",
-      `Cannot combine with ${combiner.tag}(): its result is no value of the same kind. Use it as reduce alone; the engine combines by itself`,
+      `Cannot combine with ${combiner.tag}(): its result has another type than its input. Use it only as reduce; the engine combines automatically`,
     );
   }
   // An aggregate knows its partial results. A combine of another kind works on the job's own values, and the aggregate comes last.

@@ -317,7 +317,7 @@ test("J5 a map whose output is lost again and again ends the job, and an old rep
   expect(machine.step({ type: "disk-lost", node: "n", reader: first, nowMs: 4 })).toEqual([]);
   expect(outcomeOf(machine.step({ type: "disk-lost", node: "n", reader: second, nowMs: 5 }))).toEqual({
     type: "failed",
-    reason: "Cannot use what map-0 has emitted: node n does not answer (2 times)",
+    reason: "Cannot use what map-0 has emitted: node n is unreachable (2 times)",
   });
 });
 

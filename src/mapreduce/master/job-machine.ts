@@ -145,7 +145,7 @@ export class JobMachine {
       case "disk-lost": {
         if (!this.#attempts.has(event.reader)) break;
         const isThere = ({ phase }: TaskSpec, { node }: Winner): boolean => phase === "map" && node === event.node;
-        this.#outputsLost(isThere, `node ${event.node} does not answer`);
+        this.#outputsLost(isThere, `node ${event.node} is unreachable`);
         break;
       }
       case "progress": {

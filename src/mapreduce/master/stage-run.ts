@@ -195,7 +195,7 @@ export class StageRun implements ExecutorUser {
   onLost(executor: string, reason: string | undefined): void {
     const nowMs = this.#clock.monotonicMs();
     const task = this.#machine.taskOn(executor);
-    if (task !== undefined) this.#settings.onRetry(task, reason ?? "its node does not answer, or needs the slot");
+    if (task !== undefined) this.#settings.onRetry(task, reason ?? "its node is unreachable, or needs the slot");
     if (reason === undefined) this.#step({ type: "executor-left", executor, nowMs });
     else this.#step({ type: "executor-lost", executor, reason: `Cannot finish a task: ${reason}`, nowMs });
   }

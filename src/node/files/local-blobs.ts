@@ -36,7 +36,7 @@ export interface LocalBlobsOptions {
   readonly tuning?: Pick<BlobStoreOptions, "segmentBytes" | "copyBytes" | "tidyMs"> | undefined;
 }
 
-/** In the data folder. */
+/** In the data directory. */
 export const BLOBS_FOLDER = "blobs";
 /** Bodies of blobs that arrive or wait for the disk. */
 const MEMORY_BYTES_MAX: number = 64 * 1024 * 1024;

@@ -1,4 +1,4 @@
-/** Where a node has the files of jobs, in its data folder. */
+/** Where a node has the files of jobs, in its data directory. */
 
 /** What maps have left for reduces. */
 export const RUNS_FOLDER = "jobs/runs";

@@ -5,7 +5,7 @@
  *
  * U1. Each reader has credit for `AHEAD` pieces, and all readers of a node together for `MEMORY_BYTES_MAX`. So a slow task holds up nobody else. Pieces are
  *     answers to calls, which let heartbeats and votes pass (C4 of `group/peers/node-calls.ts`).
- * U2. A reader gets the bytes that it has asked for, in order, or an error: NOT_FOUND if they are gone, UNREACHABLE if their node has not answered for
+ * U2. A reader gets the bytes that it has asked for, in order, or an error: NOT_FOUND if they are gone, UNREACHABLE if their node has not responded for
  *     `PATIENCE_MS`. A node that only starts again takes less.
  * U3. A disk that cannot read a run stops no node. The run counts as gone, and its map runs again.
  */
@@ -95,7 +95,7 @@ export class JobRuns {
       } catch (error) {
         if (!isCoreError(error) || !mayPass.has(error.code)) throw error;
         if (await retries.wait()) continue;
-        const why = `node ${node} has not answered for ${PATIENCE_MS / 1_000} s`;
+        const why = `node ${node} has not responded for ${PATIENCE_MS / 1_000} s`;
         throw new AlthingError("UNREACHABLE", `Cannot read ${namesOf(ranges)}: ${why}`, {
           details: { reason: NODE_AWAY },
           cause: error,

@@ -272,7 +272,7 @@ describe("AdminService refuses", () => {
       return await update(wanted);
     };
     const ends = await Promise.allSettled([1, 2].map((id) => admin.drain(nodeId(id), true)));
-    const message = "Cannot drain node 2: another request has changed the nodes meanwhile; look at them and try again";
+    const message = "Cannot drain node 2: another request has changed the nodes meanwhile; list them and retry";
     expect(ends).toMatchObject([{ status: "fulfilled" }, { reason: { code: "CONFLICT", message } }]);
     expect(admin.nodes().map(({ drained }) => drained)).toEqual([true, false, true, false, false]);
   });
@@ -336,7 +336,7 @@ describe("AdminService.checkRemovable() refuses a member", () => {
       },
       ask,
       code: "MEMBERSHIP_REFUSED",
-      message: `Cannot remove node 3: tablet ${RIGHT} has no leader now, so nobody knows whether the node has a replica of it; ${next}`,
+      message: `Cannot remove node 3: tablet ${RIGHT} has no leader now, so it is unknown whether the node has a replica of it; ${next}`,
     },
   ])("$what", async (refusal) => {
     await refuses(refusal, await Cluster.found());

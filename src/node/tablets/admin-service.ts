@@ -176,7 +176,7 @@ export class AdminService implements KeyspaceAdmin {
     if (first === undefined) return;
     const isLost = first.leading === undefined && !first.replicas.includes(node);
     const why = isLost
-      ? `tablet ${first.tablet} has no leader now, so nobody knows whether the node has a replica of it`
+      ? `tablet ${first.tablet} has no leader now, so it is unknown whether the node has a replica of it`
       : `it has replicas of ${held.length} tablet${held.length === 1 ? "" : "s"}, for example ${first.tablet}`;
     const next = `\`althing member drain ${node}\` moves them, and \`althing tablet ls\` shows when they are gone`;
     throw new AlthingError("MEMBERSHIP_REFUSED", `Cannot remove node ${node}: ${why}; ${next}`);
@@ -209,7 +209,7 @@ export class AdminService implements KeyspaceAdmin {
     if (!(await directory.update({ expect: [...expect, ...others], changes }))) {
       throw new AlthingError(
         "CONFLICT",
-        `Cannot ${doing} node ${node}: another request has changed the nodes meanwhile; look at them and try again`,
+        `Cannot ${doing} node ${node}: another request has changed the nodes meanwhile; list them and retry`,
       );
     }
   }

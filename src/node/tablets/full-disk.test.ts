@@ -26,7 +26,8 @@ test("refusingWrites() lets reads pass, deletions while the reserve lasts, and w
   const key = utf8("k");
   const refusal = {
     code: "DISK_FULL",
-    message: "Cannot write: the disks of nodes 2 and 3 are full; nothing was changed, and reads and deletions go on",
+    message:
+      "Cannot write: the disks of nodes 2 and 3 are full; nothing was changed, and reads and deletions still work",
   };
   await transaction.run([], { type: "read", keys: [key] });
   await transaction.commit([]);

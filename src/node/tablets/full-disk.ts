@@ -82,8 +82,8 @@ export function refusingWrites(inner: PlainTransaction, nodes: FullNodes): Plain
   const refusal = (earlier: readonly PlainWrite[], step?: TransactionStep): AlthingError | undefined => {
     const writes = step?.type === "write" ? [...earlier, ...step.writes] : earlier;
     if (writes.length === 0) return undefined;
-    if (!writes.every(makesRoom)) return fullError("write", nodes.full(), "reads and deletions go on");
-    const next = "earlier deletions make room within half a minute; if there were none, free space on that disk";
+    if (!writes.every(makesRoom)) return fullError("write", nodes.full(), "reads and deletions still work");
+    const next = "earlier deletions free space within half a minute; if there were none, free space on that disk";
     return fullError("delete", nodes.exhausted(), next);
   };
   return {

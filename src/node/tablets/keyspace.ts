@@ -5,7 +5,7 @@
  * Leaves  each part to its own file; the meta group and the node's runtime to `node.ts`.
  *
  * F2. The keyspace is created once. The first node that needs it declares the first tablet in the directory, with the
- *     data folders of its first members. If two nodes do so at once, one update is rejected, and that node uses what
+ *     data directorys of its first members. If two nodes do so at once, one update is rejected, and that node uses what
  *     the other one declared.
  */
 import { AlthingError } from "../../base/errors.ts";
@@ -223,7 +223,7 @@ export class Keyspace {
     scope.defer(
       meta.onChange(() => {
         const { missing } = meta.status();
-        if (missing.length > 0) this.#gateway.majorityLost(noMajorityError("go on with the transaction", missing));
+        if (missing.length > 0) this.#gateway.majorityLost(noMajorityError("continue the transaction", missing));
       }),
     );
     scope.defer(directory.onChange(() => this.#refreshMap()));
@@ -334,7 +334,7 @@ export class Keyspace {
       const update = this.#firstTablet(meta.members);
       if (update !== undefined) await directory.update(update);
       else if (tries > 50) {
-        const why = "the cluster does not know the data folder of any member yet";
+        const why = "the cluster does not know the data directory of any member yet";
         throw new AlthingError("GROUP_NO_LEADER", `Cannot create the keyspace: ${why}; try again later`);
       } else await this.#membersKnown();
       this.#refreshMap();

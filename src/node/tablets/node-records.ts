@@ -46,7 +46,7 @@ export function nodeRecordUpdate(directory: Directory, node: NodeId, record: Nod
 }
 
 /**
- * The nodes that may hold tablets, as the ring needs them: members whose data folder is known, that have state, and
+ * The nodes that may hold tablets, as the ring needs them: members whose data directory is known, that have state, and
  * that are not drained.
  */
 export function eligibleNodes(directory: Directory, members: readonly Member[]): readonly NodeSpec[] {

@@ -47,7 +47,7 @@ async function apply(directory: MapDirectory, update: DirectoryUpdate | undefine
 }
 
 describe("placesOf()", () => {
-  test("leaves out members whose data folder is not known, acceptors, and drained nodes", async () => {
+  test("leaves out members whose data directory is not known, acceptors, and drained nodes", async () => {
     const directory = new MapDirectory();
     await apply(directory, nodeRecordUpdate(directory, nodeId(4), { ...defaultNodeRecord, drained: true }));
     await apply(directory, nodeRecordUpdate(directory, nodeId(5), { zone: "b", weight: 2_500, drained: false }));

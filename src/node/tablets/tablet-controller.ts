@@ -68,7 +68,7 @@ export interface TabletControllerOptions extends Omit<MergeDriverOptions, "clock
   readonly server: TabletServer;
   readonly directory: Directory;
   readonly map: () => TabletMap;
-  /** The cluster's nodes with their data folders and addresses: the members of the meta group. */
+  /** The cluster's nodes with their data directorys and addresses: the members of the meta group. */
   readonly nodes: () => readonly Member[];
   readonly load: TabletLoad;
   readonly limits: TabletControllerLimits;
@@ -219,7 +219,7 @@ export class TabletController {
     const missing = replicas.find((id) => !members.some((member) => member.id === id));
     if (missing !== undefined) {
       const node = nodes().find(({ id, incarnation }) => id === missing && incarnation !== 0);
-      if (node === undefined) return false; // it is not a member of the cluster, or its data folder is not known
+      if (node === undefined) return false; // it is not a member of the cluster, or its data directory is not known
       const learner: Member = { ...node, role: "learner", promote: true };
       await group.changeMembers((now) => [...now, learner].sort((a, b) => a.id - b.id));
       ports.observer.observe({ type: "tablet-replica-added", tablet, node: missing });

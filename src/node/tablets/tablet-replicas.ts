@@ -4,7 +4,7 @@
  * Leaves  groups and their logs to `group-host.ts`; what a leader does for its tablet to `tablet-controller.ts`.
  *
  * P1. A tablet is opened on this node in four cases: the node had a replica before; the tablet's bootstrap
- *     configuration names this data folder; a durable split on this node has created the tablet; its leader sends this
+ *     configuration names this data directory; a durable split on this node has created the tablet; its leader sends this
  *     node a message, and the directory names this node. While a split is not complete, the directory names the new
  *     tablet only as a part of the old one.
  * P2. A replica is destroyed in three cases: its group has removed this node, and the directory does not name it; it is
@@ -57,7 +57,7 @@ export interface ReplicaService {
 export interface TabletReplicasOptions<Service extends ReplicaService> {
   readonly ports: Ports;
   readonly nodeId: NodeId;
-  /** The id of this data folder. */
+  /** The id of this data directory. */
   readonly incarnation: Incarnation;
   readonly host: GroupHost;
   readonly engine: TabletEngine;
@@ -270,7 +270,7 @@ export class TabletReplicas<Service extends ReplicaService> {
   }
 
   /**
-   * The bootstrap configuration, if it names this data folder. Undefined: this node does not begin the tablet, and a
+   * The bootstrap configuration, if it names this data directory. Undefined: this node does not begin the tablet, and a
    * leader will send it messages.
    */
   #bootstrapHere({ bootstrap }: TabletDescriptor): Configuration | undefined {

@@ -37,7 +37,7 @@ export interface SharedTabletServices {
   readonly ports: Ports;
   readonly directory: Directory;
   readonly map: () => TabletMap;
-  /** The cluster's nodes, with their data folders and addresses. */
+  /** The cluster's nodes, with their data directorys and addresses. */
   readonly nodes: () => readonly Member[];
   readonly timestamps: Timestamps;
   readonly link: TabletLink;

@@ -23,7 +23,7 @@ const moveFields = fields({
 const drainFields = fields({ drained: flag });
 const WEIGHT = "must be a number from 0.001 to 1000";
 const placeFields = fields({
-  zone: v.exactOptional(v.string("must be a text")),
+  zone: v.exactOptional(v.string("must be a string")),
   weight: v.exactOptional(v.pipe(v.number(WEIGHT), v.minValue(0.001, WEIGHT), v.maxValue(1_000, WEIGHT))),
 });
 /** The keyspace counts weights in thousandths. In the API the usual weight is 1. */

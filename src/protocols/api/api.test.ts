@@ -190,7 +190,7 @@ describe("JsonApi", () => {
     ["tablets/4/move", { to: [1, 1] }, "to contains a node twice", undefined],
     ["nodes/1/drain", { drained: 1 }, "drained must be true or false", "drained"],
     ["nodes/1/place", {}, "neither zone nor weight is given", undefined],
-    ["nodes/1/place", { zone: 1 }, "zone must be a text", "zone"],
+    ["nodes/1/place", { zone: 1 }, "zone must be a string", "zone"],
     ["nodes/1/place", { weight: -1 }, "weight must be a number from 0.001", "weight"],
     ["transactions/xyz/resolve", {}, "its id has 32 hexadecimal digits", undefined],
     ["tablets/4/merge", [], "the request must be a JSON object", undefined],

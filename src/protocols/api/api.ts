@@ -119,7 +119,7 @@ export class JsonApi {
     if (route.isLocal === true && !isLocal(request)) {
       request.resume();
       const why =
-        "users and keys can be changed only from the machine of a node, because this port asks for no password";
+        "users and keys can be changed only from the machine of a node, because this port does not authenticate clients";
       this.#fail(new AlthingError("ACCESS_DENIED", `Cannot use ${path.slice(0, 256)}: ${why}`), path, response);
       return true;
     }

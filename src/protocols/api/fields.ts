@@ -103,7 +103,7 @@ export function oneOf<const Words extends readonly string[]>(words: Words): Sche
 
 /** The name of a zone or a savepoint. */
 export const shortName: Schema<string> = v.pipe(
-  v.string("must be a text"),
+  v.string("must be a string"),
   v.minLength(1, "must not be empty"),
   v.maxLength(128, "must have at most 128 characters"),
 );

@@ -282,7 +282,7 @@ function metadataIn(path: string, header: string): Readonly<Record<string, strin
   } catch {
     // the same answer as for JSON of another form
   }
-  throw refused(path, "x-althing-metadata must be a JSON object of texts, percent-encoded");
+  throw refused(path, "x-althing-metadata must be a JSON object of strings, percent-encoded");
 }
 
 function digestIn(header: string): Uint8Array {

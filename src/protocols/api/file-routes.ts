@@ -8,7 +8,7 @@ import { fields, flag, parseRequest, type Schema, whole } from "./fields.ts";
 import { accessesOf, type FileGuard } from "./file-guard.ts";
 import type { ApiRoute } from "./route.ts";
 
-const text: Schema<string> = v.string("must be a text");
+const text: Schema<string> = v.string("must be a string");
 const bucket = { bucket: text };
 const path = { path: text };
 const upload = { path: text, upload: text };
@@ -48,7 +48,7 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
   "start-upload": fields({
     ...path,
     contentType: v.exactOptional(text),
-    metadata: v.exactOptional(v.record(v.string(), text, "must be an object of texts")),
+    metadata: v.exactOptional(v.record(v.string(), text, "must be an object of strings")),
   }),
   parts: fields(upload),
   "complete-upload": fields({

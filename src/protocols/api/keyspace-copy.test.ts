@@ -101,7 +101,7 @@ describe("GET /_althing/v1/keyspace/copy", () => {
   });
 
   it("answers with a JSON error if it fails before the first byte", async () => {
-    keyspace.admin.failure = new AlthingError("GROUP_NO_LEADER", "Cannot look: no leader answers");
+    keyspace.admin.failure = new AlthingError("GROUP_NO_LEADER", "Cannot look: no leader is reachable");
     const answer = await requestCopy();
     expect(answer.statusCode).toBe(503);
     expect(JSON.parse((await bodyOf(answer)).toString())).toMatchObject({ error: { code: "GROUP_NO_LEADER" } });

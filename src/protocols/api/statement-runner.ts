@@ -135,7 +135,7 @@ export class StatementRunner {
     const values = await this.#transaction.getMany(keys, lockOf(gets[0]));
     for (const value of values) this.#answerBytes += value?.length ?? 0;
     if (this.#answerBytes > ANSWER_BYTES_MAX) {
-      throw tooLarge(`answer with more than ${ANSWER_BYTES_MAX} bytes of values: read fewer keys in one request`);
+      throw tooLarge(`return more than ${ANSWER_BYTES_MAX} bytes of values: read fewer keys in one request`);
     }
     return values.map((value) => ({ value: value === undefined ? null : valueToJson(value) }));
   }
@@ -197,7 +197,7 @@ export class StatementRunner {
     const doesExist = found !== undefined;
     if (value === undefined ? doesExist === exists : doesExist && equalBytes(found, value)) return;
     const other = value === undefined ? "the key exists" : "the key has another value";
-    throw new AlthingError("CHECK_FAILED", `Cannot go on: ${doesExist ? other : "the key does not exist"}`);
+    throw new AlthingError("CHECK_FAILED", `Cannot continue: ${doesExist ? other : "the key does not exist"}`);
   }
 
   #step(doing: string, step: TransactionStep): Promise<Answer> {

@@ -109,7 +109,7 @@ describe("transactions/run", () => {
       status: 412,
       allow: undefined,
       json: {
-        error: { code: "CHECK_FAILED", message: "Cannot go on: the key exists", retry: "never", statement: 1 },
+        error: { code: "CHECK_FAILED", message: "Cannot continue: the key exists", retry: "never", statement: 1 },
       },
     });
     const check = (more: object): Promise<JsonAnswer> => attempt({ type: "check", key: text("stock"), ...more });

@@ -12,13 +12,13 @@ import { AlthingError } from "../../base/errors.ts";
 import { fields, flag, oneOf, parseRequest, type Schema, wholeText } from "./fields.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
 
-const text: Schema<string> = v.string("must be a text");
+const text: Schema<string> = v.string("must be a string");
 const right: Schema<Right> = fields({
   actions: v.array(oneOf(actions), "must be a list of actions"),
   bucket: text,
   prefix: v.optional(text, ""),
 });
-const rights = v.array(right, "must be a list of rights");
+const rights = v.array(right, "must be a list of permissions");
 const none = fields({});
 const pageFields = fields({ after: v.exactOptional(text), limit: v.exactOptional(wholeText(1)) });
 const createFields = fields({
@@ -118,7 +118,7 @@ export function userRoutes(users: Users): readonly ApiRoute[] {
 
 async function changeRights(users: Users, call: ApiCall, change: "grant" | "revoke"): Promise<JsonObject> {
   const name = nameOf(call);
-  const doing = change === "grant" ? `give rights to ${name}` : `take rights from ${name}`;
+  const doing = change === "grant" ? `grant permissions to ${name}` : `revoke permissions from ${name}`;
   const { admin, rights: named } = parseRequest(changeFields, call.input, doing);
   if (admin === undefined && named.length === 0)
     throw new AlthingError("REQUEST_INVALID", `Cannot ${doing}: the request names none`);

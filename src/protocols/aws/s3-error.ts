@@ -52,7 +52,7 @@ export const s3Errors = {
   QuotaExceeded: [403, "The quota of the bucket or folder is used up"],
   RequestTimeTooSkewed: [403, "The difference between the request time and the server's time is too large"],
   RequestTimeout: [400, "Your socket connection to the server was not read from or written to within the timeout"],
-  ServiceUnavailable: [503, "The service cannot answer at the moment. Please try again"],
+  ServiceUnavailable: [503, "The service is temporarily unavailable. Please retry"],
   SignatureDoesNotMatch: [403, "The request signature we calculated does not match the signature you provided"],
   SlowDown: [503, "Please reduce your request rate"],
   TooManyBuckets: [400, "You have attempted to create more buckets than allowed"],

@@ -276,7 +276,7 @@ class HttpUnary implements UnaryCall {
     lane.run("JSON answer", whileOpen(this.#response, steps), (end) => {
       converted();
       if (end.type === "done") this.#send(end.value);
-      else this.#fail(handlerFailure(observer, "a JSON answer", end.error));
+      else this.#fail(handlerFailure(observer, "a JSON response", end.error));
     });
   }
 
@@ -431,7 +431,7 @@ class HttpStream implements StreamCall {
     const steps = jsonInSlices(this.#route.response, pieces, lane.meter);
     lane.run("JSON answer", whileOpen(this.#response, steps), (end) => {
       if (end.type === "failed") {
-        handlerFailure(observer, "a JSON answer", end.error);
+        handlerFailure(observer, "a JSON response", end.error);
         this.#response.destroy();
       }
       if (end.type === "failed" || this.#response.destroyed) return;

@@ -363,7 +363,7 @@ export class Http2Connection<Call> implements StreamCarrier {
     const stream = this.#streams.get(id);
     if (stream === undefined) {
       if (this.#resetStreams.excuses(id, isLast)) return;
-      throw new ConnectionError(ErrorCode.streamClosed, "Cannot go on: HEADERS of a stream that has ended");
+      throw new ConnectionError(ErrorCode.streamClosed, "Cannot continue: HEADERS of a stream that has ended");
     }
     const isProper = stream.isRequestEnded || (isLast && isValid);
     const error = isProper ? stream.endRequest() : ErrorCode.protocol;

@@ -62,11 +62,11 @@ export class ConnectionError extends Error {
 }
 
 export function protocolError(what: string): ConnectionError {
-  return new ConnectionError(ErrorCode.protocol, `Cannot go on: ${what}`);
+  return new ConnectionError(ErrorCode.protocol, `Cannot continue: ${what}`);
 }
 
 export function wrongSize(frame: string): ConnectionError {
-  return new ConnectionError(ErrorCode.frameSize, `Cannot go on: ${frame} of a wrong length`);
+  return new ConnectionError(ErrorCode.frameSize, `Cannot continue: ${frame} of a wrong length`);
 }
 
 /** A real copy. `slice` of a `Buffer` is only a view, which would keep the socket's whole chunk in memory. */

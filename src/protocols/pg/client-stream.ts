@@ -208,7 +208,7 @@ export class ClientStream {
       throw new Fatal(
         new SqlError("53200", "out of memory for messages", {
           detail:
-            "Too many long messages arrive at this node at once. This one was not read to its end, and has done nothing.",
+            "This node is receiving too many large messages concurrently. This one was discarded and had no effect.",
           hint: "Send it again later, or in parts.",
         }),
       );

@@ -46,7 +46,7 @@ export class Authentication {
       if (request.isLocal) return { caller: { type: "everybody" }, signer: undefined };
       throw new S3Error(
         "AccessDenied",
-        "This cluster has no users yet, so it answers only on its own machine. Create a user first",
+        "This cluster has no users yet, so it accepts only local requests. Create a user first",
       );
     }
     const claim = readClaim(request, nowMs);

@@ -91,7 +91,7 @@ export class ChunkedBody {
         if (state.left === 0) this.#state = { type: "content-end", signature: state.signature };
         continue;
       }
-      if (state.type === "end") throw new S3Error("InvalidRequest", "The body goes on behind its last chunk");
+      if (state.type === "end") throw new S3Error("InvalidRequest", "The body continues after its last chunk");
       const end = bytes.indexOf(0x0a, at);
       this.#keep(bytes.subarray(at, end < 0 ? bytes.length : end + 1));
       if (end < 0) break;

@@ -301,7 +301,7 @@ function runnerOf({ name, run }: Operation): NonNullable<Operation["run"]> {
 function denied(caller: Caller, action: S3Action): S3Error {
   if (caller.type !== "user") return new S3Error("AccessDenied");
   const { name } = caller.user;
-  const next = `'althing user show ${name}' prints the user's rights; the policy of the bucket may deny more`;
+  const next = `'althing user show ${name}' prints the user's permissions; the bucket policy may deny more`;
   return new S3Error("AccessDenied", `User ${name} may not ${s3Actions[action].right} here (${action}): ${next}`);
 }
 

@@ -141,7 +141,7 @@ export class Http2Peer {
     this.send(frameBytes(FrameType.ping, 0, 0, payload));
     const isHere = (): boolean => this.frames.some((one) => one.type === FrameType.ping && one.payload.equals(payload));
     await this.until(() => isHere() || this.isOver, "the answer to a ping");
-    if (!isHere()) throw new Error(`Cannot go on: the connection was ended (got ${this.describe()})`);
+    if (!isHere()) throw new Error(`Cannot continue: the connection was ended (got ${this.describe()})`);
   }
 
   /** Waits for the end of the connection. Returns the code of its GOAWAY, or undefined without one. */

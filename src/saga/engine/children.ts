@@ -47,7 +47,7 @@ export class Children {
       throw new Mistake(`Cannot start the saga ${saga.name} as a child: ${reason}`);
     }
     const stopped = new Deferred<never>();
-    const stop = (): void => stopped.reject(new Error("nobody waits for it here any more"));
+    const stop = (): void => stopped.reject(new Error("this process no longer waits for it"));
     try {
       const run = await this.#start(saga, input, id);
       signal.throwIfAborted();

@@ -137,7 +137,7 @@ export class Locks implements LockService {
       for (let at = 0; at < waiting.length; at += this.#page) await this.#settle(waiting.slice(at, at + this.#page));
       if (this.#polls > 0) await this.#endCircles(waiting.slice(0, CHECKS));
     } catch (error) {
-      this.#tell({ type: "journal-failed", operation: "look at locks", error });
+      this.#tell({ type: "journal-failed", operation: "check locks", error });
     }
     this.#isLooking = false;
     this.#polls++;
@@ -164,9 +164,7 @@ export class Locks implements LockService {
       if (!this.#waiting.delete(one)) continue;
       this.#waiting.add(one); // the next time it is the turn of others
       if (!(await this.#share((rows) => isVictim(rows, one.owner)))) continue;
-      one.entered.reject(
-        new SagaAbort(`it and another run waited for each other's locks; the last one was ${one.name}`),
-      );
+      one.entered.reject(new SagaAbort(`deadlock with another run; the last lock requested was ${one.name}`));
     }
   }
 

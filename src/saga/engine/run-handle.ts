@@ -73,7 +73,7 @@ export class Run<O = unknown> {
     if (status === "completed") return decodePayload<O>(data);
     if (status === "aborted") throw abortedError(this.id, data);
     const next = isUnserved === true ? "" : "; repair the cause, then resume the run";
-    throw new AlthingError("SAGA_PARKED", `Cannot go on with the run ${this.id}: ${note ?? "it is parked"}${next}`, {
+    throw new AlthingError("SAGA_PARKED", `Cannot continue the run ${this.id}: ${note ?? "it is parked"}${next}`, {
       details: { run: this.id },
     });
   }
@@ -123,7 +123,7 @@ export class Run<O = unknown> {
   }
 
   /** Suspends the run until `resume`. An interrupted attempt is then repeated. Fails like `signal`. */
-  async pause(reason = "somebody has paused it"): Promise<void> {
+  async pause(reason = "it was paused"): Promise<void> {
     const { status } = await this.#stored();
     if (status === "paused" || status === "parked") return; // else it would stop again when it is resumed
     await this.#send("pause", cut(reason), undefined, undefined);

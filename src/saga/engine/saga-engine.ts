@@ -300,7 +300,7 @@ export class SagaEngine implements api.SagaEngine {
     this.#worker = undefined;
     for (const starting of this.#starting.values()) {
       const next = "look whether it exists, or start it again under the same id";
-      starting.reject(new AlthingError("OUTCOME_UNKNOWN", `Cannot tell whether the run was started; ${next}`));
+      starting.reject(new AlthingError("OUTCOME_UNKNOWN", `Cannot determine whether the run was started; ${next}`));
     }
     this.#starting.clear();
     while (!this.#isClosed) {

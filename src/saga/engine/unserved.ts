@@ -29,7 +29,7 @@ export function whyUnserved(wanted: Served, deployed: readonly Served[] | undefi
   const named = sagas.length > NAMED_MAX ? [...sagas.slice(0, NAMED_MAX), "…"] : sagas;
   const others = versions.size > 0 ? `version ${[...versions].toSorted((a, b) => a - b).join(", ")}` : named.join(", ");
   const difference = others === "" ? ", nor any other saga" : `, only ${others}`;
-  const next = "start one that has it among the sagas of openEngine, and the run goes on by itself";
+  const next = "start one that has it among the sagas of openEngine, and the run resumes automatically";
   return `no process has registered ${nameOf(wanted)}${difference}; ${next}`;
 }
 

@@ -77,7 +77,7 @@ export function readAnswer(answer: OutboundAnswer): BranchAnswer {
   if (status === 409) return { type: "no", reason: reasonOf(value, "it refused"), details: detailsOf(value) };
   if (status >= 200 && status < 300) {
     return value === NO_JSON
-      ? { type: "unknown", reason: "its answer is no JSON, although it says so" }
+      ? { type: "unknown", reason: "its response is declared as JSON but is not valid JSON" }
       : { type: "done", value };
   }
   const next = status >= 300 && status < 400 ? "; redirects are not followed" : "";

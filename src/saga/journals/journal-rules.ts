@@ -105,7 +105,7 @@ export const isServedList: Check = arrayOf(objectOf({ saga: isString, version: i
 export const endedError = (): AlthingError =>
   new AlthingError(
     "SESSION_EXPIRED",
-    "Cannot write the journal: this process was silent for too long, and others go on with its runs",
+    "Cannot write the journal: this worker's session expired, and other workers have taken over its runs",
   );
 
 export const unknownRunError = (run: string): AlthingError =>

@@ -142,7 +142,7 @@ class Stage<I, O> {
       if (hasEnded(view.status) || view.status === "parked") return view;
       this.#clock.jump();
     }
-    const next = "does it wait for a signal that nobody sends?";
+    const next = "does it wait for a signal that is never sent?";
     throw new AlthingError(
       "TIMEOUT",
       `Cannot end the rehearsal of ${this.#saga.name}: nothing happens any more; ${next}`,

@@ -100,7 +100,7 @@ export interface Running {
 }
 
 /** The beginning of the reason that the journal records for an attempt that timed out. */
-export const TIMED_OUT = "no answer within";
+export const TIMED_OUT = "no response within";
 /** How long an attempt that has timed out and has not returned still counts as active. It may never return. */
 export const LINGER_MS = 60_000;
 
@@ -271,7 +271,7 @@ export class LiveRun implements ProgramHost {
 
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue> {
     if (this.#host.services.attempts?.current() === this.run) {
-      const reason = "when the run goes on after a crash, nobody would ask for it again; call it after that step";
+      const reason = "replay after a crash would not repeat this call; call it after that step";
       return Promise.reject(new Mistake(`Cannot begin ${quote(path)} inside of another step: ${reason}`));
     }
     this.#hasLocks ||= isLock(path);
@@ -405,7 +405,7 @@ export class LiveRun implements ProgramHost {
       case "stop":
         this.#attempts
           .get(effect.path)
-          ?.controller.abort(errorOf({ type: "cancelled", message: "Cannot go on: it was cancelled" }));
+          ?.controller.abort(errorOf({ type: "cancelled", message: "Cannot continue: it was cancelled" }));
         return;
       case "withdraw":
         void this.#withdraw(effect.path);

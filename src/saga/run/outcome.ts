@@ -9,7 +9,7 @@ export type Outcome =
 
 export const cancelled = (path: string): Outcome => ({
   type: "failed",
-  failure: { type: "cancelled", message: `Cannot go on with ${path}: it was cancelled` },
+  failure: { type: "cancelled", message: `Cannot continue ${path}: it was cancelled` },
 });
 
 export const lastFailure = (path: string, attempts: number, { message }: Failure): Failure => ({

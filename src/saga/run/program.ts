@@ -220,7 +220,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
   }
 
   patched(id: string): boolean {
-    checkName("ask for a patch", id);
+    checkName("check a patch", id);
     return this.#host.patched(`${this.#host.prefix}${patchPath(id)}`);
   }
 

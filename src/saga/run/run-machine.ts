@@ -182,7 +182,7 @@ export class RunMachine {
     const { path, type } = operation;
     assert(operation.call === undefined, "a path is asked for once", { path });
     if (type !== call.type) {
-      this.#park(`the journal has a ${type} ${quote(path)}, and the program asks for a ${call.type} of this name`);
+      this.#park(`the journal has a ${type} ${quote(path)}, but the saga calls a ${call.type} of this name`);
       return;
     }
     operation.call = call;

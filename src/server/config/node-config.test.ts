@@ -163,7 +163,7 @@ describe("completeSettings()", () => {
     ],
     [{ listen: "a:1", peerListen: "a:1" }, "the public and the peer address are the same"],
     [{ listen: "127.0.0.1:0" }, "has no port"],
-    [{ listen: "127.0.0.1:65535" }, "no port is left"],
+    [{ listen: "127.0.0.1:65535" }, "no port is available"],
     [{ timings: { electionMs: 60 } }, "electionMs"],
     [{ timings: { diskStallMs: 5_000 } }, "diskStallMs"],
     [{ timings: { leaseMs: 5_000 } }, "leaseMs"],
@@ -228,7 +228,7 @@ describe("readConfigFile()", () => {
   });
   afterAll(() => rm(folder, { recursive: true }));
 
-  test("reads JSON; a relative data folder starts at the file's folder", async () => {
+  test("reads JSON; a relative data directory starts at the file's folder", async () => {
     expect(await readConfigFile(await put("a.json", '{"id":2,"dir":"data"}'))).toEqual({
       id: 2,
       dir: path.join(folder, "data"),

@@ -46,7 +46,7 @@ export interface NodeConfigFile {
   readonly cluster?: string;
   /** A file with the secret that every node of the cluster gets. A relative path starts at the configuration file. */
   readonly clusterSecretFile?: string;
-  /** The data folder. A relative path starts at the folder of the configuration file. */
+  /** The data directory. A relative path starts at the folder of the configuration file. */
   readonly dir?: string;
   /** `host:port` of the public port. */
   readonly listen?: string;
@@ -387,7 +387,7 @@ function shiftPort(text: string, by: number): string {
   const parts = splitAddress(text);
   if (parts === undefined) throw invalid(`${text} is not host:port`);
   const port = parts.port === 0 ? 0 : parts.port + by;
-  if (port < 0 || port > 65_535) throw invalid(`no port is left beside ${text}`, "name both addresses");
+  if (port < 0 || port > 65_535) throw invalid(`no port is available after ${text}`, "name both addresses");
   return `${parts.host}:${port}`;
 }
 

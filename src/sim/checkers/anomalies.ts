@@ -17,7 +17,7 @@ export type Level = (typeof levels)[number];
 
 const meanings = {
   "duplicate-elements": "a list contains one append twice",
-  "garbage-read": "a value was read that nobody wrote",
+  "garbage-read": "a value was read that no transaction wrote",
   G0: "writes of transactions are interleaved: a cycle of overwrites",
   G1a: "a committed transaction read what an aborted one wrote",
   G1b: "a transaction read a value that its writer then replaced",

@@ -155,7 +155,7 @@ class ListAppendCheck {
         const after = order[i + 1];
         if (after !== undefined) this.#next.set(id, after);
         if (this.#versions.writerOf(id) === NOBODY) {
-          const why = `T${transaction} read ${this.#versions.valueOf(id)} in ${key}, which nobody appended`;
+          const why = `T${transaction} read ${this.#versions.valueOf(id)} in ${key}, which no transaction appended`;
           this.#direct.add("garbage-read", [transaction], why);
         }
       }
@@ -177,7 +177,11 @@ class ListAppendCheck {
       const id = this.#versions.of(key, value);
       this.#isSeen.add(id);
       if (this.#versions.writerOf(id) !== NOBODY) continue;
-      this.#direct.add("garbage-read", [transaction], `T${transaction} read ${value} in ${key}, which nobody appended`);
+      this.#direct.add(
+        "garbage-read",
+        [transaction],
+        `T${transaction} read ${value} in ${key}, which no transaction appended`,
+      );
     }
     if (new Set(list).size < list.length) {
       this.#direct.add("duplicate-elements", [transaction], `T${transaction} read a value twice in ${key}`);

@@ -162,7 +162,11 @@ class RwRegisterCheck {
     const writer = this.#versions.writerOf(saw);
     const value = this.#text(saw);
     if (writer === NOBODY) {
-      this.#direct.add("garbage-read", [transaction], `T${transaction} read ${key} = ${value}, which nobody wrote`);
+      this.#direct.add(
+        "garbage-read",
+        [transaction],
+        `T${transaction} read ${key} = ${value}, which no transaction wrote`,
+      );
     } else if (writer === transaction) {
       this.#direct.add("internal", [transaction], `T${transaction} read ${key} = ${value} before it wrote it`);
     } else if (this.#transactions[writer]?.outcome === "aborted") {

@@ -95,8 +95,8 @@ describe("DiskNames", () => {
     expect(names.list("nothing")).toEqual([]);
   });
 
-  it("normalPath() keeps paths inside the data folder", () => {
+  it("normalPath() keeps paths inside the data directory", () => {
     expect(normalPath("./a//b/")).toBe("a/b");
-    expect(() => normalPath("a/../../b")).toThrow(/inside the data folder/);
+    expect(() => normalPath("a/../../b")).toThrow(/inside the data directory/);
   });
 });

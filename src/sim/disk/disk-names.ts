@@ -148,7 +148,7 @@ function namesOf<File>(change: Change<File>): readonly string[] {
   return out;
 }
 
-/** The parent folder of a path; "" is the data folder itself. */
+/** The parent folder of a path; "" is the data directory itself. */
 export function parentOf(path: string): string {
   const slash = path.lastIndexOf("/");
   return slash < 0 ? "" : path.slice(0, slash);
@@ -157,6 +157,6 @@ export function parentOf(path: string): string {
 /** One spelling for each path: no leading, trailing or double slash, no dots. */
 export function normalPath(path: string): string {
   const parts = path.split("/").filter((part) => part !== "" && part !== ".");
-  assert(!parts.includes(".."), "paths stay inside the data folder", { path });
+  assert(!parts.includes(".."), "paths stay inside the data directory", { path });
   return parts.join("/");
 }

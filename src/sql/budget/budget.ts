@@ -111,7 +111,7 @@ export class Budget {
       pool.rejections["statement-memory"]++;
       throw new SqlError("53200", "out of memory", {
         detail: `The statement needs more than ${pool.statementBytesMax} bytes.`,
-        hint: "Process fewer or smaller values at once, close open cursors, or raise limits.sqlStatementBytesMax.",
+        hint: "Process fewer or smaller values per statement, close open cursors, or raise limits.sqlStatementBytesMax.",
       });
     }
     if (pool.heldBytes + bytes > pool.bytesMax) {
@@ -123,7 +123,7 @@ export class Budget {
     this.#pool.rejections["node-memory"]++;
     return new SqlError("53200", "out of memory", {
       detail,
-      hint: "Retry when other statements have ended, or process fewer or smaller values at once.",
+      hint: "Retry when other statements have ended, or process fewer or smaller values per statement.",
     });
   }
 

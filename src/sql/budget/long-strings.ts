@@ -139,7 +139,8 @@ export function normalizeInPieces(text: string, form: string): string {
   for (let at = 0, end = 0; at < text.length; at = end) {
     normalizationBoundary.lastIndex = at + PIECE_LENGTH;
     end = normalizationBoundary.exec(text)?.index ?? text.length;
-    if (end - at > 8 * PIECE_LENGTH) throw new SqlError("54000", "cannot normalize so long a string without a space");
+    if (end - at > 8 * PIECE_LENGTH)
+      throw new SqlError("54000", "cannot normalize a string of this length that has no space");
     out.add(text.slice(at, end).normalize(form));
   }
   return out.finish();

@@ -120,7 +120,7 @@ export class AdvisoryLocks implements SessionWaits {
 
   // Taking
 
-  /** For the session, or until `block` ends. False: somebody else has it, and `waits` was false. */
+  /** For the session, or until `block` ends. False: another user owns it, and `waits` was false. */
   async take(lock: AdvisoryLock, waits: boolean, block: TransactionBlock | undefined): Promise<boolean> {
     const held = this.#held.get(nameOf(lock)) ?? (await this.#acquire(lock, waits));
     if (held === undefined) return false;
@@ -242,7 +242,7 @@ export class AdvisoryLocks implements SessionWaits {
     if (lost === undefined) return;
     const error = new SqlError("57P01", `terminating connection because its advisory lock ${lost.key} was lost`, {
       detail:
-        "This node did not answer for some seconds, and another session has taken the lock. Nothing was committed since.",
+        "This node was unresponsive for several seconds, and another session has taken the lock. Nothing was committed since.",
       hint: "Connect again, and take the lock again.",
     });
     this.#session.terminate(error);

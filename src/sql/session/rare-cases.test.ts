@@ -176,7 +176,7 @@ test("a session that waits for nothing keeps its locks when the majority is away
   await c.run("select pg_advisory_lock(1)");
   await c.run("begin");
   await c.run("insert into t values (1)");
-  gateway.majorityLost(new AlthingError("GROUP_NO_LEADER", "Cannot go on with the transaction: no majority"));
+  gateway.majorityLost(new AlthingError("GROUP_NO_LEADER", "Cannot continue the transaction: no majority"));
   await server.cluster.pass(100);
   expect(await b.run("select pg_try_advisory_lock(1)")).toEqual(["f"]);
   expect(await c.run("commit")).toEqual(["COMMIT"]);

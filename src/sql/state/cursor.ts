@@ -92,7 +92,7 @@ export class Cursor {
     }
     if (this.#rows.length <= KEPT_ROWS_MAX && this.#bytes <= KEPT_BYTES_MAX) return;
     throw new SqlError("53200", `a cursor keeps at most ${KEPT_ROWS_MAX} rows and ${KEPT_BYTES_MAX} bytes`, {
-      hint: "Fetch fewer rows at once, without SCROLL and WITH HOLD, or read the query without a cursor.",
+      hint: "Fetch fewer rows at a time, without SCROLL and WITH HOLD, or read the query without a cursor.",
     });
   }
 

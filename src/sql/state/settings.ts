@@ -151,7 +151,7 @@ const definitions: readonly Definition[] = [
     value: "on",
     isReported: true,
     isFixed: true,
-    description: "Rights of SQL come with the next version.",
+    description: "SQL privileges are not implemented yet.",
   },
   { name: "jit", kind: boolean, value: "off", description: "Has no effect." },
   {

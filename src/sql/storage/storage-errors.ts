@@ -11,7 +11,7 @@ const retryDetails: Readonly<Record<Exclude<RetryReason, "disk-full">, string>> 
   intent: "Another transaction was writing the same row.",
   forbidden: "The transaction was silent for too long, or it is too old.",
   contention: "Other transactions came first, again and again.",
-  unavailable: "A part of the table did not answer in time.",
+  unavailable: "A part of the table did not respond in time.",
 };
 
 /** The error of a transaction that did not commit. `hasValidated`: it has failed at its commit, which looks at all that it has read. */
@@ -22,13 +22,13 @@ export function outcomeError(
   switch (outcome.type) {
     case "unknown":
       return new SqlError("40003", "statement completion unknown", {
-        detail: "The transaction may have been committed. No answer came in time.",
+        detail: "The transaction may have been committed. The response timed out.",
         hint: "Read what it would have changed before you run it again.",
       });
     case "retry": {
       if (outcome.why === "disk-full") {
         const hint = "The transaction has changed nothing. Delete rows, or add space.";
-        return new SqlError("53100", "could not commit: the disk of a tablet's leader has no room for it", { hint });
+        return new SqlError("53100", "could not commit: the disk of a tablet's leader is full", { hint });
       }
       if (outcome.isDuplicate === true) {
         return new SqlError("23505", "duplicate key value violates unique constraint", {

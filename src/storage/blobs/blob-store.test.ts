@@ -166,7 +166,7 @@ describe("damage", () => {
     expect(next).not.toBe(path);
     world.disk.before = (operation, file) => {
       if (operation !== "read" || file !== path) return;
-      throw new AlthingError("DISK_FAILED", `Cannot read ${path}: the disk answered EIO`, {
+      throw new AlthingError("DISK_FAILED", `Cannot read ${path}: the disk returned EIO`, {
         details: { errno: "EIO" },
       });
     };

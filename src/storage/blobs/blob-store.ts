@@ -50,7 +50,7 @@ export const newReadBuffers = (): BufferPool => new BufferPool({ bufferBytes: 10
 export type BlobPorts = Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random" | "tasks">;
 
 export interface BlobStoreOptions {
-  /** Relative to the data folder; made if it is missing. */
+  /** Relative to the data directory; made if it is missing. */
   readonly folder: string;
   /** Default 256 MiB. */
   readonly segmentBytes?: number;
@@ -226,7 +226,7 @@ export class BlobStore {
       this.#compactor.noteRefusal();
       throw new AlthingError(
         "DISK_FULL",
-        `Cannot store blob ${text}: it would leave too little free space beside the reserve of the disk`,
+        `Cannot store blob ${text}: it would leave less free space than the disk's reserve`,
       );
     }
     const pendingMax = this.#options.pendingBytesMax ?? PENDING_BYTES_MAX;

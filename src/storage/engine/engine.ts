@@ -55,7 +55,7 @@ export interface Engine extends EngineReader {
   close(): Promise<void>;
 }
 
-/** Opens the engines of a node. `folder` is relative to the data folder. A damaged file is reported as DATA_CORRUPT. */
+/** Opens the engines of a node. `folder` is relative to the data directory. A damaged file is reported as DATA_CORRUPT. */
 export interface EngineOpener {
   open(folder: string): Promise<Engine>;
   /** Removes an engine that is not open, so that it can be rebuilt from another node. */

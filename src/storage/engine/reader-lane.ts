@@ -312,7 +312,7 @@ export class ReaderLane {
 }
 
 function unwanted(): AlthingError {
-  return new AlthingError("ABORTED", "Cannot finish the read: its answer is not wanted any more");
+  return new AlthingError("ABORTED", "Cannot finish the read: its result is no longer needed");
 }
 
 function closed(): AlthingError {

@@ -52,7 +52,7 @@ const FULL_RETRY_MS = 250;
 export type WalPorts = Pick<Ports, "disk" | "kernels" | "observer" | "clock">;
 
 export interface WalOptions {
-  /** Relative to the data folder; made if it is missing. */
+  /** Relative to the data directory; made if it is missing. */
   readonly folder: string;
   /** Default 16 MiB; a multiple of 512. A larger record gets a segment of its own size. */
   readonly segmentBytes?: number;

@@ -440,7 +440,7 @@ export class GatewayTransaction implements PlainTransaction {
 }
 
 const endedBefore = (): AlthingError =>
-  new AlthingError("REQUEST_INVALID", "Cannot go on with the transaction: it has ended already; begin a new one");
+  new AlthingError("REQUEST_INVALID", "Cannot continue the transaction: it has already ended; begin a new one");
 
 function refused(result: StatementResult): AlthingError {
   const why = result.type === "refused" ? result.why : result.type;

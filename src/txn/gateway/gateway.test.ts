@@ -240,7 +240,7 @@ describe("Gateway", () => {
 
   it("fails with the error of the oracle, and has sent nothing", async () => {
     const cluster = new MemoryCluster();
-    const error = new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader answers");
+    const error = new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader is reachable");
     cluster.link.oracleError = error;
     const transaction = begin(cluster.gateway);
     const second = transaction.run([], read("b"));
@@ -266,7 +266,7 @@ describe("Gateway", () => {
     for (const isSaved of [false, true]) {
       const transaction = begin(cluster.gateway);
       await cluster.until(transaction.run([], isSaved ? { type: "savepoint", number: 1 } : lock("a")));
-      cluster.link.oracleError = new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader answers");
+      cluster.link.oracleError = new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader is reachable");
       // Its writes need a snapshot, and there is none yet.
       expect(await cluster.until(transaction.commit([put("a", "1")]))).toEqual(failed);
       cluster.link.oracleError = undefined;
@@ -295,7 +295,7 @@ describe("Gateway", () => {
     const cluster = new MemoryCluster();
     const transaction = begin(cluster.gateway);
     await cluster.until(transaction.run([], read("a")));
-    cluster.link.oracleError = new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader answers");
+    cluster.link.oracleError = new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader is reachable");
     const outcome = transaction.commit([put("a", "1")]);
     await cluster.pass(1_000);
     cluster.link.oracleError = undefined;

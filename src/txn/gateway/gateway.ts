@@ -360,7 +360,4 @@ export class Gateway implements TransactionService {
 }
 
 const closed = (): AlthingError =>
-  new AlthingError(
-    "CLOSED",
-    "Cannot go on with the transaction: this node is shutting down; nothing of it has happened",
-  );
+  new AlthingError("CLOSED", "Cannot continue the transaction: this node is shutting down; nothing was committed");

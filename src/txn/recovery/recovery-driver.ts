@@ -116,5 +116,5 @@ export class RecoveryDriver {
 }
 
 function closed(): AlthingError {
-  return new AlthingError("CLOSED", "Cannot settle the transaction: this node is shutting down; ask another one");
+  return new AlthingError("CLOSED", "Cannot settle the transaction: this node is shutting down; use another node");
 }

@@ -172,7 +172,7 @@ describe("doctor", () => {
     }
   });
 
-  test("exit 3: an invalid data folder", async () => {
+  test("exit 3: an invalid data directory", async () => {
     const folder = await mkdtemp(path.join(os.tmpdir(), "althing-doctor-test-"));
     try {
       await writeFile(path.join(folder, "cluster.json"), "not json");

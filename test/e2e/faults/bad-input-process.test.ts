@@ -1,7 +1,7 @@
 /**
  * `althing node`, started in wrong ways. Each time it must end by itself, with one line that names the cause and the
- * next step, with the documented exit code, and without changing the data folder. Errors in the flags alone:
- * `cli-usage.test.ts`. These tests use a real data folder and real ports.
+ * next step, with the documented exit code, and without changing the data directory. Errors in the flags alone:
+ * `cli-usage.test.ts`. These tests use a real data directory and real ports.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:net";
@@ -70,7 +70,7 @@ function listenOn(port: number): Promise<Server> {
   });
 }
 
-/** The data folder of a node that ran and was stopped. */
+/** The data directory of a node that ran and was stopped. */
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "althing-bad-"));
   data = join(folder, "data");
@@ -81,7 +81,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-describe("a data folder that this node must not use", () => {
+describe("a data directory that this node must not use", () => {
   it("a second process on it: exit 5, names the first process, which continues", async () => {
     await withServing(async (running, kv) => {
       await sleep(QUIET_MS);
@@ -115,14 +115,14 @@ describe("a data folder that this node must not use", () => {
     const before = readFileSync(file, "utf8");
     writeFileSync(file, text(before));
     try {
-      await expectRefusal(flags(), 1, /^error: Cannot read the data folder: its identity file.*Next: /);
+      await expectRefusal(flags(), 1, /^error: Cannot read the data directory: its identity file.*Next: /);
     } finally {
       writeFileSync(file, before);
     }
   });
 
   it("of another node, and of another cluster: exit 5", async () => {
-    const line = /^error: Cannot use the data folder: it belongs to node 1 of cluster "althing".*Next: /;
+    const line = /^error: Cannot use the data directory: it belongs to node 1 of cluster "althing".*Next: /;
     await expectRefusal(flags({ id: "2" }), 5, line);
     const config = join(folder, "other-cluster.json");
     writeFileSync(config, JSON.stringify({ cluster: "another" }));
@@ -137,9 +137,17 @@ describe("a data folder that this node must not use", () => {
   it("that is a file, or cannot be made: one line, no stack", async () => {
     const file = join(folder, "a-file");
     writeFileSync(file, "x");
-    await expectRefusal(flags({ dir: file }), 2, /^error: Cannot use the folder .*a-file: .*a-file is a file\. Next: /);
-    await expectRefusal(flags({ dir: join(file, "below") }), 2, /^error: Cannot use the folder .*a-file is a file\. /);
-    await expectRefusal(flags({ dir: "/proc/nope" }), 2, /^error: Cannot use the folder \/proc\/nope: .*ENOENT/);
+    await expectRefusal(
+      flags({ dir: file }),
+      2,
+      /^error: Cannot use the directory .*a-file: .*a-file is a file\. Next: /,
+    );
+    await expectRefusal(
+      flags({ dir: join(file, "below") }),
+      2,
+      /^error: Cannot use the directory .*a-file is a file\. /,
+    );
+    await expectRefusal(flags({ dir: "/proc/nope" }), 2, /^error: Cannot use the directory \/proc\/nope: .*ENOENT/);
     expect(readFileSync(file, "utf8")).toBe("x");
   });
 });

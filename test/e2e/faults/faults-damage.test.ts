@@ -204,7 +204,7 @@ describe("damage in a store while its node runs", () => {
       expect(lines.length).toBe(1);
       expect(lines[0]).toMatch(/"level":"error".*revision \d+\.0 of the store: a value fails its checksum/);
       expect(log).toMatch(
-        /"error":.*Cannot go on: the store is damaged .*started again, the node takes a copy of the store from its peers/,
+        /"error":.*Cannot continue: the store is damaged .*started again, the node takes a copy of the store from its peers/,
       );
 
       for (const node of others) {
@@ -334,7 +334,7 @@ describe("damage on a single node", () => {
       expect(read).toMatchObject({ reason: "grpc-status 15: etcdserver: corrupt cluster" });
       const { code, stderr } = await running.done;
       expect(stderr).toMatch(
-        /"error":.*Cannot go on: .*checksum\); there is no other copy of the store: restore from a backup/,
+        /"error":.*Cannot continue: .*checksum\); there is no other copy of the store: restore from a backup/,
       );
       expect(code).toBe(1);
     } finally {

@@ -1,4 +1,4 @@
-/** A node whose data folder is lost: it returns as a new disk, gets all data, and may vote only after that. */
+/** A node whose data directory is lost: it returns as a new disk, gets all data, and may vote only after that. */
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -28,7 +28,7 @@ function votersSince(node: ClusterNode, line: number): readonly (readonly unknow
     .map((text) => (JSON.parse(text) as { readonly voters: readonly unknown[] }).voters); // our own log line
 }
 
-describe("a node whose data folder was deleted while it was down", () => {
+describe("a node whose data directory was deleted while it was down", () => {
   it("joins again with the same flags, first as a learner, and becomes a voter when it has all data", async () => {
     await using cluster = await Cluster.start(althingSpec(), { ports: await freePorts(6) });
     const leader = await cluster.ready();
@@ -73,7 +73,7 @@ describe("a node whose data folder was deleted while it was down", () => {
     if (lagging === undefined || victim === undefined) throw new Error("Cannot test: three nodes are needed");
     const kv = new KvClient(leader.endpoint);
     const acknowledged = [...(await writeMany(kv, "vote/early-", 20))];
-    await expectWhole(cluster, "vote/", acknowledged); // from now on each node knows the others' data folders
+    await expectWhole(cluster, "vote/", acknowledged); // from now on each node knows the others' data directorys
     await lagging.process.kill();
     acknowledged.push(...(await writeMany(kv, "vote/late-", 20))); // only the leader and the victim have these writes
     kv.close();

@@ -100,7 +100,7 @@ test("a node without a majority says so, and ends its watches", { timeout: 60_00
     await until("the cause", 40_000, async () => (await put()).stderr.includes("no majority") || undefined);
     const { stderr } = await put();
     expect(stderr).toContain(
-      `Cannot complete the request at http://${one.endpoint}: no majority: nodes 2 and 3 do not answer`,
+      `Cannot complete the request at http://${one.endpoint}: no majority: nodes 2 and 3 are unreachable`,
     );
     expect(await watch).toMatchObject({ grpcStatus: 14, grpcMessage: "etcdserver: unhealthy cluster" });
   } finally {

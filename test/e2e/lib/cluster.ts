@@ -134,7 +134,7 @@ export class Cluster {
     return await until("a leader that all nodes know", limitMs, async () => {
       const ended = started.find((node) => !node.process.running);
       if (ended !== undefined) {
-        throw new Error(`Cannot go on: node ${ended.plan.id} has ended\n${ended.process.logTail()}`);
+        throw new Error(`Cannot continue: node ${ended.plan.id} has ended\n${ended.process.logTail()}`);
       }
       const running = started;
       const states = await Promise.all(running.map((node) => node.status()));

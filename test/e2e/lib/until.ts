@@ -21,7 +21,7 @@ export async function until<T>(
   for (;;) {
     const answer = await ask();
     if (answer !== undefined) return answer;
-    if (performance.now() > end) throw new Error(`Cannot go on: ${what} did not come in ${limitMs} ms`);
+    if (performance.now() > end) throw new Error(`Cannot continue: ${what} did not come in ${limitMs} ms`);
     await sleep(everyMs);
   }
 }

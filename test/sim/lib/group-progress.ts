@@ -253,7 +253,7 @@ async function look(client: SimClient<GroupNode>): Promise<void> {
   }
 }
 
-/** M1 of `src/group`: a member that lost its disk votes again, with its new data folder. */
+/** M1 of `src/group`: a member that lost its disk votes again, with its new data directory. */
 function checkVote({ group, runtime }: Pick<GroupNode, "group" | "runtime">): void {
   const me = group.members.find(({ id }) => id === group.nodeId);
   const { incarnation } = runtime.identity;

@@ -202,7 +202,7 @@ export class JobNodes implements ProcessWorld {
             throw new AlthingError("UNREACHABLE", "Cannot reach the node");
           const answer: unknown = await member.apply(target, given);
           if (boardWrites.has(String(name)) && this.prng.below(name === "print" ? 4 : 30) === 0)
-            throw new AlthingError("OUTCOME_UNKNOWN", `Cannot tell whether ${String(name)} was carried out`);
+            throw new AlthingError("OUTCOME_UNKNOWN", `Cannot determine whether ${String(name)} was carried out`);
           return answer;
         };
       },

@@ -3,7 +3,7 @@ import type { Operation } from "../history.ts";
 import type { Model } from "../model.ts";
 import { findZoneConflict, type Touch } from "../zones.ts";
 
-/** Operations that contradict each other directly: Z1, Z2, or a value that nobody wrote. */
+/** Operations that contradict each other directly: Z1, Z2, or a value that no transaction wrote. */
 export function contradiction<State, Input, Output>(
   model: Model<State, Input, Output>,
   operations: readonly Operation<Input, Output>[],

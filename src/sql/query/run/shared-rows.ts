@@ -133,7 +133,7 @@ export function sharedScan(cte: Cte, variables: readonly Variable[], shown: Show
     const shared = runtime.kept(cte, (): SharedRows => {
       const rows = statementRows.get(runtime.execution)?.get(cte);
       if (rows !== undefined) return rows;
-      throw new TypeError(`nobody runs the query ${cte.name} of WITH`);
+      throw new TypeError(`nothing evaluates the query ${cte.name} of WITH`);
     });
     for (let at = 0; ; ) {
       if (at >= shared.rows.count && !(await shared.more()) && at >= shared.rows.count) return;

@@ -1,6 +1,6 @@
 /**
  * What every engine must do, as cases that any test runner can run: comparisons with a simple sorted list under
- * fast-check, and single scenes. Each case gets an opener for an empty data folder of its own. Disk faults are not
+ * fast-check, and single scenes. Each case gets an opener for an empty data directory of its own. Disk faults are not
  * tested here, because they depend on the implementation.
  */
 import fc from "fast-check";

@@ -288,7 +288,7 @@ export class CrashDisk {
         step("read", path, () => {
           const bad = this.badByte?.path === path ? this.badByte.offset : -1;
           if (bad < offset || bad >= offset + target.length) return read(target, offset);
-          throw new AlthingError("DISK_FAILED", `Cannot read ${path}: the disk answered EIO`, {
+          throw new AlthingError("DISK_FAILED", `Cannot read ${path}: the disk returned EIO`, {
             details: { errno: "EIO" },
           });
         }),

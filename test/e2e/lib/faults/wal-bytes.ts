@@ -20,7 +20,7 @@ export interface FoundRecord {
   readonly lsn: number;
 }
 
-/** All records in the log of the data folder, in log order. Leaves out old records in segments that were reused. */
+/** All records in the log of the data directory, in log order. Leaves out old records in segments that were reused. */
 export function findRecords(dataFolder: string): readonly FoundRecord[] {
   const folder = join(dataFolder, "wal");
   const found: FoundRecord[] = [];

@@ -60,7 +60,7 @@ export class ControlPlane {
       apiServer.start();
       runShell(command("cat"), env);
       await until("the API server", READY_LIMIT_MS, async () => {
-        if (!apiServer.running) throw new Error("Cannot go on: the API server has ended");
+        if (!apiServer.running) throw new Error("Cannot continue: the API server has ended");
         return (await api.call("GET", "/readyz")).status === 200 ? true : undefined;
       });
       controllers.start();
