@@ -25,6 +25,7 @@ const chapters: readonly (readonly [folder: string, title: string])[] = [
   ["ring", "Placement"],
   ["node", "The node"],
   ["ports", "Background work"],
+  ["base", "Basic data structures"],
   ["coordination", "etcd's data model"],
   ["access", "Users"],
   ["keyspace", "The keyspace"],
