@@ -29,6 +29,8 @@ export class GrpcClient {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
   readonly #connections = new Map<string, GrpcConnection>();
+  /** Connection attempts in progress, so that concurrent calls do not open one connection each. */
+  readonly #connecting = new Map<string, Promise<unknown>>();
   /** The endpoint that responded last; the next call starts with it. */
   #preferred = 0;
 
@@ -121,8 +123,17 @@ export class GrpcClient {
   }
 
   async #connect(endpoint: string, options: CallOptions): Promise<GrpcConnection> {
+    // If that attempt fails, each call makes its own, because their signals and deadlines differ.
+    const connecting = this.#connecting.get(endpoint);
+    if (connecting !== undefined) await connecting.catch(() => undefined);
     const known = this.#connections.get(endpoint);
     if (known?.usable === true) return known;
+    const opening = this.#open(endpoint, options).finally(() => this.#connecting.delete(endpoint));
+    this.#connecting.set(endpoint, opening);
+    return await opening;
+  }
+
+  async #open(endpoint: string, options: CallOptions): Promise<GrpcConnection> {
     const opened = await GrpcConnection.open(endpoint, options);
     const concurrent = this.#connections.get(endpoint);
     if (concurrent?.usable === true) {
