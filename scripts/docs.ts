@@ -6,6 +6,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { parseArgs } from "node:util";
+import { invariantsPage, invariantsPagePath } from "./lib/invariants-page.ts";
 import { filesBelow, root } from "./lib/repository.ts";
 import { sidebarOf, sitePage, sitePath } from "./lib/site-pages.ts";
 
@@ -35,6 +36,9 @@ function stagePages(): void {
     (path) => `- [${/^# (.*)/.exec(read(path))?.[1] ?? path}](${basename(path)})`,
   );
   pages.set("docs/adr/README.md", `# Decision records\n\n${decisions.join("\n")}\n`);
+
+  const sources = filesBelow(".", (path) => /^(src|test)\/.*\.(ts|txt)$/.test(path));
+  pages.set(invariantsPagePath, invariantsPage(new Map(sources.map((path) => [path, read(path)]))));
 
   const images = filesBelow("docs/images");
   const published = new Set([...pages.keys(), ...images]);

@@ -1,23 +1,16 @@
 /** `npm run generate [NAME…]`: writes the generated files. Tests in `test/repository` fail if one is out of date. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { apiPage, apiPagePath } from "./lib/api-page.ts";
 import { errorsPage, errorsPagePath } from "./lib/errors-page.ts";
-import { invariantsPage, invariantsPagePath } from "./lib/invariants-page.ts";
 import { kernelCode, kernelCodePath } from "./lib/kernel-code.ts";
-import { filesBelow, root } from "./lib/repository.ts";
+import { root } from "./lib/repository.ts";
 import { s3Page, s3PagePath } from "./lib/s3-page.ts";
 import { sqlPage, sqlPagePath } from "./lib/sql-page.ts";
-
-function sources(): ReadonlyMap<string, string> {
-  const paths = filesBelow(".", (path) => /^(src|test)\/.*\.(ts|txt)$/.test(path));
-  return new Map(paths.map((path) => [path, readFileSync(join(root, path), "utf8")]));
-}
 
 const generators = new Map<string, readonly [path: string, content: () => string]>([
   ["api", [apiPagePath, apiPage]],
   ["errors", [errorsPagePath, errorsPage]],
-  ["invariants", [invariantsPagePath, () => invariantsPage(sources())]],
   ["kernel", [kernelCodePath, kernelCode]],
   ["s3", [s3PagePath, s3Page]],
   ["sql", [sqlPagePath, sqlPage]],

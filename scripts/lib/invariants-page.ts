@@ -322,8 +322,6 @@ export function invariantsPage(tree: ReadonlyMap<string, string>): string {
   const lines = [
     "# Invariants",
     "",
-    "<!-- Written by scripts/generate.ts from the headers in src/; a test compares the two. -->",
-    "",
     "What must always hold, sorted by module, with the texts of the modules' headers. Numbers are local to a folder; assertions, tests",
     "and failures cite them. After each come the tests that would notice a violation. A violation of the first five",
     "chapters also appears in [simulated runs](../guide/simulate.md) and [torture](../reliability.md#torture).",

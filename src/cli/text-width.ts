@@ -12,8 +12,7 @@ let stringWidth: StringWidth | undefined;
 
 /** Loading string-width takes about 50 ms of CPU time, so only output with other characters pays for it. */
 function loadStringWidth(): StringWidth {
-  const loaded = createRequire(import.meta.url)("string-width") as StringWidth & { readonly default?: StringWidth };
-  return loaded.default ?? loaded;
+  return (createRequire(import.meta.url)("string-width") as { readonly default: StringWidth }).default;
 }
 
 /** The number of cells of a string without control characters. */

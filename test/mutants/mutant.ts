@@ -26,7 +26,7 @@ export interface Edit {
 export interface Mutant {
   readonly name: string;
   readonly engine: Engine;
-  /** Folder and number of the invariant that it breaks, as `docs/internals/invariants.md` has them: `raft R3`. */
+  /** Folder and number of the invariant that it breaks, as the module headers have them: `raft R3`. */
   readonly invariant: string;
   /**
    * More than one where a second line of defence stands behind the first, usually an assertion: the bug must show in what

@@ -4,7 +4,6 @@ import { describe, expect, it } from "vitest";
 import {
   invariantsOf,
   invariantsPage,
-  invariantsPagePath,
   modulesWithInvariants,
   testsOf,
   witnesses,
@@ -126,9 +125,9 @@ describe("misnumberedDecisions()", () => {
   });
 });
 
-describe("docs/internals/invariants.md", () => {
-  it("is what the headers make it", () => {
-    expect(repository.get(invariantsPagePath), "run: npm run generate").toBe(invariantsPage(repository));
+describe("the site's page of invariants", () => {
+  it("has the invariants of the headers", () => {
+    expect(invariantsPage(repository)).toMatch(/## Raft\n[^]*consensus\/raft\/log\.ts/);
   });
   it("names at least one test for each invariant", () => {
     const alone: string[] = [];
