@@ -299,7 +299,8 @@ function reportOf(
     status: () => coordination.maintenance.status(),
     members: async () => (await coordination.cluster.list({ linearizable: false })).members,
     keys: () => store.keyCount,
-    rowBytes: () => keyspace?.size().usedBytes ?? 0,
+    // Not the size of the storage engine, which lags until the next checkpoint.
+    rowBytes: () => [...(keyspace?.replicas ?? [])].reduce((sum, replica) => sum + replica.store.sizeBytes, 0),
     fileBytes: async () => (await files?.state())?.bytes ?? 0,
   };
 }
