@@ -39,8 +39,8 @@ export async function twoPhaseCommit(stage: Stage): Promise<Outcome> {
   }
   return await withDatabase(stage, async (db) => {
     await persist(stage, () =>
-      db.transaction(async (tx) => {
-        for (const { word, key } of accounts) await tx.put(key, balances.get(word) ?? 0);
+      db.transaction((tx) => {
+        for (const { word, key } of accounts) tx.put(key, balances.get(word) ?? 0);
       }),
     );
     await splitAt(stage, ["account", 1]);
@@ -52,9 +52,9 @@ export async function twoPhaseCommit(stage: Stage): Promise<Outcome> {
         db.transaction(async (tx) => {
           const [done, source, target] = await tx.getMany<number>([["transfer", id], from.key, to.key]);
           if (done !== undefined) return; // an earlier attempt committed, but its response was lost
-          await tx.put(from.key, (source ?? 0) - amount);
-          await tx.put(to.key, (target ?? 0) + amount);
-          await tx.put(["transfer", id], amount);
+          tx.put(from.key, (source ?? 0) - amount);
+          tx.put(to.key, (target ?? 0) + amount);
+          tx.put(["transfer", id], amount);
         }),
       midway: () => stage.kill(1, "the coordinator"),
     });

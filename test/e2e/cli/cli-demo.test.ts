@@ -2,7 +2,7 @@
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { root } from "../../../scripts/lib/repository.ts";
 import { demoSystems } from "../../../src/cli/choices.ts";
 import { jsonLines, runCli } from "../../../src/cli/testing/run-cli.ts";
@@ -22,7 +22,8 @@ test(
   "the installed package runs all eight systems on its own documentation, and kills a node in each",
   async () => {
     const project = await InstalledProject.create([]);
-    const { code, stdout, stderr } = await project.althing("demo", "--json").finally(() => project.close());
+    onTestFinished(() => project.close());
+    const { code, stdout, stderr } = await project.althing("demo", "--json");
     expect(checksOf(stdout), stderr).toMatchObject(
       demoSystems.map((system) => ({ system, passed: true, killed: [expect.any(Number)] })),
     );
