@@ -44,7 +44,7 @@ describe("openDataFolder()", () => {
     const before = disk.files.get("identity");
     await expect(open(disk)).rejects.toMatchObject({
       code: "DATA_FOREIGN",
-      message: expect.stringContaining("it holds the state machine of a program"),
+      message: expect.stringContaining("it holds an application's replicated state machine"),
     });
     expect(disk.files.get("identity")).toBe(before);
     expect((await open(disk, 1, { ...owner, programGroup: true })).identity.programGroup).toBe(true);

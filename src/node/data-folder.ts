@@ -120,7 +120,7 @@ export async function openDataFolder(
       }
       if (stored.programGroup !== owner.programGroup) {
         const kind = (group?: true): string =>
-          group === true ? "the state machine of a program, replicated by itself" : "a node of a cluster";
+          group === true ? "an application's replicated state machine" : "a node of a cluster";
         throw new AlthingError(
           "DATA_FOREIGN",
           `Cannot use the data directory: it holds ${kind(stored.programGroup)}, and is wanted for ${kind(owner.programGroup)}; ` +

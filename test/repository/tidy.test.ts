@@ -15,6 +15,7 @@ import { missingHeaders, missingSources, unknownInvariants } from "./lib/headers
 import { brokenLinks } from "./lib/links.ts";
 import { builtAhead, deadModules } from "./lib/reach.ts";
 import { existsInRepository, repositoryTree, type Tree } from "./lib/tree.ts";
+import { longLines, nonStandardTerms } from "./lib/wording.ts";
 import { bannedWords } from "./lib/words.ts";
 
 const repository = repositoryTree();
@@ -114,6 +115,31 @@ describe("bannedWords()", () => {
         }),
       ),
     ).toEqual([]);
+  });
+});
+
+describe("nonStandardTerms()", () => {
+  it("finds none in the repository", () => expect(nonStandardTerms(repository)).toEqual([]));
+  it("finds paraphrases in user documentation and messages, and not in code or decision records", () => {
+    const planted = tree({
+      "docs/guide/a.md": "The node refuses writes.\n`refused` and connection refused\n```\ngo on\n```\n",
+      "docs/adr/0001-a.md": "Somebody decided.",
+      "src/a.ts": 'fail(`Cannot use the data folder ${path}`);\nconst type = "refused";\n',
+    });
+    expect(nonStandardTerms(planted)).toEqual([
+      'docs/guide/a.md:1: "refuses": write "reject"',
+      'src/a.ts:1: "data folder": write "data directory"',
+    ]);
+  });
+});
+
+describe("longLines()", () => {
+  it("finds none in the repository", () => expect(longLines(repository)).toEqual([]));
+  it("finds long prose, and accepts long table rows", () => {
+    const long = "word ".repeat(25);
+    expect(longLines(tree({ "README.md": `| ${long} |\n${long}\n` }))).toEqual([
+      "README.md:2: longer than 120 columns",
+    ]);
   });
 });
 

@@ -72,7 +72,7 @@ function problemsOf({ node, state }: NodeCopies, version: number): readonly stri
   const problems: string[] = [];
   if (state.lost > 0)
     problems.push(`node ${node}: parts of files that no node has: ${state.lost}; restore from a backup`);
-  if (state.damaged > 0) problems.push(`node ${node}: damaged copies that wait for good ones: ${state.damaged}`);
+  if (state.damaged > 0) problems.push(`node ${node}: damaged copies awaiting repair: ${state.damaged}`);
   if (state.missing > 0) problems.push(`node ${node}: missing copies that are being fetched: ${state.missing}`);
   if (state.surplus > 0) problems.push(`node ${node}: copies that move to other nodes: ${state.surplus}`);
   if (state.auditedVersion !== version) problems.push(`node ${node} has not checked its copies yet`);

@@ -158,7 +158,7 @@ export function decodeAdminRequest(bytes: Uint8Array): AdminRequest {
   }
   if (tag === 2) {
     const to = input.varint();
-    if (to === 0) throw new BytesError("a transfer to nobody");
+    if (to === 0) throw new BytesError("a transfer without a target");
     return { type: "transfer", to };
   }
   throw new AlthingError("REQUEST_INVALID", "Cannot handle the call: unknown control request");

@@ -51,11 +51,11 @@ const said: readonly (readonly [PaxosMessage, string | undefined])[] = [
   ],
   [
     { type: "refusal", ballot: older, promised: ballot, chosen: at(4), why: "promised" },
-    "refused 1.1.2: promised 1.2.3",
+    "rejected 1.1.2: promised 1.2.3",
   ],
   [
     { type: "refusal", ballot: older, promised: ballot, chosen: at(4), why: "behind" },
-    "refused 1.1.2: behind, chosen up to 4",
+    "rejected 1.1.2: behind, chosen up to 4",
   ],
   [{ type: "accept", ballot, chosen: at(4), first: at(5), values: [command] }, "accept 5 under 1.2.3, chosen up to 4"],
   [

@@ -38,7 +38,7 @@ function describeRaft(message: RaftMessage): string | undefined {
     case "append":
       return `append ${entriesText(message.entries)}term ${message.term}, commit ${message.commit}`;
     case "append-response":
-      return message.refused > 0 ? `refused after ${message.refused}` : `stored up to ${message.match}`;
+      return message.refused > 0 ? `rejected after ${message.refused}` : `stored up to ${message.match}`;
     case "heartbeat":
     case "heartbeat-response":
       return undefined;
@@ -72,7 +72,7 @@ function describeOther(frame: Exclude<PeerFrame, { readonly type: "consensus" }>
     case "forward":
       return `commands, ${frame.part.length} bytes`;
     case "forward-refused":
-      return "commands refused";
+      return "commands rejected";
     case "read":
       return `read request ${frame.context}`;
     case "read-grant":

@@ -24,8 +24,8 @@ export function describePaxosFrame(frame: Uint8Array): string | undefined {
     }
     case "refusal":
       return message.why === "promised"
-        ? `refused ${ballotText(message.ballot)}: promised ${ballotText(message.promised)}`
-        : `refused ${ballotText(message.ballot)}: behind, chosen up to ${message.chosen}`;
+        ? `rejected ${ballotText(message.ballot)}: promised ${ballotText(message.promised)}`
+        : `rejected ${ballotText(message.ballot)}: behind, chosen up to ${message.chosen}`;
     case "accept":
       return acceptText(message);
     case "accepted":

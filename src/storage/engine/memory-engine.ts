@@ -186,7 +186,7 @@ export class MemoryEngine implements Engine {
   /** The rest of the node needs what little space there is, so the new log takes at most half of it. */
   async #checkSpace(): Promise<void> {
     if ((await this.#disk.freeBytes()) >= 2 * this.#map.bytes) return;
-    throw new AlthingError("DISK_FULL", `Cannot write ${this.#folder} anew: the disk is nearly full`);
+    throw new AlthingError("DISK_FULL", `Cannot rewrite ${this.#folder}: the disk is nearly full`);
   }
 
   async #rewrite(path: string): Promise<void> {

@@ -365,7 +365,7 @@ export function decodeResult(bytes: Uint8Array): TabletResult {
     }
     case "refused": {
       const why = refusalsOfChange[input.u8()];
-      if (why === undefined) throw new BytesError("not a refusal of a change");
+      if (why === undefined) throw new BytesError("unknown reason for rejecting a change");
       return { type, why };
     }
     case "yes":
@@ -381,7 +381,7 @@ export function decodeResult(bytes: Uint8Array): TabletResult {
 
 function decodeRefusal(input: ByteReader): Refusal {
   const type = refusalTags[input.u8()];
-  if (type === undefined) throw new BytesError("not a refusal");
+  if (type === undefined) throw new BytesError("unknown rejection reason");
   if (type === "forbidden") return { type };
   const key = input.bytes().slice();
   return type === "changed" ? { type, key } : { type, key, holder: decodeTransactionId(input) };
