@@ -226,9 +226,7 @@ export async function doctor(context: CommandContext, options: ClientOptions): P
       rows,
     );
     for (const problem of report.problems) output.line(problem);
-    output.line(
-      report.healthy ? "Every file is fully replicated" : "The nodes repair missing replicas automatically",
-    );
+    output.line(report.healthy ? "Every file is fully replicated" : "The nodes repair missing replicas automatically");
     return report.healthy ? "success" : "unhealthy";
   });
 }

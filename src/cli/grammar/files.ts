@@ -106,7 +106,9 @@ export function defineFs(program: Command): void {
   ofTrash("ls", "list deleted files and when they expire")
     .argument("<path>", "a bucket, a folder/, or a name prefix")
     .action((path: string, options: ClientOptions) =>
-      oneShot(options, async (context) => (await import("../commands/fs-history.ts")).listTrash(context, path, options)),
+      oneShot(options, async (context) =>
+        (await import("../commands/fs-history.ts")).listTrash(context, path, options),
+      ),
     );
   ofTrash("restore", "restore the most recently deleted version of files")
     .argument("<path...>", `${PATH_HELP}, or with -r a bucket or folder/`)
@@ -118,7 +120,9 @@ export function defineFs(program: Command): void {
   ofTrash("empty", "permanently delete files in the trash")
     .argument("<path>", "a bucket, a folder/, or a name prefix")
     .action((path: string, options: ClientOptions) =>
-      oneShot(options, async (context) => (await import("../commands/fs-history.ts")).emptyTrash(context, path, options)),
+      oneShot(options, async (context) =>
+        (await import("../commands/fs-history.ts")).emptyTrash(context, path, options),
+      ),
     );
   command("quota", "show or set the quota of a bucket or folder")
     .argument("<path>", "a bucket, or bucket/folder/")

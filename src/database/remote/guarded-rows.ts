@@ -40,7 +40,7 @@ function checkWrites(writes: readonly { readonly key: Uint8Array; readonly value
 const namesGuardedKey = ({ key }: { readonly key: Uint8Array }): boolean => isGuardedKey(key);
 
 function refuse(): never {
-  const next = "use the file API, S3 or SQL for them; if it was a scan of all keys, upgrade the client";
+  const next = "use the file API, S3 or SQL for them";
   throw new AlthingError(
     "ACCESS_DENIED",
     `Cannot carry out the call: it reaches rows of files or of SQL, and nothing was done; ${next}`,

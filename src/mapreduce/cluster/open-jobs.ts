@@ -10,7 +10,7 @@ import type { Clock } from "../../ports/clock.ts";
 import { JobBook } from "./job-book.ts";
 import { key } from "./job-rows.ts";
 
-/** Clients of earlier builds do not write the bell. */
+/** The jobs are read again after this time even without a notification. */
 const QUIET_MS = 60_000;
 
 export class OpenJobs {
