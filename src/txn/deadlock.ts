@@ -1,5 +1,5 @@
 /**
- * Finds transactions that wait for each other's locks: one gateway's part of it.
+ * Distributed deadlock detection: the part that runs in one gateway.
  * Owns    which transactions each of this gateway's transactions waits for, and the probes that follow these edges.
  * Leaves  lock queues to the tablets' leaders. They report a transaction that has waited 50 ms to its gateway, and
  *         repeat the report as long as it waits (`blocked`). Aborting is left to the transaction.
@@ -9,7 +9,7 @@
  * D1. An aborted transaction waited for itself, along edges that were each true when the probe passed them.
  *     Transactions keep their locks while they wait, so the cycle existed, unless another of its members was aborted in
  *     the meantime.
- * D2. The youngest transaction of a cycle is aborted. Everybody who finds the cycle chooses the same one.
+ * D2. The youngest transaction of a cycle is aborted. Every gateway that finds the cycle chooses the same victim.
  * D3. Age alone never aborts a transaction.
  * D4. A cycle is found by its oldest member, because probes go only to younger transactions. So in a queue for one key,
  *     where each waits for all before it, a new waiter costs one or two probes and not one for each pair.
@@ -18,11 +18,11 @@
  *
  * Example: T1 is older than T2. T1 holds a and wants b; T2 holds b and wants a.
  *
- *   T1's gateway hears "T1 waits for T2" and sends the probe [T1] to T2's gateway.
+ *   T1's gateway receives "T1 waits for T2" and sends the probe [T1] to T2's gateway.
  *   T2 waits for T1, where the probe began: that is a cycle. The youngest member, T2, is aborted.
  *
  * If a gateway does not know a holder, that transaction has ended and the message that releases its lock was lost: the
- * gateway sends it again.
+ * gateway resends it.
  */
 import { keyName } from "./key-name.ts";
 import type { TransactionId } from "./tablet-protocol.ts";
@@ -40,7 +40,10 @@ export type DeadlockMessage =
       readonly transaction: TransactionId;
       readonly key: Uint8Array;
       readonly holders: readonly TransactionId[];
-      /** D5. `holders` are only ahead in the queue, or the request can do without the lock (K4 of `tablet/row-locks.ts`). */
+      /**
+       * D5. `holders` are only ahead in the queue, or the request can do without the lock (K4 of
+       *     `tablet/row-locks.ts`).
+       */
       readonly isQueued?: boolean;
     }
   /**
@@ -59,11 +62,11 @@ export type DeadlockMessage =
   | { readonly type: "victim"; readonly transaction: TransactionId; readonly cycle: readonly TransactionId[] };
 
 export interface DeadlockOptions {
-  /** An edge that its tablet does not report again within this time is no longer true. */
+  /** An edge expires if its tablet does not report it again within this time. */
   readonly edgeMs: number;
-  /** Longer cycles end by lock timeouts. */
+  /** Maximum probe path length. Longer cycles are broken by lock timeouts. */
   readonly pathMax: number;
-  /** Probes that are remembered, so that none is forwarded twice. */
+  /** Maximum number of probes remembered for deduplication. */
   readonly probesMax: number;
 }
 
@@ -92,7 +95,7 @@ interface Edge {
   readonly holders: readonly TransactionId[];
   readonly isQueued: boolean;
   readonly heardMs: number;
-  /** How often the tablet has reported it. */
+  /** Number of times the tablet has reported this edge. */
   readonly count: number;
 }
 
@@ -199,7 +202,7 @@ export class DeadlockDetector {
 
   #isNew(name: string): boolean {
     if (this.#seen.has(name)) return false;
-    if (this.#seen.size >= this.#options.probesMax) this.#seen.clear(); // then some are forwarded twice
+    if (this.#seen.size >= this.#options.probesMax) this.#seen.clear(); // some probes may then be forwarded twice
     this.#seen.add(name);
     return true;
   }

@@ -1,29 +1,29 @@
 /**
- * How far garbage collection may go. Two timestamps follow the oracle: nobody reads below the *horizon*, and no tablet
+ * The safe point of garbage collection. Two timestamps follow the oracle: no read is below the *horizon*, and no tablet
  * keeps the record of a transaction that began before *forget*.
  * Owns    both timestamps: when each rises, and why that is safe.
- * Leaves  sending them to the tablets, and gathering the answers, to `node/tablets/gc-controller.ts`; deleting to
+ * Leaves  sending them to the tablets, and collecting the responses, to `node/tablets/gc-controller.ts`; deleting to
  *         `tablet/participant.ts`.
  * Source  garbage below the oldest snapshot: Reed 1978, section 4.3; one safe point for a whole store: Peng & Dabek
  *         2010, and TiKV's GC safe point.
  *
- * X1. A tablet answers for its own keys, from its log: no transaction that began before `settled` has an intent on
+ * X1. A tablet reports on its own keys, from its log: no transaction that began before `settled` has an intent on
  *     them, or ever will. That stays true for these keys, whichever tablet holds them later. `settled` is at most the
  *     horizon, and nothing that began before the horizon can prepare any more (V5 of `tablet/validation.ts`). Both
  *     halves of a split keep the horizon and the intents, and two tablets merge only with the same horizon.
- * X2. `forget` rises only when the answers cover every key, and then to the lowest `settled` among them. The answers
- *     may be of different times. The directory says which tablets to ask, but not which keys exist, because it hears of
- *     a split or merge only afterwards.
+ * X2. `forget` rises only when the responses cover every key, and then to the lowest `settled` among them. The
+ *     responses may be from different times. The tablet directory says which tablets to query, but not which keys
+ *     exist, because it learns of a split or merge only afterwards.
  * X3. The history that can be read is measured by a clock, because timestamps follow the clock only roughly, and catch
- *     up after a pause. So the horizon is what the oracle said at least `historyMs` ago.
+ *     up after a pause. So the horizon is a timestamp that the oracle issued at least `historyMs` ago.
  *
- * X4. The horizon does not pass a snapshot that is held (`database/held-snapshot.ts`). It was new when the hold began, so
- *     the horizon was not there yet.
+ * X4. The horizon does not pass a snapshot that is held (`database/held-snapshot.ts`). It was new when the hold began,
+ *     so the horizon was not there yet.
  *
  * Example for X2: T has committed, and one intent of it, on z, is not resolved yet. The tablet that holds m to the end
  * has just been split at t in its log, and the directory still has the old range. It names two tablets, and neither has
- * an intent. But their answers end at t. Without X2, T's record would be deleted, and with it the only proof that the
- * write of z must stay.
+ * an intent. But the ranges in their responses end at t. Without X2, T's record would be deleted, and with it the only
+ * proof that the write of z must stay.
  */
 import { compareBytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
@@ -43,18 +43,18 @@ export interface GcMarks {
 export class GcSafePoint {
   readonly #historyMs: number;
   #forget: Timestamp = TIMESTAMP_ZERO;
-  /** X3. What the oracle said, oldest first. */
+  /** X3. Timestamps received from the oracle, oldest first. */
   #said: { readonly atMs: number; readonly now: Timestamp }[] = [];
 
-  /** Starts by forgetting nothing, so a new controller needs no memory of the last one. */
+  /** `forget` starts at zero, so a new controller needs no state from its predecessor. */
   constructor(historyMs: number) {
     this.#historyMs = historyMs;
   }
 
   /**
-   * What to send to every tablet in this round. `now`: a new timestamp of the oracle. `nowMs`: the monotonic clock.
-   * `held`: the oldest snapshot that somebody still reads (X4). undefined: the oracle was not asked yet `historyMs` ago.
-   * `historyMs` may be shorter in a round, to make room on a full disk.
+   * Returns the marks to send to every tablet in this round, or undefined if no oracle timestamp is `historyMs` old
+   * yet. `now`: a new oracle timestamp. `nowMs`: the monotonic clock. `held`: the oldest snapshot still in use (X4).
+   * `historyMs` may be shortened for a round, to free space on a full disk.
    */
   next(
     now: Timestamp,
@@ -69,17 +69,17 @@ export class GcSafePoint {
     return said === undefined ? undefined : { horizon: said.now < held ? said.now : held, forget: this.#forget };
   }
 
-  /** The tablets' answers, in any order. Some may be missing. */
+  /** Handles the tablets' responses, in any order. Some may be missing. */
   answered(answers: readonly SettledKeys[]): void {
     const settled = settledEverywhere(answers);
     if (settled !== undefined && settled > this.#forget) this.#forget = settled;
   }
 }
 
-/** X2. undefined: the answers do not cover every key. */
+/** X2. Returns undefined if the responses do not cover every key. */
 function settledEverywhere(answers: readonly SettledKeys[]): Timestamp | undefined {
   let least: Timestamp = TIMESTAMP_MAX;
-  let end: Uint8Array | undefined = EMPTY_BYTES; // up to here the answers cover every key; undefined: to the end
+  let end: Uint8Array | undefined = EMPTY_BYTES; // the responses cover every key up to here; undefined: to the end
   for (const { range, settled } of answers.toSorted((a, b) => compareBytes(a.range.from, b.range.from))) {
     if (end !== undefined && compareBytes(range.from, end) > 0) return undefined;
     if (compareEnds(range.to, end) > 0) end = range.to;

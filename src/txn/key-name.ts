@@ -4,10 +4,10 @@
  *         bytes do.
  */
 
-/** So many arguments fit into one call. */
+/** Maximum number of arguments in one call. */
 const CALL_BYTES_MAX = 4_096;
 
-/** One character per byte. A read needs the name of each of its keys several times, so they are not put together byte by byte. */
+/** One character per byte. A read needs each key's name several times, so this avoids concatenating byte by byte. */
 export function keyName(key: Uint8Array): string {
   if (key.length <= CALL_BYTES_MAX) return Reflect.apply(String.fromCharCode, undefined, key) as string;
   let name = "";

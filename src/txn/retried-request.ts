@@ -1,11 +1,10 @@
 /**
- * Requests that are repeated until there is a conclusive answer: to one tablet, or about keys in many tablets.
- * Owns    the pauses between attempts; dividing the keys among tablets again after one has answered `elsewhere`.
- * Leaves  deciding whether a request may be repeated at all to the caller: only requests that change nothing the second
- *         time are sent this way.
- * Source  RFC 9110, section 9.2.2 (idempotent requests may be repeated when no answer came).
+ * Requests that are retried until they get a conclusive response: to one tablet, or about keys in many tablets.
+ * Owns    the backoff between attempts; dividing the keys among tablets again after one has returned `elsewhere`.
+ * Leaves  deciding whether a request may be retried at all to the caller: only idempotent requests are sent this way.
+ * Source  RFC 9110, section 9.2.2 (idempotent requests may be retried when no response arrived).
  *
- * A1. Each answer counts once. A late answer to an earlier attempt counts too, because all attempts are the same
+ * A1. Each response counts once. A late response to an earlier attempt counts too, because all attempts are the same
  *     request.
  */
 
@@ -14,8 +13,8 @@ import type { Routing } from "./tablet-link.ts";
 import type { TabletAnswer, TabletRequest } from "./tablet-protocol.ts";
 
 /**
- * Send the request to the tablet that holds `key`. The machine then gets exactly one answer event, at the latest
- * `unknown`.
+ * Send the request to the tablet that holds `key`. The state machine then gets exactly one `answer` event, `unknown` on
+ * timeout.
  */
 export interface SendEffect {
   readonly type: "send";
@@ -24,7 +23,7 @@ export interface SendEffect {
   readonly request: TabletRequest;
 }
 
-/** Numbers for the requests of one state machine and its parts. */
+/** Allocates request ids for one state machine and its parts. */
 export class RequestIds {
   #last = 0;
 
@@ -38,7 +37,7 @@ export interface Pace {
   readonly retryMsMax: number;
 }
 
-/** Answers after which the request has to be repeated. */
+/** Responses after which the request must be retried. */
 type Silence = "unknown" | "unavailable" | "elsewhere";
 export type FinalAnswer = Exclude<TabletAnswer, { readonly type: Silence }>;
 
@@ -51,7 +50,7 @@ export class RetriedRequest {
   readonly target: KeyedRequest;
   readonly #ids: RequestIds;
   readonly #pace: Pace;
-  /** Attempts without an answer: mostly one. */
+  /** Ids of pending attempts; usually one. */
   #sent: readonly number[] = [];
   #pauses = 0;
   #againMs: number | undefined;
@@ -74,7 +73,7 @@ export class RetriedRequest {
     return this.#sent.includes(id);
   }
 
-  /** undefined: the answer was not conclusive, and the request will be sent again. */
+  /** Returns undefined if the response is inconclusive. The request is then retried. */
   take(id: number, answer: TabletAnswer, nowMs: number): FinalAnswer | undefined {
     this.#sent = this.#sent.filter((other) => other !== id);
     if (answer.type !== "unknown" && answer.type !== "unavailable" && answer.type !== "elsewhere") return answer;
@@ -82,7 +81,7 @@ export class RetriedRequest {
     return undefined;
   }
 
-  /** Sends the request again after a pause. Each pause is twice as long as the last one, up to a limit. */
+  /** Schedules a retry with capped exponential backoff: each delay is twice the previous one. */
   pause(nowMs: number): void {
     this.#againMs = nowMs + retryDelayMs(this.#pace, ++this.#pauses);
   }
@@ -117,14 +116,14 @@ export interface KeysRequest {
 export interface KeysAnswer {
   /** undefined: there is nothing new, or some keys have to be requested again. */
   readonly answer: FinalAnswer | undefined;
-  /** The keys of the answer, in the order of the request. */
+  /** The keys that the response covers, in request order. */
   readonly keys: readonly Uint8Array[];
   readonly sends: readonly SendEffect[];
 }
 
 const NO_ANSWER: KeysAnswer = { answer: undefined, keys: [], sends: [] };
 
-/** A request about many keys, one message for each tablet. It is done when every key is answered. */
+/** A request for many keys, sent as one message per tablet. It is done when every key has a response. */
 export class RetriedKeysRequest {
   readonly #request: KeysRequest["request"];
   readonly #routing: Routing;

@@ -8,8 +8,8 @@ import type { DeadlockMessage } from "./deadlock.ts";
 import type { LockingRequest, ReadRequest, TabletAnswer, TabletRequest } from "./tablet-protocol.ts";
 
 /**
- * Which tablet holds a key, as far as this gateway knows. The map may be out of date: a tablet that does not hold the
- * key answers `elsewhere`, and the request is sent again once the map is renewed (cached tablet locations: Chang et al.
+ * Which tablet holds a key, as far as this gateway knows. The map may be stale: a tablet that does not hold the
+ * key returns `elsewhere`, and the request is retried once the map is refreshed (cached tablet locations: Chang et al.
  * 2006, Bigtable, section 5.1).
  */
 export interface Routing {
@@ -20,26 +20,30 @@ export interface Routing {
 }
 
 export interface TabletPlace {
-  /** Only for telling tablets apart. Requests are addressed by key. */
+  /** Used only to distinguish tablets. Requests are routed by key. */
   readonly tablet: string;
   readonly range: KeyRange;
 }
 
 export interface TabletLink {
-  /** Always ready to use. An answer `elsewhere` is passed on only after the map was renewed, or after a pause. */
+  /** Always usable. An `elsewhere` response is delivered only after the map was refreshed, or after a delay. */
   readonly routing: Routing;
   /**
    * Sends the request to the leader of the tablet that holds `key`, at most once. `done` is called once and never
-   * synchronously: after `timeoutMs` at the latest, then with `unknown`. Returns a function to call when the answer is
-   * no longer needed; it also withdraws a lock request.
+   * synchronously: after `timeoutMs` at the latest, then with `unknown`. Returns a function to call when the response
+   * is no longer needed; it also cancels a lock request.
    */
   send(key: Uint8Array, request: TabletRequest, timeoutMs: number, done: (answer: TabletAnswer) => void): () => void;
   /**
-   * The answer of a leader in this process that need not ask or wait for anybody; undefined: `send` it. The request holds a timestamp that was taken in
-   * this turn, or one of an earlier read. Absent: never.
+   * Serves a read synchronously from a leader in this process, if that needs no message and no wait. undefined: use
+   * `send`. The request's timestamp was taken in this event-loop iteration, or is that of an earlier read. Absent: no
+   * fast path.
    */
   readNow?(key: Uint8Array, request: ReadRequest): TabletAnswer | undefined;
-  /** The grant of a leader in this process, if the lock is free; undefined: nothing was done, `send` it. Absent: never. */
+  /**
+   * Acquires a free lock synchronously from a leader in this process. undefined: nothing was done, use `send`. Absent:
+   * no fast path.
+   */
   lockNow?(key: Uint8Array, request: LockingRequest): TabletAnswer | undefined;
   /** Sends a message to the gateway of a process, perhaps this one. It is lost if that process cannot be reached. */
   tell(process: number, message: DeadlockMessage): void;

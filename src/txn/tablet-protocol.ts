@@ -1,5 +1,5 @@
 /**
- * The requests that gateways send to tablets, and the answers. Types only: `gateway/coordinator.ts` and
+ * The requests that gateways send to tablets, and the responses. Types only: `gateway/coordinator.ts` and
  * `tablet/participant.ts` are the two sides.
  *
  * A transaction lives at its gateway until it commits: writes are buffered there, and row locks exist only in the
@@ -58,7 +58,7 @@ export interface LockedKey {
   /** The timestamp of the newest version at that time, which may be a deletion; 0: there was no version. */
   readonly seen: Timestamp;
   /**
-   * The lock must have been held without a break since it was granted under this number. undefined: checking `seen` is
+   * The lock must have been held continuously since it was granted under this number. undefined: checking `seen` is
    * enough.
    */
   readonly grant?: number;
@@ -76,14 +76,17 @@ export interface PartialUnlock {
 
 export type GrantedLock = Required<LockedKey>;
 
-/** A lock, and the newest version of its key. `grant`: a number that no other grant of this tablet ever has, under any leader. */
+/**
+ * A lock, and the newest version of its key. `grant`: a number that no other grant of this tablet ever has, under any
+ * leader.
+ */
 export interface LockGrant {
   readonly seen: Timestamp;
   readonly value: Uint8Array | undefined;
   readonly grant: number;
 }
 
-/** A condition: this is the newest value of the key, and nobody is committing another one. */
+/** A precondition: this is the newest value of the key, and no transaction is committing another one. */
 export interface Guard {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -128,8 +131,8 @@ export type TabletRequest =
       readonly transaction: TransactionId | undefined;
     }
   /**
-   * A scan whose rows go through a program at the tablet (`tablet/row-programs.ts`). `limit`: rows of the answer. The answer is `computed`, or `done`:
-   * then the program did not run.
+   * A scan whose rows are processed by a pushed-down program at the tablet (`tablet/row-programs.ts`). `limit` applies
+   * to the rows of the response. The response is `computed`, or `done` if the program did not run.
    */
   | {
       readonly type: "compute";
@@ -150,22 +153,22 @@ export type TabletRequest =
       readonly strength: LockStrength;
       readonly waitMs: number;
       readonly epoch?: LockEpoch;
-      /** The lock is needed only if the key has no value. The answer may be the refusal `exists`. */
+      /** The lock is needed only if the key has no value. The request may be rejected with `exists`. */
       readonly isArbiter?: boolean;
     }
   /**
    * Locks `shared` (`key-share`), and `keys` up to the first one that is not free, without waiting
-   * (`gateway/locked-read.ts`). The answer is `locked-values`, or `done`: then nothing was locked.
+   * (`gateway/locked-read.ts`). The response is `locked-values`, or `done` if nothing was locked.
    */
   | {
       readonly type: "locked-read";
       readonly transaction: TransactionId;
       readonly guard: Guard;
       readonly shared: Uint8Array;
-      /** Only if all of them exist. */
+      /** The request succeeds only if all these keys exist. */
       readonly keys: readonly Uint8Array[];
       readonly strength: LockStrength;
-      /** Only if this leader has granted this lock, and the transaction still has it. */
+      /** The request succeeds only if this leader granted this lock and the transaction still holds it. */
       readonly witness: Pick<GrantedLock, "key" | "grant"> | undefined;
       readonly epoch?: LockEpoch;
     }
@@ -184,7 +187,7 @@ export type TabletRequest =
   | { readonly type: "overtake"; readonly transaction: TransactionId; readonly key: Uint8Array }
   /**
    * For a tablet that the transaction read or locked, but did not write: everything in `work` still holds at `at`, and
-   * the tablet lets no later write change that. Makes no log entry.
+   * the tablet lets no later write change that. Writes no log entry.
    */
   | {
       readonly type: "validate";
@@ -222,7 +225,7 @@ export type TabletRequest =
       readonly keys: readonly Uint8Array[];
       readonly work: TabletWork;
     }
-  /** Asks the anchor to record a decision. The answer is the decision that stands, which may be an earlier one. */
+  /** Records a decision at the anchor. The response is the final decision, which may be an earlier one. */
   | {
       readonly type: "decide";
       readonly transaction: TransactionId;
@@ -234,7 +237,7 @@ export type TabletRequest =
        */
       readonly ifAttempt: Attempt | undefined;
     }
-  /** Turns intents into versions (committed), or removes them (aborted). Repeating it changes nothing. */
+  /** Turns intents into versions (committed), or removes them (aborted). Idempotent. */
   | {
       readonly type: "resolve";
       readonly transaction: TransactionId;
@@ -242,8 +245,8 @@ export type TabletRequest =
       readonly keys: readonly Uint8Array[];
     }
   /**
-   * "PrepareOrForbid": has this attempt prepared every key at `at`? If not, the tablet refuses this attempt and all
-   * earlier ones for ever.
+   * "PrepareOrForbid": has this attempt prepared every key at `at`? If not, the tablet permanently rejects this attempt
+   * and all earlier ones.
    */
   | {
       readonly type: "forbid";
@@ -252,7 +255,7 @@ export type TabletRequest =
       readonly at: Timestamp;
       readonly keys: readonly Uint8Array[];
     }
-  /** What the anchor's record says, and how long ago the anchor's leader last heard from the gateway. */
+  /** Queries the anchor's record, and the time since the anchor's leader last received a message from the gateway. */
   | { readonly type: "inquire"; readonly transaction: TransactionId; readonly anchor: Uint8Array }
   /** The gateway is alive. The leader of the tablet with this key remembers it in memory. */
   | { readonly type: "heartbeat"; readonly transaction: TransactionId; readonly anchor: Uint8Array }
@@ -261,7 +264,7 @@ export type TabletRequest =
 
 export interface WatchedKey {
   readonly key: Uint8Array;
-  /** The watcher reads at a later timestamp, so it needs no news of versions up to this one. */
+  /** The watcher reads at a later timestamp, so it needs no notification for versions up to this one. */
   readonly after: Timestamp;
 }
 
@@ -269,9 +272,9 @@ export type Decision =
   | { readonly type: "committed"; readonly attempt: Attempt; readonly at: Timestamp }
   | { readonly type: "aborted" };
 
-/** Why a tablet refuses a transaction's work. It has written nothing. */
+/** The reason why a tablet rejected a transaction's work. The tablet has written nothing. */
 export type Refusal =
-  /** A key that was read, locked or expected to be absent has changed. The transaction must run again. */
+  /** A key that was read, locked or expected to be absent has changed. The transaction must be retried. */
   | { readonly type: "changed"; readonly key: Uint8Array }
   /** Another transaction has prepared a write of the key, or holds a lock on it. */
   | { readonly type: "intent"; readonly key: Uint8Array; readonly holder: TransactionId }
@@ -290,14 +293,17 @@ export type TabletAnswer =
       readonly rows: readonly (readonly [key: Uint8Array, value: VersionedValue])[];
       readonly more: Uint8Array | undefined;
     }
-  /** What a program has made of the rows before `more`. */
+  /** The program's output for the rows before `more`. */
   | {
       readonly type: "computed";
       readonly rows: readonly (readonly [key: Uint8Array, value: Uint8Array])[];
       readonly more: Uint8Array | undefined;
     }
   | ({ readonly type: "locked" } & LockGrant)
-  /** `rows`: one for each key; undefined: it is not free. `isProved`: this leader knows without asking that it still leads. */
+  /**
+   * `rows`: one per key, undefined if its lock is not free. `isProved`: the leader has confirmed its leadership without
+   * a round trip.
+   */
   | {
       readonly type: "locked-values";
       readonly shared: LockGrant;
@@ -318,16 +324,17 @@ export type TabletAnswer =
   | { readonly type: "prepared" }
   | { readonly type: "forbidden" }
   | { readonly type: "state"; readonly state: RecordState; readonly silentMs: number }
-  /** These watched keys have changed, or are about to. None: the time is over, or the watcher waits in another request. */
+  /**
+   * These watched keys have changed, or are about to. Empty: the wait timed out, or the watcher waits in another
+   * request.
+   */
   | { readonly type: "changed"; readonly keys: readonly Uint8Array[] }
   | { readonly type: "done" }
-  /**
-   * Nothing was done, because the key is in another tablet now: the gateway renews its map and sends the request again.
-   */
+  /** Nothing was done, because the key is in another tablet now: the gateway refreshes its map and retries. */
   | { readonly type: "elsewhere"; readonly range: KeyRange; readonly epoch: number }
   /** Nothing was done: no leader, too many requests, disk full. */
   | { readonly type: "unavailable"; readonly why: string }
-  /** The request may have been carried out, or may still be. Nobody may treat it as success or as failure. */
+  /** The request may have been executed, or may still be. The caller must not treat it as success or as failure. */
   | { readonly type: "unknown" };
 
 export interface VersionedValue {
@@ -348,9 +355,9 @@ export type RecordState =
 
 export type ComputeRequest = Extract<TabletRequest, { readonly type: "compute" }>;
 
-/** A request that a tablet's leader can often answer from memory. */
+/** A request that a tablet's leader can often serve from memory. */
 export type ReadRequest = Extract<TabletRequest, { readonly type: "read" | "scan" }>;
 export type RowLockRequest = Extract<TabletRequest, { readonly type: "lock" }>;
 export type LockedReadRequest = Extract<TabletRequest, { readonly type: "locked-read" }>;
-/** A request for locks, which a tablet's leader can often grant at once. */
+/** A request for locks, which a tablet's leader can often grant immediately. */
 export type LockingRequest = RowLockRequest | LockedReadRequest;

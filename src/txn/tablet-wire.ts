@@ -1,7 +1,7 @@
 /**
- * The bytes of `tablet-protocol.ts` and of deadlock messages between nodes.
- * Owns    the version at the start of each message, and strict decoding: anything else is a `BytesError`, whoever sent
- *         it.
+ * The wire format of `tablet-protocol.ts` and of deadlock messages between nodes.
+ * Owns    the version at the start of each message, and strict decoding: anything else is a `BytesError`, regardless of
+ *         the sender.
  * Leaves  the choice of the tablet and the timeout to the connection; `request-check.ts` checks whether a request makes
  *         sense.
  * Source  RFC 4506, section 4 (no field names on the wire, because both ends know the version; a tag before each
@@ -112,7 +112,8 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
     case "lock":
       encodeTransactionId(out, request.transaction);
       out.bytes(request.key).u8(rankOf(request.strength));
-      out.varint(Math.min(Math.ceil(request.waitMs), Number.MAX_SAFE_INTEGER)); // an infinite wait stays one
+      // An infinite wait stays effectively infinite
+      out.varint(Math.min(Math.ceil(request.waitMs), Number.MAX_SAFE_INTEGER));
       out.varint(request.epoch ?? 0).u8(request.isArbiter === true ? 1 : 0);
       break;
     case "locked-read":
@@ -261,9 +262,9 @@ function takeRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
   }
 }
 
-// Answers
+// Responses
 
-/** `mark`: one byte of the carrier's own, before everything else. */
+/** `mark`: an optional prefix byte for the transport. */
 export function encodeAnswer(answer: TabletAnswer, mark?: number): Uint8Array {
   const tag = answerTags.indexOf(answer.type);
   if (isShort(answer)) return mark === undefined ? Uint8Array.of(VERSION, tag) : Uint8Array.of(mark, VERSION, tag);
@@ -336,8 +337,8 @@ export function encodeAnswer(answer: TabletAnswer, mark?: number): Uint8Array {
 type ShortAnswer = Extract<TabletAnswer, { readonly type: "yes" | "prepared" | "forbidden" | "done" | "unknown" }>;
 
 /**
- * The tag is the whole message. Most answers to commits are like this, and a writer for them would cost more than
- * everything else in the path.
+ * True if the tag is the whole message. That holds for most commit responses, and a `ByteWriter` for them would cost
+ * more than the rest of the path.
  */
 function isShort(answer: TabletAnswer): answer is ShortAnswer {
   const { type } = answer;
@@ -493,7 +494,7 @@ function open(bytes: Uint8Array): ByteReader {
   return input;
 }
 
-// Sizes that are enough for most messages, because a buffer that has to grow is copied
+// Initial buffer sizes that fit most messages, because growing a buffer copies it
 
 function requestBytes(request: TabletRequest): number {
   let size = 64;

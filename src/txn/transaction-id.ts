@@ -14,7 +14,7 @@ const COUNTER_LIMIT = 2 ** 24;
 
 export interface TransactionIdParts {
   readonly start: Timestamp;
-  /** The gateway's process, below 2^40. A process that starts again has another number. */
+  /** The gateway's process, below 2^40. A process that restarts gets another number. */
   readonly process: number;
   /** Below 2^24: distinguishes transactions of one process with the same start timestamp. */
   readonly counter: number;
@@ -26,7 +26,7 @@ export function transactionId({ start, process, counter }: TransactionIdParts): 
   return (hex(start, 16) + hex(process, 10) + hex(counter, 6)) as TransactionId; // the brand's constructor
 }
 
-/** Checks what a person typed; undefined: this is no transaction id. */
+/** Parses user input. Returns undefined if it is not a transaction id. */
 export function parseTransactionId(text: string): TransactionId | undefined {
   if (!/^[0-9a-f]{32}$/.test(text) || text > "001fffffffffffff~") return undefined;
   return text as TransactionId; // checked
@@ -79,7 +79,8 @@ const hexBytes: readonly string[] = Array.from({ length: 256 }, (_, byte) => hex
 
 function textOf(bytes: Uint8Array): TransactionId {
   let text = "";
-  for (let i = 0; i < TRANSACTION_ID_BYTES; i++) text += hexBytes[bytes[i] as number] as string; // a byte's
+  // A byte is always a valid index
+  for (let i = 0; i < TRANSACTION_ID_BYTES; i++) text += hexBytes[bytes[i] as number] as string;
   return text as TransactionId; // the brand's constructor from bytes
 }
 

@@ -9,7 +9,7 @@
  * costs no round trip, and a transaction that only writes is one call.
  *
  * Source  statements that read, lock and write records: Gray & Reuter 1993, chapter 7; isolation levels: Berenson et
- *         al. 1995; calls that do not wait for earlier answers: Liskov & Shrira 1988, "Promises"; outcomes:
+ *         al. 1995; calls that do not wait for earlier responses: Liskov & Shrira 1988, "Promises"; outcomes:
  *         PostgreSQL's documentation, appendix A.
  */
 import type { Timestamp } from "../base/timestamp.ts";
@@ -18,29 +18,31 @@ import type { Guard, LockStrength, TransactionId, WatchedKey, Write } from "./ta
 import type { TxnLimits } from "./txn-limits.ts";
 
 export interface TransactionService {
-  /** Larger requests are refused, so callers check first. */
+  /** Larger requests are rejected, so callers check first. */
   readonly limits: Pick<TxnLimits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"> & {
-    /** The most rows that a caller asks for in one page of a scan. Default: the caller's own limit. */
+    /** Maximum rows that a caller requests in one page of a scan. Default: the caller's own limit. */
     readonly pageRowsMax?: number;
-    /** Absent: the gateway does not tell it. */
+    /** Absent if the gateway does not report it. */
     readonly transactionRowsMax?: number;
   };
-  /** True: a commit looks at `isNew` of its writes. */
+  /** True if a commit checks `isNew` of its writes. */
   readonly checksNewKeys?: boolean;
   /** Costs nothing before the first call. */
   begin(options: PlainTransactionOptions): PlainTransaction;
   /**
-   * One linearizable read at READ COMMITTED, without a transaction and without waiting. undefined: the tablet or the timestamp oracle is led by another
-   * node, or another transaction is writing there; then it has to be a step of a transaction. Absent: always.
+   * One linearizable read at READ COMMITTED, without a transaction and without waiting. undefined: the tablet or the
+   * timestamp oracle is led by another node, or another transaction is writing there; the read must then run in a
+   * transaction. Absent: every read must.
    */
   readNow?(read: PlainRead): ReadAnswer | undefined;
   /**
-   * Waits until a key has a version above its `after`, or a transaction is about to write one. Resolves with these keys; without keys after some
-   * seconds, or when the same watcher waits in another call; with undefined if nobody can tell, and the caller should ask again. Fails with
-   * AlthingError, and means the same. Absent: nobody can wait here.
+   * Waits until a key has a version above its `after`, or a transaction is about to write one. Resolves with these
+   * keys; with no keys after some seconds, or when the same watcher waits in another call; with undefined if the result
+   * is unknown, and the caller should retry. An AlthingError means the same as undefined. Absent: watches are not
+   * supported.
    */
   watch?(call: KeyWatchCall, signal?: AbortSignal): Promise<readonly Uint8Array[] | undefined>;
-  /** True while new rows are refused because a disk is full. Absent: nobody can tell here. */
+  /** True while new rows are rejected because a disk is full. Absent: this service cannot determine it. */
   isFull?(): boolean;
 }
 
@@ -57,7 +59,7 @@ export type PlainRead =
 
 export type ReadAnswer =
   | { readonly type: "values"; readonly values: readonly (Uint8Array | undefined)[]; readonly at: Timestamp }
-  /** `rest`: what is left of the range. There may be fewer rows than `limit`, also none, although something is left. */
+  /** `rest` is the remaining range. There may be fewer than `limit` rows, or none, even if a range remains. */
   | {
       readonly type: "rows";
       readonly rows: readonly Row[];
@@ -75,17 +77,26 @@ export type IsolationLevel = "read-committed" | "repeatable-read" | "serializabl
 
 export interface PlainTransactionOptions {
   readonly level: IsolationLevel;
-  /** The caller makes one step, a read without a lock. So a remote client need not tell the gateway that it was the last. */
+  /**
+   * The caller makes one step, a read without a lock. So a remote client need not notify the gateway that it was the
+   * last.
+   */
   readonly isSingleRead?: boolean;
-  /** Longest wait for one lock, in milliseconds, if a statement sets no other. */
+  /** Default timeout for one lock, in milliseconds. A statement may override it. */
   readonly lockMs?: number;
-  /** How long the commit waits for tablets that do not answer, in milliseconds; then it may be `unknown`. A remote gateway keeps its own limit. */
+  /**
+   * How long the commit waits for tablets that do not respond, in milliseconds; then it may be `unknown`. A remote
+   * gateway keeps its own limit.
+   */
   readonly commitMs?: number;
   /** For a serializable transaction whose only call is its commit: it counts as having read these keys. */
   readonly readBefore?: ReadBefore;
 }
 
-/** What an earlier transaction has read. Whoever relies on it need not read it again: the commit fails if it has changed since. */
+/**
+ * The reads of an earlier transaction. The caller need not read these keys again: the commit fails if they have changed
+ * since.
+ */
 export interface ReadBefore {
   readonly at: Timestamp;
   readonly keys: readonly Uint8Array[];
@@ -97,24 +108,27 @@ export interface PlainTransaction {
    * CLOSED, REQUEST_INVALID (the transaction had ended already), or an error of the timestamp oracle.
    */
   run(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult>;
-  /** The same, with a promise only if the step has to wait. It fails by its promise. Absent in clients of a remote gateway. */
+  /**
+   * Like `run`, but returns a promise only if the step has to wait. Errors always reject a promise. Absent in clients
+   * of a remote gateway.
+   */
   runSoon?(writes: readonly PlainWrite[], step: TransactionStep): StepResult | Promise<StepResult>;
   /** Once, as the last call. Fails as `run` does, and with REQUEST_TOO_LARGE. */
   commit(writes: readonly PlainWrite[]): Promise<TransactionOutcome>;
   /**
-   * The caller no longer waits. An open transaction is rolled back; a commit in progress is answered at once with what
-   * is known about it, perhaps `unknown`. May be called at any time.
+   * The caller no longer waits. An open transaction is rolled back; a commit in progress resolves immediately with its
+   * known outcome, possibly `unknown`. May be called at any time.
    */
   giveUp(): void;
   /**
-   * The running statement fails as if its time was over, so a savepoint can save the transaction. Does nothing between statements and during the
-   * commit. Absent in clients of a remote gateway.
+   * The running statement fails as if it had timed out, so the transaction can roll back to a savepoint. Does nothing
+   * between statements and during the commit. Absent in clients of a remote gateway.
    */
   cancel?(): void;
   /** Marks the locks that the transaction has now, for `abandonLocks`. Absent in clients of a remote gateway. */
   lockPosition?(): number;
   /**
-   * The caller has discarded everything that it did under the locks since `position`, and starts again. Those that are
+   * The caller has discarded everything that it did under the locks since `position`, and restarts. Locks that are
    * stronger than `key-share` count only if it locks their keys again (M10 of `gateway/lock-sequence.ts`).
    */
   abandonLocks?(position: number): void;
@@ -127,8 +141,8 @@ export interface PlainWrite {
   /** Default `update`. Clients of a remote gateway always have the default. */
   readonly strength?: Write["strength"];
   /**
-   * The caller has made up a key that nobody else should have. Nothing is read or locked for it now; if the key exists after all, the commit fails. Only in
-   * the process of the gateway.
+   * The caller generated a key that should be unique. Nothing is read or locked for it now; if the key does exist, the
+   * commit fails. Only in the gateway's process.
    */
   readonly isNew?: boolean;
 }
@@ -137,9 +151,9 @@ export interface PlainWrite {
 export type TransactionStep =
   | Statement
   | { readonly type: "savepoint"; readonly number: number }
-  /** Forgets this savepoint and all later ones; what was done since stays. */
+  /** Releases this savepoint and all later ones. Changes made since are kept. */
   | { readonly type: "release"; readonly number: number }
-  /** Undoes what was done since, also a failure; the savepoint stays. */
+  /** Undoes everything since the savepoint, including a failure. The savepoint remains valid. */
   | { readonly type: "roll-back-to"; readonly number: number };
 
 export type StepResult = StatementResult | { readonly type: "done" };
@@ -150,13 +164,14 @@ export interface WriteStatement extends PlainWrite {
    * wins.
    */
   readonly locks?: boolean;
-  /** Only if the key does not exist: otherwise the whole statement writes nothing and answers `exists`. */
+  /** Only if the key does not exist: otherwise the whole statement writes nothing and returns `exists`. */
   readonly ifAbsent?: boolean;
 }
 
 /**
- * `isLatest`: the statement sees rows as they are now, as if it belonged to a transaction at READ COMMITTED, and the snapshot of its own transaction
- * stays. Whoever writes what it has found has to lock it first: then the commit compares with the version under the lock, and not with the snapshot.
+ * `isLatest`: the statement sees rows as they are now, as if it belonged to a transaction at READ COMMITTED, and the
+ * snapshot of its own transaction stays. A caller that writes these rows must lock them first: then the commit compares
+ * with the version under the lock, and not with the snapshot.
  * Only in the process of the gateway.
  */
 export type Statement = ByteLimit &
@@ -164,15 +179,19 @@ export type Statement = ByteLimit &
     | {
         readonly type: "read";
         readonly keys: readonly Uint8Array[];
-        /** READ COMMITTED: the timestamp of an earlier read, because one statement of SQL makes several calls. */
+        /** READ COMMITTED: the timestamp of an earlier read, because one SQL statement makes several calls. */
         readonly at?: Timestamp;
-        /** How many writes of its own transaction the read sees; default: all. A cursor does not see what came after it. Only in the process of the gateway. */
+        /**
+         * Number of the transaction's own writes that the read sees; default: all. A cursor does not see later writes.
+         * Only in the gateway's process.
+         */
         readonly written?: number;
         readonly isLatest?: boolean;
         readonly lock?: LockStrength;
         /**
          * If one of the keys has a value, the locks that this read has taken are released. At READ COMMITTED the result
-         * may be `declined`: then no lock is kept either, and the caller reads again (M11 of `gateway/lock-sequence.ts`).
+         * may be `declined`: then no lock is kept either, and the caller reads again (M11 of
+         * `gateway/lock-sequence.ts`).
          * Only in the process of the gateway.
          */
         readonly unlocksIfFound?: boolean;
@@ -193,8 +212,8 @@ export type Statement = ByteLimit &
         readonly waitMs?: number;
       }
     /**
-     * The next part of a scan, through a program at the tablet (`tablet/row-programs.ts`). `at`, `written`: of an earlier page. Only in the process of the
-     * gateway.
+     * The next part of a scan, processed by a pushed-down program at the tablet (`tablet/row-programs.ts`). `at` and
+     * `written` come from an earlier page. Only in the gateway's process.
      */
     | {
         readonly type: "compute";
@@ -205,8 +224,8 @@ export type Statement = ByteLimit &
         readonly isLatest?: boolean;
       }
     /**
-     * Locks and returns no rows, so it takes no snapshot. As the first statement it makes sure that the snapshot is newer
-     * than the locks.
+     * Locks and returns no rows, so it takes no snapshot. As the first statement it makes sure that the snapshot is
+     * newer than the locks.
      */
     | {
         readonly type: "lock";
@@ -215,7 +234,8 @@ export type Statement = ByteLimit &
         readonly waitMs?: number;
       }
     /**
-     * Locks rows that were read, and says what happened to each. At the higher levels a row that has changed fails the transaction.
+     * Locks rows that were read, and says what happened to each. At the higher levels a row that has changed fails the
+     * transaction.
      * Only in the process of the gateway.
      */
     | {
@@ -232,18 +252,22 @@ export type Statement = ByteLimit &
         readonly shared?: Uint8Array | undefined;
       }
     /**
-     * READ COMMITTED: the newest values of rows that are locked in the same step, or written by this transaction. It needs no snapshot
-     * (`gateway/locked-read.ts`). The result is `values`, or `declined`: then the caller reads and locks as usual. Only in the process of the gateway.
+     * READ COMMITTED: the newest values of rows that are locked in the same step, or written by this transaction. It
+     * needs no snapshot (`gateway/locked-read.ts`). The result is `values`, or `declined`: then the caller reads and
+     * locks as usual. Only in the process of the gateway.
      */
     | {
         readonly type: "locked-read";
         /** Each key once. */
         readonly keys: readonly Uint8Array[];
         readonly guard: Guard;
-        /** `shared`: one more key, which is locked `key-share`. undefined: only what this transaction has written is read. */
+        /**
+         * `shared`: one more key, which is locked `key-share`. undefined: only what this transaction has written is
+         * read.
+         */
         readonly lock: { readonly shared: Uint8Array; readonly strength: "no-key-update" | "update" } | undefined;
         readonly waitMs: number;
-        /** The client sees the values, or something that is made of them, before the commit. */
+        /** True if the client sees the values, or data derived from them, before the commit. */
         readonly isShown: boolean;
       }
     | {
@@ -257,7 +281,7 @@ export type Statement = ByteLimit &
 export interface ByteLimit {
   /**
    * Bounds the values that the statement loads into the gateway. A scan ends after the row that exceeds it (`isCut`).
-   * Other statements are refused with `TOO_MANY_BYTES`, and keep their locks. Only in the process of the gateway.
+   * Other statements are rejected with `TOO_MANY_BYTES`, and keep their locks. Only in the process of the gateway.
    */
   readonly bytesMax?: number;
 }
@@ -269,7 +293,7 @@ export type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 export interface RowPage {
   readonly rows: readonly Row[];
-  /** What is left of the range. */
+  /** The remaining range. */
   readonly rest: KeyRange | undefined;
 }
 
@@ -280,7 +304,7 @@ export type StatementResult =
       readonly values: readonly (Uint8Array | undefined)[];
       /** The snapshot timestamp, for the next calls of the same statement. */
       readonly at?: Timestamp;
-      /** How many writes its own transaction had made. Absent: none. */
+      /** Number of writes that the transaction had made. Absent: none. */
       readonly written?: number;
     }
   /** `at`: the snapshot timestamp of the rows, for the next page. `written`: as for values. */
@@ -300,24 +324,27 @@ export type StatementResult =
   | { readonly type: "row-locks"; readonly states: readonly RowLockState[] }
   | { readonly type: "written" }
   | { readonly type: "exists"; readonly key: Uint8Array }
-  /** Nothing was done, and the transaction goes on. */
+  /** Nothing was done, and the transaction continues. */
   | { readonly type: "refused"; readonly why: string }
-  /** The transaction has failed. `isRecoverable`: rolling back to the last savepoint saves it; otherwise it is over. */
+  /**
+   * The transaction has failed. With `isRecoverable`, a rollback to the last savepoint recovers it; otherwise it has
+   * ended.
+   */
   | { readonly type: "failed"; readonly outcome: TransactionOutcome; readonly isRecoverable: boolean };
 
-/** Why a transaction has to run again. */
+/** The reason why a transaction must be retried. */
 export type RetryReason =
-  /** Something that it read, locked or wrote has changed. */
+  /** A key that it read, locked or wrote has changed. */
   | "changed"
   /** Another transaction was about to write there. */
   | "intent"
   /** Another node ended it because its gateway was silent, or it began before the horizon of garbage collection. */
   | "forbidden"
-  /** Other transactions came first, again and again. */
+  /** It repeatedly lost conflicts with other transactions. */
   | "contention"
   /** A tablet did not accept its work in time. */
   | "unavailable"
-  /** The leader of a tablet has no room for its writes. Running it again at once does not help. */
+  /** A tablet's leader has no free disk space for its writes. An immediate retry does not help. */
   | "disk-full";
 
 export type AbortReason =
@@ -333,7 +360,10 @@ export type AbortReason =
 export type TransactionOutcome =
   /** `at`: the timestamp of all its writes; for a read-only transaction, its snapshot. */
   | { readonly type: "committed"; readonly at: Timestamp }
-  /** `isDuplicate`: another transaction has inserted a key that this one wrote with `ifAbsent` and without a lock. Only for SQL. */
+  /**
+   * `isDuplicate`: another transaction has inserted a key that this one wrote with `ifAbsent` and without a lock. Only
+   * for SQL.
+   */
   | { readonly type: "retry"; readonly why: RetryReason; readonly isDuplicate?: boolean }
   | { readonly type: "aborted"; readonly why: AbortReason }
   | { readonly type: "unknown" };

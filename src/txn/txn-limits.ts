@@ -1,6 +1,6 @@
 /**
  * Limits of the memory that a tablet's leader uses for transactions, and of tablets that merge. A request over a limit
- * is refused and does nothing. Two tables only have to be roughly right, and become less precise instead: the timestamp
+ * is rejected and has no effect. Two structures may be approximate, and lose precision instead: the timestamp
  * cache and the transaction heartbeats (Bernstein & Goodman 1981, section 4).
  */
 import { defaultLimits, type Limits } from "../config/limits.ts";
@@ -23,11 +23,17 @@ export interface TxnLimits
   readonly readSlotsMax: number;
   /** Ranges in the timestamp cache. */
   readonly readSpansMax: number;
-  /** Bytes of keys and values in one answer to a scan or a read. */
+  /** Bytes of keys and values in one response to a scan or a read. */
   readonly scanBytesMax: number;
-  /** Keys without a value that one request passes: so a scan through many deleted rows does not hold up the leader. At least 1. */
+  /**
+   * Maximum keys without a value that one request skips, so that a scan over many deleted rows does not block the
+   * leader. At least 1.
+   */
   readonly scanSkipsMax: number;
-  /** Ranges of deleted keys that a leader remembers; how many keys begin one, and how old their deletions have to be (`tablet/deleted-ranges.ts`). */
+  /**
+   * Maximum ranges of deleted keys that a leader caches; minimum keys to start one; minimum age of their deletions
+   * (`tablet/deleted-ranges.ts`).
+   */
   readonly deletedRangesMax: number;
   readonly deletedKeysMin: number;
   readonly deletedAgeMicros: number;
@@ -36,20 +42,23 @@ export interface TxnLimits
    * rows in one step when the tablet is sealed, and adds them to the neighbour in another step: about 3 µs a row.
    */
   readonly mergeBytesMax: number;
-  /** How much of it travels in one entry of the neighbour's log. Below `requestBytesMax`. */
+  /** Bytes of a merged tablet per entry of the neighbour's log. Below `requestBytesMax`. */
   readonly mergePartBytes: number;
 }
 
-/** Why a tablet refuses a lock when it has `locksMax`. */
+/** The rejection reason when a tablet has `locksMax` locks. */
 export const TOO_MANY_LOCKS = "too many row locks in this tablet";
-/** Why a tablet is unavailable for a write that would reach into the reserve of its leader's disk. */
+/** The `unavailable` reason for a write that would use the reserved space of the leader's disk. */
 export const NO_ROOM = "the disk of the tablet's leader is full";
-/** Why a statement with `bytesMax` is refused. */
+/** The rejection reason for a statement that exceeds `bytesMax`. */
 export const TOO_MANY_BYTES = "its values are over the size limit";
-/** Why a write is refused. */
+/** The rejection reason for a write that exceeds the row limit. */
 export const tooManyRows = (rowsMax: number): string =>
   `a transaction may write ${rowsMax} keys (limits.transactionRowsMax); nothing of it was changed, so write them in several transactions`;
-/** A transaction with so many locks is the reason itself: its statement fails, and does not wait for others to give theirs back. */
+/**
+ * A transaction with this many locks is itself the cause of `TOO_MANY_LOCKS`: its statement fails instead of waiting
+ * for other transactions to release locks.
+ */
 export const MANY_LOCKS = 10_000;
 
 export const defaultTxnLimits: TxnLimits = {

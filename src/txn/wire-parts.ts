@@ -1,5 +1,5 @@
 /**
- * The parts that messages between nodes are made of: counts, keys, transactions, works, decisions.
+ * Codecs for the fields of messages between nodes: counts, keys, transactions, tablet work, decisions.
  * Source  RFC 4506, sections 4.10 and 4.13 (bytes and lists with their length in front).
  *
  * `put…` writes what `take…` reads. Decoded keys and values are views of the message. Reading throws `BytesError` when
@@ -35,7 +35,7 @@ export function takeTag<Tag>(input: ByteReader, tags: readonly Tag[]): Tag {
 
 /**
  * A count of elements that take at least `leastBytes` each. A count that cannot fit into the rest of the message is
- * refused before memory is reserved for it.
+ * rejected before memory is allocated for it.
  */
 export function takeCount(input: ByteReader, leastBytes: number): number {
   const count = input.varint();
@@ -148,7 +148,7 @@ export function takeWork(input: ByteReader): TabletWork {
   return { writes, locks, absent, reads, snapshot: takeTimestamp(input) };
 }
 
-/** Also for a decision, which is one of the states. */
+/** Also encodes a decision, which is one of the states. */
 export function putState(out: ByteWriter, state: RecordState): void {
   out.u8(stateTags.indexOf(state.type));
   if (state.type === "none" || state.type === "aborted") return;

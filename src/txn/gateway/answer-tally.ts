@@ -1,5 +1,5 @@
 /**
- * What the answers of one round of requests amount to: the coordinator acts only when every tablet has answered.
+ * Tallies the responses of one round of requests. The coordinator acts only after every tablet has responded.
  * Source  Gray 1978 (the coordinator counts the votes of two-phase commit).
  */
 import type { SendEffect } from "../retried-request.ts";
@@ -12,7 +12,7 @@ export interface Tally {
   decision: Decision | undefined;
   isLater: boolean;
   isUnavailable: boolean;
-  /** A tablet is unavailable for that reason. */
+  /** A tablet is unavailable because its leader's disk is full. */
   lacksRoom: boolean;
   isElsewhere: boolean;
   isUnknown: boolean;
@@ -31,7 +31,7 @@ export function tallyOf(sends: readonly SendEffect[]): Tally {
   };
 }
 
-/** Returns true for the last answer of the round. */
+/** Returns true for the last response of the round. */
 export function count(tally: Tally, id: number, answer: TabletAnswer): boolean {
   if (!tally.open.delete(id)) return false;
   countAnswer(tally, answer);
@@ -60,7 +60,7 @@ export function countAnswer(tally: Tally, answer: TabletAnswer): void {
       tally.lacksRoom ||= answer.why === NO_ROOM;
       return;
     default:
-      // `unknown`, or an answer that does not fit the request: neither says what happened.
+      // `unknown`, or a response that does not match the request: either way the result is unknown.
       tally.isUnknown = true;
   }
 }

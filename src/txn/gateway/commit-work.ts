@@ -1,5 +1,5 @@
 /**
- * Everything that a transaction did, and its division into one part for each tablet.
+ * A transaction's writes, locks and reads, partitioned by tablet for the commit.
  * Source  Bernstein & Goodman 1981, section 2 (the transaction manager sends each data manager its part).
  */
 import { assert } from "../../base/assert.ts";
@@ -17,7 +17,7 @@ export interface CommitWork extends TabletWork {
 }
 
 export interface WorkPart {
-  /** A key of this part: the tablet is addressed by it. */
+  /** A key of this part, used to route requests to its tablet. */
   readonly key: Uint8Array;
   readonly isAnchor: boolean;
   readonly work: TabletWork;
@@ -42,7 +42,7 @@ export function splitWork(work: CommitWork, routing: Routing): readonly WorkPart
     }
     return part;
   };
-  let last: OpenPart | undefined; // neighbours are mostly in the same tablet
+  let last: OpenPart | undefined; // adjacent keys are usually in the same tablet
   for (const write of work.writes) {
     if (last === undefined || !containsKey(last.range, write.key)) last = partAt(routing.at(write.key));
     last.writes.push(write);

@@ -6,18 +6,18 @@
  * Source  Gray 1978 (two phases); Gray & Lamport 2006, section 4 (a consensus group chooses each vote, so the outcome
  *         can be found without the coordinator). The traps are in docs/internals/two-phase-commit.md.
  *
- * C1. Tablets without a write validate first, at the commit timestamp. Only when all have said yes is anything prepared
- *     or staged, because a validation leaves nothing in a log that recovery could ask for (trap 1).
- * C2. A new attempt begins only when every request of the last one has a conclusive answer, and none is a final `no`.
+ * C1. Tablets without a write validate first, at the commit timestamp. Only when all have voted yes is anything
+ *     prepared or staged, because a validation leaves nothing in a log that recovery could query (trap 1).
+ * C2. A new attempt begins only when every request of the last one has a conclusive response, and none is a final `no`.
  *     In the staged form its record is durable before any of its other prepares is sent (trap 3). In the plain form a
- *     patient commit needs no conclusive answer: only its own decision commits, and that names the attempt.
- * C3. `committed` is reported when COMMITTED is durable at the anchor, when the only written tablet has said yes, or,
- *     in the staged form, when all have said yes at one timestamp. `retry` is reported only if the transaction can
+ *     patient commit needs no conclusive response: only its own decision commits, and that names the attempt.
+ * C3. `committed` is reported when COMMITTED is durable at the anchor, when the only written tablet has voted yes, or,
+ *     in the staged form, when all have voted yes at one timestamp. `retry` is reported only if the transaction can
  *     never be committed. A transaction without writes is committed once it is validated. Everything else is `unknown`
  *     (trap 6).
  * C4. An intent is resolved only by a decision that is durable at the anchor.
  * C5. The client gets one outcome. Everything after it is cleanup.
- * C6. A one-phase commit without an answer is tried again only after a probe has shown that it never happens. The probe
+ * C6. A one-phase commit without a response is retried only after a probe has shown that it can never apply. The probe
  *     is a read at the commit timestamp: it validates that a written key has no version with exactly that timestamp.
  *
  * One written tablet: a one-phase commit. One log entry validates and writes everything, without intents and without a
@@ -32,25 +32,25 @@
  *
  *   to A  stage    intent a@100, record STAGING(attempt 1, at 100, keys a and m)
  *   to M  prepare  intent m@100
- *   Both are sent at once, and both say yes: report `committed`. Then write COMMITTED into A's log, and resolve both
- *   intents.
+ *   Both are sent concurrently, and both vote yes: report `committed`. Then write COMMITTED into A's log, and resolve
+ *   both intents.
  *
  * If the gateway dies before COMMITTED is in A's log, recovery reads the record at A and asks M whether m is prepared
- * at 100. If so, it writes COMMITTED. If not, M refuses that prepare for ever, and recovery writes ABORTED.
+ * at 100. If so, it writes COMMITTED. If not, M permanently rejects that prepare, and recovery writes ABORTED.
  *
  * What C1 prevents: the transaction has also read r in tablet R. If A and M prepared while R still validates, and the
- * gateway died, recovery would find everything prepared and commit, although R would have answered "changed".
+ * gateway died, recovery would find everything prepared and commit, although R would have returned "changed".
  *
- * What C2 prevents: the transaction also writes x in tablet X, which answers attempt 1 with `unavailable`. Against C2,
- * the gateway sends M the prepare of attempt 2 (at 130) before A has its record, and dies.
+ * What C2 prevents: the transaction also writes x in tablet X, which responds to attempt 1 with `unavailable`.
+ * Violating C2, the gateway sends M the prepare of attempt 2 (at 130) before A has its record, and dies.
  *   1. Recovery reads attempt 1 at A, and M says: prepared at 100.
  *   2. Attempt 2 reaches M and moves the intent to 130. A reader at 110 sees the old m.
  *   3. The network delivers attempt 1 to X once more, and X prepares.
- *   4. Recovery asks X, hears yes, and commits at 100. The reader has missed a committed write.
+ *   4. Recovery queries X, receives yes, and commits at 100. The reader has missed a committed write.
  *
  * Example for C6: the one-phase commit of a@100 is sent, and the tablet's leader dies. The next leader gets the probe.
  *   "a has changed at 100"  Timestamps are unique, so that version is ours: report `committed`.
- *   "yes, unchanged"        Now a counts as read at 100, and nothing is written there any more (G1 of
+ *   "yes, unchanged"        Now a counts as read at 100, and no write at 100 is accepted any more (G1 of
  *                           `tablet-leader.ts`), however late the first request comes. Commit at a new timestamp.
  */
 import { assert } from "../../base/assert.ts";
@@ -76,20 +76,17 @@ import { RepeatedPrepares } from "./repeated-prepares.ts";
 
 export interface CoordinatorOptions extends Pace {
   readonly form: "plain" | "staged";
-  /**
-   * How often the commit takes a newer timestamp because tablets answered `later`. After that the transaction has to
-   * run again.
-   */
+  /** Maximum number of new timestamps after `later` responses. Beyond it, the whole transaction must be retried. */
   readonly laterMax: number;
   /**
    * For clients that do not retry (M8 of `transaction.ts`). Only `commitMs` limits new timestamps, the commit waits a
-   * few seconds for the intents of other transactions, and it repeats a prepare without an answer.
+   * few seconds for the intents of other transactions, and it retries a prepare that got no response.
    */
   readonly isPatient?: boolean;
   readonly heartbeatMs: number;
-  /** The client gets an outcome after this time at the latest: whatever is known by then. */
+  /** Commit timeout. When it expires, the client gets the outcome as far as it is known. */
   readonly commitMs: number;
-  /** Time for cleanup after that. What is left then is left to recovery. */
+  /** Additional time for cleanup. Recovery handles any remaining work. */
   readonly cleanupMs: number;
 }
 
@@ -105,7 +102,7 @@ export const defaultCoordinatorOptions: CoordinatorOptions = {
 
 export type CoordinatorEvent =
   | { readonly type: "start"; readonly nowMs: number }
-  /** What a `timestamp` effect wanted: taken from the oracle after the effect. */
+  /** Result of a `timestamp` effect, taken from the oracle after the effect was emitted. */
   | { readonly type: "timestamp"; readonly at: Timestamp; readonly nowMs: number }
   | { readonly type: "answer"; readonly id: number; readonly answer: TabletAnswer; readonly nowMs: number }
   /** The client has stopped waiting. */
@@ -124,7 +121,7 @@ type Phase =
   | { readonly type: "timing" }
   | { readonly type: "pausing"; readonly untilMs: number }
   | { readonly type: "validating"; readonly round: Round; readonly tally: Tally }
-  /** `key` is one of the written keys, `id` that of the request. */
+  /** `key` is one of the written keys; `id` is the request id. */
   | { readonly type: "one-phase"; readonly at: Timestamp; readonly key: Uint8Array; readonly id: number }
   | { readonly type: "probing"; readonly at: Timestamp; readonly call: RetriedRequest }
   /** A later attempt writes its record, before its prepares (C2). */
@@ -140,7 +137,7 @@ type Phase =
   | { readonly type: "resolving"; readonly call: RetriedKeysRequest }
   | { readonly type: "ended" };
 
-/** The work of one attempt, divided by the tablets as they are now. */
+/** The work of one attempt, partitioned by the current tablet boundaries. */
 interface Round {
   readonly at: Timestamp;
   readonly written: readonly WorkPart[];
@@ -151,11 +148,13 @@ interface PrepareRound {
   readonly round: Round;
   readonly tally: Tally;
   readonly sends: readonly SendEffect[];
-  /** Set by the first unanswered request. */
+  /** Set when the first request gets no response. */
   repeats?: RepeatedPrepares;
 }
 
-/** Rounds that a patient commit repeats because of intents. Two commits may be waiting for each other's. */
+/**
+ * Maximum rounds that a patient commit retries because of intents. Two commits may be waiting for each other's intents.
+ */
 const INTENT_ROUNDS_MAX = 10;
 const NOTHING: readonly CoordinatorEffect[] = [];
 const ABORTED: Decision = { type: "aborted" };
@@ -175,7 +174,7 @@ export class Coordinator {
   #pauses = 0;
   #deadlineMs = 0;
   #heartbeatAtMs = 0;
-  /** C3: recovery, or a request that is still on its way, may commit the transaction. */
+  /** C3: recovery, or a request still in flight, may commit the transaction. */
   #mayCommit = false;
   #isReported = false;
 
@@ -187,7 +186,7 @@ export class Coordinator {
     this.#ids = ids;
   }
 
-  /** For people who ask what the transaction is doing. */
+  /** The current phase, for diagnostics. */
   get phase(): Phase["type"] {
     return this.#phase.type;
   }
@@ -217,7 +216,7 @@ export class Coordinator {
     this.#heartbeatAtMs = nowMs + this.#options.heartbeatMs;
     const { writes, locks, snapshot, anchor } = this.#work;
     // A read-only transaction commits at its snapshot timestamp: there is nothing to validate. One that relied on row
-    // locks has to check that it held them without a break.
+    // locks has to check that it held them continuously.
     const countsOnLocks = locks.some(({ grant }) => grant !== undefined);
     if (writes.length === 0 && !countsOnLocks) return this.#end({ type: "committed", at: snapshot });
     assert(writes.length === 0 || anchor !== undefined, "a transaction with writes has an anchor");
@@ -328,7 +327,7 @@ export class Coordinator {
       case "timing":
       case "pausing":
       case "ended":
-        return NOTHING; // the answer to a heartbeat or an unlock
+        return NOTHING; // the response to a heartbeat or an unlock
     }
   }
 
@@ -345,12 +344,12 @@ export class Coordinator {
   ): readonly CoordinatorEffect[] {
     const { refusal } = tally;
     if (this.#waitsForIntent(tally)) return this.#pause(nowMs);
-    // Another transaction's intent is resolved soon, so trying again helps. But only a transaction without intents of
-    // its own may wait here: otherwise two transactions could wait for each other.
+    // Another transaction's intent is resolved soon, so a retry can succeed. But only a transaction without intents of
+    // its own may wait here: otherwise two transactions could deadlock.
     const isInTheWay =
       refusal?.type === "intent" && this.#attempt === 0 && ++this.#laterCount <= this.#options.laterMax;
     if (refusal !== undefined && !isInTheWay) return this.#abort(this.#retryOf(refusal), nowMs);
-    // A validation writes nothing, so repeating an unknown one is safe.
+    // Validation writes nothing, so it is safe to retry after `unknown`.
     if (isInTheWay || tally.isUnavailable || tally.isUnknown) return this.#pause(nowMs);
     return needsAnother(tally) ? this.#tryAgain(tally, nowMs) : this.#validated(round, nowMs);
   }
@@ -378,7 +377,7 @@ export class Coordinator {
     return [...report, ...this.#decide(decision, { type: "retry", why: "forbidden" })];
   }
 
-  /** C2, C3: what follows a round in which not every tablet said yes. */
+  /** C2, C3: handles a round in which not every tablet voted yes. */
   #afterRefusal(tally: Tally, nowMs: number): readonly CoordinatorEffect[] {
     const { decision, refusal } = tally;
     if (decision !== undefined) return this.#decided(decision, { type: "retry", why: "forbidden" });
@@ -390,8 +389,8 @@ export class Coordinator {
   }
 
   /**
-   * A row lock is released when its tablet has resolved the holder's intents. Another tablet may still have the intent of
-   * an index entry of that row, which the next holder writes without a lock. The tablet that refuses has written
+   * A row lock is released when its tablet has resolved the holder's intents. Another tablet may still have the intent
+   * of an index entry of that row, which the next holder writes without a lock. The rejecting tablet has written
    * nothing, as if it were unavailable.
    */
   #waitsForIntent({ refusal }: Tally): boolean {
@@ -403,7 +402,7 @@ export class Coordinator {
     if (tally.isLater && this.#options.isPatient !== true && ++this.#laterCount > this.#options.laterMax) {
       return this.#abort({ type: "retry", why: "contention" }, nowMs);
     }
-    // Not at the first refusal: the log may be about to give space back.
+    // Do not abort at the first rejection: the log may be about to free disk space.
     const hasWaited = retryDelayMs(this.#options, this.#pauses + 1) >= this.#options.retryMsMax;
     if (tally.lacksRoom && hasWaited) return this.#abort({ type: "retry", why: "disk-full" }, nowMs);
     return tally.isUnavailable || tally.isElsewhere ? this.#pause(nowMs) : this.#askTimestamp();
@@ -428,7 +427,7 @@ export class Coordinator {
     return this.#tryAgain(tally, nowMs);
   }
 
-  /** C6. The probe has an id of its own, because a transaction does not wait for its own writes. */
+  /** C6. The probe uses a separate transaction id, because a transaction does not wait for its own writes. */
   #probe(at: Timestamp, key: Uint8Array): readonly CoordinatorEffect[] {
     const transaction = transactionId({ start: at, process: processOf(this.#work.transaction), counter: 0 });
     const work = { writes: [], locks: [], absent: [], reads: [singleKeyRange(key)], snapshot: timestamp(at - 1) };
@@ -446,7 +445,8 @@ export class Coordinator {
   ): readonly CoordinatorEffect[] {
     const final = call.take(id, answer, nowMs);
     if (final === undefined) return NOTHING;
-    if (final.type === "yes") return this.#pause(nowMs); // it has not happened, and never will at this timestamp
+    // The commit was not applied, and never will be at this timestamp
+    if (final.type === "yes") return this.#pause(nowMs);
     const isThere = final.type === "no" && final.refusal.type === "changed";
     return this.#end(isThere ? { type: "committed", at } : { type: "unknown" });
   }
@@ -474,11 +474,11 @@ export class Coordinator {
     const final = call.take(id, answer, nowMs);
     if (final === undefined) return NOTHING;
     if (final.type === "decided") return this.#decided(final.decision, otherwise);
-    // C3. The transaction began before the horizon, so the anchor may have forgotten it. But a tablet refused its only
-    //     attempt for the same reason, so it was never committed.
+    // C3. The transaction began before the GC horizon, so the anchor may have deleted its record. But a tablet rejected
+    //     its only attempt for the same reason, so it never committed.
     const isTooOld = wanted.type === "aborted" && otherwise.type === "retry" && otherwise.why === "forbidden";
     if (final.type === "no" && isTooOld && this.#attempt === 1) return this.#end(otherwise);
-    // The anchor has forgotten the transaction, or has a record of another attempt. Only the logs can tell the outcome.
+    // The anchor has deleted the record, or has a record of another attempt. Only the logs determine the outcome.
     return this.#recover(nowMs);
   }
 
@@ -559,13 +559,13 @@ export class Coordinator {
     }
   }
 
-  /** The client gets what is known now. */
+  /** Reports the outcome as far as it is known now. */
   #timedOut(nowMs: number): readonly CoordinatorEffect[] {
     const phase = this.#phase;
     // The log entry may still be applied.
     if (phase.type === "one-phase" || phase.type === "probing") return this.#end({ type: "unknown" });
     if (this.#mayCommit) return this.#report({ type: "unknown" });
-    // C3. Nobody else could commit the transaction, and from now on this coordinator does not.
+    // C3. Only this coordinator could commit the transaction, and from now on it will not.
     const outcome = phase.type === "deciding" ? phase.otherwise : UNAVAILABLE;
     const report = this.#report(outcome);
     return [...report, ...(phase.type === "deciding" ? NOTHING : this.#abort(outcome, nowMs))];
@@ -606,7 +606,7 @@ export class Coordinator {
     });
   }
 
-  /** From the first prepare until the end. Without heartbeats, recovery would abort the transaction. */
+  /** Heartbeats run from the first prepare until the end. Without them, recovery would abort the transaction. */
   #heartbeatIfDue(nowMs: number): readonly SendEffect[] {
     return this.#attempt > 0 && nowMs >= this.#heartbeatAtMs ? this.#sendHeartbeat(nowMs) : [];
   }

@@ -1,15 +1,16 @@
 /**
  * One transaction of a gateway, as its client sees it: the driver of the state machine in `transaction.ts`.
- * Owns    the queue of calls, of which one is in progress; passing timestamps and answers to the state machine.
+ * Owns    the queue of calls, of which one is in progress; passing timestamps and responses to the state machine.
  * Leaves  their meaning to the state machine; the timer, the oracle and deadlock detection to `gateway.ts`.
  * Source  Birrell & Nelson 1984, section 3 (a call ends exactly once).
  *
  * Y1. Every call ends once: with a result, an outcome, or an error which says that nothing was done.
  * Y2. A timestamp is used only for the request that it was taken for. The first call's timestamp is part of the
  *     transaction's id and is its snapshot. If the first call is the commit, a second timestamp comes with it: so a
- *     transaction that only writes asks the oracle once. A locked read needs no snapshot, so its id may have an older timestamp.
- * Y3. Each request of the state machine is sent once. Only the state machine repeats requests.
- * Y4. Answers that are there at once come after all effects of the same step, as later ones do.
+ *     transaction that only writes calls the oracle once. A locked read needs no snapshot, so its id may have an older
+ *     timestamp.
+ * Y3. Each request of the state machine is sent once. Only the state machine retries requests.
+ * Y4. Synchronous responses are delivered after all effects of the same step, like asynchronous ones.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -30,7 +31,7 @@ import type { AnswersNow } from "./statement-now.ts";
 import { Transaction, type TransactionEffect, type TransactionOptions } from "./transaction.ts";
 import type { Savepoint } from "./transaction-state.ts";
 
-/** What a transaction needs from its gateway. */
+/** The gateway services that a transaction uses. */
 export interface GatewayContext extends AnswersNow {
   readonly routing: Routing;
   nowMs(): number;
@@ -39,17 +40,17 @@ export interface GatewayContext extends AnswersNow {
    * the result, with the number `request`.
    */
   takeTimestamps(transaction: GatewayTransaction, count: number, request: number): void;
-  /** One that somebody has got from the oracle a moment ago: good for an id, but not for a snapshot. undefined: there is none. */
+  /** A timestamp recently received from the oracle, if any. Valid for an id, but not for a snapshot. */
   recentTimestamp(): Timestamp | undefined;
   /** Creates the transaction's id. From now on the transaction gets ticks until it has ended. */
   name(transaction: GatewayTransaction, start: Timestamp): TransactionId;
   unblocked(id: TransactionId, key: Uint8Array): void;
   ended(id: TransactionId): void;
-  /** Sends a request; the answer goes to `answer`. Returns a function that withdraws a lock request. */
+  /** Sends a request and passes the response to `answer`. Returns a function that cancels a lock request. */
   send(transaction: GatewayTransaction, effect: SendEffect): () => void;
-  /** The answer to a read or a lock request, if nobody has to be asked or waited for. Otherwise it has to be sent. */
+  /** Serves a read or lock request synchronously, if that needs no message and no wait. Otherwise it must be sent. */
   answerNow(effect: SendEffect): TabletAnswer | undefined;
-  /** The gateway has had this timestamp from the oracle. */
+  /** True if `at` is not above the newest timestamp that this gateway has received from the oracle. */
   hasSeen(at: Timestamp): boolean;
 }
 
@@ -73,7 +74,7 @@ type Failure = Extract<StatementResult, { readonly type: "failed" }>;
 
 const ROLLED_BACK: TransactionOutcome = { type: "aborted", why: { type: "rollback" } };
 const DONE: StepResult = { type: "done" };
-/** Pause before the oracle is asked again for a commit in progress. */
+/** Delay before an oracle request is retried for a commit in progress. */
 const ORACLE_PAUSE_MS = 100;
 
 export class GatewayTransaction implements PlainTransaction {
@@ -87,17 +88,17 @@ export class GatewayTransaction implements PlainTransaction {
   #isBuffering = false;
   #isRunning = false;
   #statements = 0;
-  /** Y2: timestamps that were taken for the present call, and are not used yet. */
+  /** Y2: unused timestamps that were taken for the current call. */
   #snapshot: Timestamp | undefined;
   #commitAt: Timestamp | undefined;
-  /** Number of the last request to the oracle. Answers to earlier ones come too late (Y2). */
+  /** Sequence number of the last oracle request. Responses to earlier ones are stale (Y2). */
   #oracleRequest = 0;
-  /** When the oracle is asked again. */
+  /** When to retry the oracle request. */
   #oracleAtMs = Number.POSITIVE_INFINITY;
   #outcome: TransactionOutcome | undefined;
   #failure: Failure | undefined;
   #savepoints: Map<number, Savepoint> | undefined;
-  /** Functions that withdraw open lock requests, by request id. */
+  /** Functions that cancel pending lock requests, by request id. */
   #lockRequests: Map<number, () => void> | undefined;
   /** Set when no more calls are accepted. "ended": because the commit was called, or the client gave up. */
   #closedBecause: AlthingError | "ended" | undefined;
@@ -120,7 +121,7 @@ export class GatewayTransaction implements PlainTransaction {
     return this.#outcome !== undefined;
   }
 
-  /** Its client waits for the end of a call. */
+  /** True while the client waits for a call to finish. */
   get isCalled(): boolean {
     return this.#call !== undefined;
   }
@@ -197,7 +198,7 @@ export class GatewayTransaction implements PlainTransaction {
     this.#runNext();
   }
 
-  /** Starts the next call. A loop, because calls that are done at once would otherwise nest. */
+  /** Starts the next call. Uses a loop, because calls that complete synchronously would otherwise recurse. */
   #runNext(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
@@ -281,7 +282,8 @@ export class GatewayTransaction implements PlainTransaction {
 
   #runStatement(machine: Transaction, statement: Statement): void {
     const at = "at" in statement ? statement.at : undefined;
-    if (at !== undefined && this.#gateway.hasSeen(at)) machine.hasRead(at); // perhaps with `readNow`, beside the transaction
+    // Possibly read with `readNow`, outside the transaction
+    if (at !== undefined && this.#gateway.hasSeen(at)) machine.hasRead(at);
     const result = machine.runNow(statement, this.#gateway);
     if (result !== undefined) return this.#statementDone(result, machine);
     const id = ++this.#statements;
@@ -290,7 +292,7 @@ export class GatewayTransaction implements PlainTransaction {
 
   // Events
 
-  /** The oracle's answer: the first of the timestamps that were asked for. */
+  /** Handles the oracle's response: the first of the requested timestamps. */
   timestampTaken(request: number, first: Timestamp): void {
     if (request !== this.#oracleRequest) return;
     const call = this.#call;
@@ -305,7 +307,7 @@ export class GatewayTransaction implements PlainTransaction {
   }
 
   /**
-   * The oracle did not answer. A commit in progress may have prepared something, so it asks again, and ends by its own
+   * Handles a failed oracle request. A commit in progress may have prepared something, so it retries until its own
    * timeout.
    */
   timestampFailed(request: number, error: AlthingError): void {

@@ -1,18 +1,18 @@
 /**
- * The gateway of one process: it creates transactions, and carries out what their state machines (`transaction.ts`)
- * want: requests to tablets, timestamps from the oracle, messages to other gateways.
+ * The gateway of one process: it creates transactions, and executes the effects of their state machines
+ * (`transaction.ts`): requests to tablets, timestamps from the oracle, messages to other gateways.
  * Owns    transaction ids, one timer for all transactions, and this process's part of deadlock detection.
- * Leaves  the calls of one transaction to `gateway-transaction.ts`, reaching tablets to a `TabletLink`, running a
- *         failed transaction again to `database/transaction-runner.ts`.
+ * Leaves  the calls of one transaction to `gateway-transaction.ts`, reaching tablets to a `TabletLink`, retrying a
+ *         failed transaction to `database/transaction-runner.ts`.
  * Source  the transaction manager of Bernstein & Goodman 1981, section 2.
  *
  * Z1. A transaction that has sent anything gets ticks until its state machine has ended, even if its client is gone.
  * Z2. A timer runs only while there is a transaction to tick.
- * Z3. `close` gives each client a true answer: open transactions have not happened; commits are waited for, and one
+ * Z3. `close` gives each client a correct outcome: open transactions are rolled back; commits are waited for, and one
  *     that is still undecided after that is `unknown`.
- * Z4. Cleanup requests of a commit whose client has its outcome wait a moment, and go out with the next request of any
- *     transaction. So they share log entries, syncs and messages with work that somebody waits for.
- * Z5. Scans that are answered at once end with the turn: then heartbeats have theirs.
+ * Z4. Cleanup requests of a commit whose client has its outcome are delayed briefly, and sent with the next request of
+ *     any transaction. So they share log entries, syncs and messages with foreground work.
+ * Z5. Synchronous scans are limited per event-loop iteration, so that they do not starve heartbeats.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
@@ -37,14 +37,16 @@ import { watchKeys } from "./key-watch-call.ts";
 import { readNow } from "./read-now.ts";
 import { defaultTransactionOptions, type TransactionOptions } from "./transaction.ts";
 
-/** The timestamp oracle, as a gateway needs it. On a node it is `coordination/timestamps/timestamps.ts`. */
+/**
+ * The gateway's interface to the timestamp oracle. On a node, `coordination/timestamps/timestamps.ts` implements it.
+ */
 export interface TimestampSource {
   /**
-   * Returns the first of `count` consecutive timestamps. Nobody else gets them, and they are above all that were handed
-   * out before this call.
+   * Returns the first of `count` consecutive timestamps. They are unique, and above all that were issued before this
+   * call.
    */
   take(count: number): Promise<Timestamp>;
-  /** The same at once; undefined: somebody has to be asked. */
+  /** Synchronous `take`. Returns undefined if a request is needed. */
   takeNow?(count: number): Timestamp | undefined;
 }
 
@@ -55,31 +57,33 @@ export interface GatewayOptions {
   readonly timestamps: TimestampSource;
   readonly clock: Clock;
   readonly transaction?: Partial<Omit<TransactionOptions, "level">>;
-  /** How long a request may take before its answer is `unknown`. A lock request may take `waitMs` longer, and at most `LOCK_ASK_MS`. */
+  /**
+   * Request timeout, after which the response is `unknown`. A lock request gets `waitMs` more, capped at `LOCK_ASK_MS`.
+   */
   readonly timeoutMs?: number;
   /** How long `close` waits for commits in progress. */
   readonly closeMs?: number;
 }
 
 const TICK_MS = 10;
-/** Z5: about ten milliseconds. Callers pause themselves, and more often than this. */
+/** Z5: about 10 ms of work. Callers yield on their own, and more often than this. */
 const TURN_ROWS_MAX = 4_096;
-/** Keys of one read that is answered at once: a millisecond at most. */
+/** Maximum keys in one synchronous read: at most 1 ms of work. */
 const KEYS_NOW_MAX = 256;
 /** Z4. At worst, other transactions wait this much longer for the same keys. */
 const CLEANUP_MS = 2;
 const TIMEOUT_MS = 2_000;
 /**
- * Whoever waits longer for a lock asks again, because the request or its answer may be lost. It keeps its place in the queue (L6 of
- * `tablet/lock-table.ts`).
+ * A lock request that waits longer is resent, because it or its response may have been lost. It keeps its place in the
+ * queue (L6 of `tablet/lock-table.ts`).
  */
 export const LOCK_ASK_MS = 5_000;
 const CLOSE_MS = 5_000;
-/** Open calls of `watch`. A process has a few of them for all its keys. */
+/** Maximum pending `watch` calls. A process uses a few of them for all its keys. */
 const WATCH_CALLS_MAX = 10_000;
-/** A transaction may seem so much older than it is: to garbage collection, and when the victim of a deadlock is chosen. */
+/** A transaction may appear this much older than it is, to garbage collection and to deadlock victim selection. */
 const RECENT_MS = 50;
-/** From 1, because probes have 0 (C6 of `coordinator.ts`). */
+/** Counters start at 1, because probes use 0 (C6 of `coordinator.ts`). */
 const COUNTER_MAX = 2 ** 24 - 1;
 const ignore = (): void => undefined;
 
@@ -97,9 +101,9 @@ export class Gateway implements TransactionService {
   #counter = 0;
   /** The newest timestamp from the oracle. */
   #newest: Timestamp = TIMESTAMP_ZERO;
-  /** When the oracle has last answered a call. */
+  /** Time of the oracle's last response. */
   #answeredMs = Number.NEGATIVE_INFINITY;
-  /** Z5: rows that were read at once in this turn. */
+  /** Z5: rows read synchronously in this event-loop iteration. */
   #rowsNow = 0;
   #timer: Timer | undefined;
   /** Z4 */
@@ -108,7 +112,7 @@ export class Gateway implements TransactionService {
   #closing: Promise<void> | undefined;
   #whenIdle: (() => void) | undefined;
   #isClosed = false;
-  /** Ends each open call of `watch`. */
+  /** Functions that end the pending `watch` calls. */
   readonly #watches = new Set<() => void>();
 
   constructor(options: GatewayOptions) {
@@ -123,7 +127,7 @@ export class Gateway implements TransactionService {
       serializable: { ...all, level: "serializable" },
     };
     this.#gateway = {
-      // Reads the map each time, because the link replaces it now and then.
+      // Reads the map each time, because the link may replace it.
       routing: { at: (key) => link.routing.at(key), below: (end) => link.routing.below(end) },
       nowMs: () => clock.monotonicMs(),
       takeTimestamps: (transaction, count, request) => this.#takeTimestamps(transaction, count, request),
@@ -145,10 +149,10 @@ export class Gateway implements TransactionService {
     };
   }
 
-  /** For metrics: how transactions that have sent something have ended. */
+  /** For metrics: outcome counts of transactions that have sent a request. */
   readonly outcomes: Record<TransactionOutcome["type"], number> = { committed: 0, retry: 0, aborted: 0, unknown: 0 };
 
-  /** For metrics: transactions that have something left to do. */
+  /** For metrics: the number of unfinished transactions. */
   get open(): number {
     return this.#named.size + this.#unnamed;
   }
@@ -193,20 +197,22 @@ export class Gateway implements TransactionService {
     });
   }
 
-  /** Takes a message for this process, from a tablet's leader or another gateway. */
+  /** Handles a message from a tablet's leader or another gateway. */
   receive(message: DeadlockMessage): void {
     if (this.#isClosed) return;
     const nowMs = this.#options.clock.monotonicMs();
     this.#runDeadlockEffects(this.#detector.step({ type: "message", message, nowMs }));
   }
 
-  /** Z3. Resolves when nothing is left to do, or after `closeMs`: then the rest is left to recovery. */
+  /** Z3. Resolves when all transactions have finished, or after `closeMs`. Recovery handles the rest. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
   }
 
-  /** Z3, for a process that cannot go on: nothing would end any more, so every client gets its answer now. */
+  /**
+   * Z3, for a process that cannot continue. No request would complete, so every client gets its outcome immediately.
+   */
   abandon(): void {
     this.#closing ??= Promise.resolve();
     this.#endOpen();
@@ -215,9 +221,10 @@ export class Gateway implements TransactionService {
   }
 
   /**
-   * Nobody knows when the tablets will answer again: every client that waits gets its answer now. Its transaction ends with `error`. A
-   * commit ends with what is known of it, which is `unknown` if it may still succeed. Where nobody waits, the transaction and its locks
-   * stay: the client would not hear that they are gone, and the majority may be back before anybody else gets them.
+   * Called on quorum loss, when tablets may not respond for an unknown time. Every waiting client gets a response
+   * immediately, and its transaction ends with `error`. A commit ends with its known outcome, which is `unknown` if it
+   * may still succeed. Idle transactions keep their locks: the client would not learn that they are gone, and the
+   * quorum may return before another transaction takes them.
    */
   majorityLost(error: AlthingError): void {
     for (const transaction of [...this.#named.values()])
@@ -252,7 +259,7 @@ export class Gateway implements TransactionService {
     this.#timer?.cancel();
   }
 
-  // What transactions need
+  // Services for transactions
 
   #takeTimestamps(transaction: GatewayTransaction, count: number, request: number): void {
     const now = this.#closing === undefined ? this.#options.timestamps.takeNow?.(count) : undefined;
@@ -321,7 +328,7 @@ export class Gateway implements TransactionService {
     for (const send of this.#cleanups.splice(0)) if (!this.#isClosed) send();
   }
 
-  // Leaves
+  // Helpers
 
   /** Z2 */
   #nextTick(): Timer {

@@ -1,18 +1,18 @@
 /**
- * The row locks of a transaction, as its gateway knows them, in the order in which it got them.
+ * The row locks of a transaction, as its gateway knows them, in acquisition order.
  * Source  locks that are kept until the end, or released back to a savepoint: Gray & Reuter 1993, chapters 4 and 7.
  *
  * M2. Each lock remembers the newest version of its key when it was first granted, and the number of that first grant.
  *     The commit checks both. A lock can be lost with its tablet's leader and taken again, and another transaction may
  *     have written the key in between. A later grant with the same number proves that the lock was not lost, and its
- *     version replaces the first: `key-share` has let the writes in between pass.
+ *     version replaces the first: `key-share` allowed the intervening writes.
  *
  * Example: T1 locks a, whose newest version is 10. The leader of a's tablet dies, and the lock with it. T2 writes a at
  * 15. T1 locks a again, and the grant says 15. T1 keeps 10: its commit finds the version 15 and fails. Had it
  * remembered 15, T2's update would be lost.
  *
  * Example of an upgrade: T1 locks a with `key-share` at version 10, and T2 updates a at 15. T1 upgrades to
- * `no-key-update` under the same number, and reads version 15. Had it kept 10, its commit would fail without a reason.
+ * `no-key-update` under the same number, and reads version 15. Had it kept 10, its commit would fail spuriously.
  */
 import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -29,7 +29,7 @@ interface HeldLock {
   seen: Timestamp;
   /** The number of the first grant. If the lock was lost and taken again, the tablet knows it by another number. */
   readonly grant: number;
-  /** From the first grant that keeps all writers out. */
+  /** The version reported by the first grant that excludes all writers. */
   shown: ShownVersion | undefined;
 }
 
@@ -41,7 +41,7 @@ interface LockChange {
   readonly from: LockStrength | undefined;
 }
 
-/** What a grant has said about its key. */
+/** The version of a key that a grant reported. */
 export interface ShownVersion {
   readonly key: Uint8Array;
   readonly seen: Timestamp;
@@ -71,7 +71,7 @@ export class HeldLocks {
     return this.#byName.get(keyName(key))?.strength;
   }
 
-  /** True if the key is locked, and a grant has shown a version above `at`. */
+  /** True if the key is locked and a grant has reported a version above `at`. */
   hasSeenAfter(key: Uint8Array, at: Timestamp): boolean {
     const lock = this.#byName.get(keyName(key));
     return lock !== undefined && lock.seen > at;
@@ -113,7 +113,7 @@ export class HeldLocks {
     return seen > before.seen;
   }
 
-  /** Of the locks that were taken or upgraded since `position`. None of these keys changes unless its lock is lost. */
+  /** The versions reported for locks taken or upgraded since `position`. None changes unless its lock is lost. */
   shownAfter(position: number): ShownVersion[] {
     return [...new Set(this.#changes.slice(position).flatMap(({ lock }) => lock.shown ?? []))];
   }
@@ -124,8 +124,8 @@ export class HeldLocks {
   }
 
   /**
-   * The same, except for `key-share` locks and the table locks that they have upgraded: SQL takes the lock of a table
-   * only once. Returns the locks as they were.
+   * Like `rollBackTo`, except for `key-share` locks and the table locks that they have upgraded: SQL takes the lock of
+   * a table only once. Returns the locks as they were.
    */
   abandon(position: number): readonly SpareLock[] {
     const undone: LockChange[] = [];
@@ -155,8 +155,8 @@ export class HeldLocks {
   }
 
   /**
-   * What the commit has to check about locks, in the order of keys: no version came after the one that was seen. With
-   * `mustHold`, the lock was also held without a break. With `snapshot`, keys that were written without a lock are
+   * Returns the lock checks for the commit, in key order: no version came after the one that was seen. With
+   * `mustHold`, the lock was also held continuously. With `snapshot`, keys that were written without a lock are
    * checked too: no version came after the snapshot (M3 of `transaction.ts`).
    */
   toCheck(writes: readonly Write[], snapshot: Timestamp | undefined, mustHold: boolean): CommitWork["locks"] {
@@ -170,7 +170,7 @@ export class HeldLocks {
         const name = keyName(key);
         const lock = checks.get(name);
         if (lock === undefined) checks.set(name, { key, strength, seen: snapshot });
-        // The weaker lock lets other writes pass, but this write must not overwrite them.
+        // The weaker lock allows other writes, but this write must not overwrite them.
         else if (!strengthCovers(lock.strength, strength)) checks.set(name, { ...lock, strength, seen: snapshot });
       }
     }

@@ -1,7 +1,8 @@
 /**
- * Waits for a change of keys in any number of tablets: one request to each of them, and the first answer counts.
- * Leaves  waiting to `tablet/key-watches.ts`, waiting anew to the caller.
- * Source  Hunt et al. 2010 (ZooKeeper), section 2.1: a one-time watch may end without news, and the client sets it anew.
+ * Waits for a change of keys in any number of tablets: one request to each of them, and the first response wins.
+ * Leaves  waiting to `tablet/key-watches.ts`, renewing the watch to the caller.
+ * Source  Hunt et al. 2010 (ZooKeeper), section 2.1: a one-time watch may end without an event, and the client sets it
+ *         again.
  */
 import type { TabletLink } from "../tablet-link.ts";
 import type { WatchedKey } from "../tablet-protocol.ts";
@@ -9,8 +10,8 @@ import { WATCH_MS } from "../tablet/key-watches.ts";
 import type { KeyWatchCall } from "../transaction-service.ts";
 
 /**
- * `done` is called once: with keys that have changed, without keys when the time is over, and with undefined when a tablet did not answer as it
- * should. Returns a function that ends the wait with undefined.
+ * Calls `done` once: with the changed keys, with no keys on timeout, or with undefined after an unexpected response
+ * from a tablet. Returns a function that ends the wait with undefined.
  */
 export function watchKeys(
   link: TabletLink,

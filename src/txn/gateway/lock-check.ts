@@ -1,6 +1,7 @@
 /**
- * Finds out whether locked keys still are what their grants have shown, for a statement that is about to fail because of them (M7 of `transaction.ts`).
- * Leaves  the reads, which prove leadership as locks do not, to `statement-run.ts`.
+ * Checks that locked keys still have the versions that their grants reported, for a statement that is about to fail
+ * because of them (M7 of `transaction.ts`).
+ * Leaves  the reads, which unlike locks prove leadership, to `statement-run.ts`.
  * Source  validation of what was read: Kung & Robinson 1981, section 3.
  */
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
@@ -10,7 +11,7 @@ import type { ShownVersion } from "./held-locks.ts";
 export const KEYS_AT_ONCE = 256;
 
 export class LockCheck {
-  /** A read below this timestamp would not show all versions that the grants have shown. */
+  /** A read below this timestamp would miss some versions that the grants reported. */
   readonly newest: Timestamp;
   readonly #left: ShownVersion[];
   #asked = new Map<string, ShownVersion>();
@@ -20,14 +21,14 @@ export class LockCheck {
     this.newest = shown.reduce((newest, { seen }) => (seen > newest ? seen : newest), TIMESTAMP_ZERO);
   }
 
-  /** The next keys to read. None: all are checked. */
+  /** Returns the next keys to read; empty when all are checked. */
   next(): readonly Uint8Array[] {
     const part = this.#left.splice(-KEYS_AT_ONCE);
     this.#asked = new Map(part.map((shown) => [keyName(shown.key), shown]));
     return part.map(({ key }) => key);
   }
 
-  /** `version`: of the value that was read; undefined: there is none. */
+  /** `version` is the timestamp of the value that was read, or undefined if there is no value. */
   hasChanged(key: Uint8Array, version: Timestamp | undefined): boolean {
     const shown = this.#asked.get(keyName(key));
     return version !== (shown?.exists === true ? shown.seen : undefined);

@@ -5,18 +5,18 @@
  * Source  deadlock prevention by ordering resources: Havender 1968; PostgreSQL's documentation, section 13.3.4.
  *
  * M9. While a statement waits for a lock, it holds none of the locks that come later in its order.
- * M10. That includes the locks of its earlier attempts. When a statement of SQL starts again, they become spare: the
+ * M10. That includes the locks of its earlier attempts. When a SQL statement restarts, they become spare: the
  *      gateway forgets them, and the tablets keep them, so that the rows do not change again. The new attempt reclaims
  *      those that it needs. The others are released before the transaction waits for a lock, and at its end.
  * M11. ON CONFLICT holds none of a row's unique keys while it waits for another one, and stops at the first key that
  *      has a value. Its wait for such a key never aborts a transaction (K4 of `tablet/row-locks.ts`).
  *
- * A round trip for each key would be too slow. So a round requests several keys at once, without waiting. If one is
- * busy, the locks after it are released, and the next round waits for that key alone.
+ * A round trip for each key would be too slow. So a round requests several keys concurrently, without waiting. If one
+ * is busy, the locks after it are released, and the next round waits for that key alone.
  *
  * Without M9: T1 holds a, and will lock b next. T2 locks a and b in one statement, gets b and waits for a. Both lock
  * in the same order, and yet they deadlock.
- * Without M10: T1 locks the matching row b, finds it changed, and starts again. Now a matches too. T2 has locked a and
+ * Without M10: T1 locks the matching row b, finds it changed, and restarts. Now a matches too. T2 has locked a and
  * waits for b, while T1 waits for a.
  */
 import { RetriedRequest, type SendEffect } from "../retried-request.ts";
@@ -30,12 +30,12 @@ export interface WantedLock {
 
 export interface LockCall extends WantedLock {
   readonly call: RetriedRequest;
-  /** undefined: there is no answer yet, or the key is busy. */
+  /** undefined: no response yet, or the key is busy. */
   grant: LockGrant | undefined;
 }
 
 export interface LockSequenceOptions {
-  /** The most keys of one round. */
+  /** Maximum keys per round. */
   readonly windowMax: number | undefined;
   /** M11 */
   readonly isArbiter: boolean;
@@ -43,9 +43,9 @@ export interface LockSequenceOptions {
 
 export class LockSequence {
   readonly #state: TransactionState;
-  /** What has no usable grant yet, including the present round. */
+  /** Locks without a usable grant yet, including those of the current round. */
   #left: readonly WantedLock[];
-  /** The most keys of the next round. */
+  /** Maximum keys in the next round. */
   #window: number;
   readonly #windowMax: number;
   #round: readonly LockCall[] = [];
@@ -73,7 +73,7 @@ export class LockSequence {
     return this.#isTrial;
   }
 
-  /** Requests without an answer. */
+  /** Pending requests. */
   get open(): readonly LockCall[] {
     return this.#open;
   }
@@ -107,7 +107,10 @@ export class LockSequence {
     this.#open.splice(this.#open.indexOf(lock), 1);
   }
 
-  /** After the last answer of a round. `settled`: locked, or skipped as busy. `early`: granted out of order (M9). */
+  /**
+   * Called after the last response of a round. `settled`: locked, or skipped as busy. `early`: granted out of order
+   * (M9).
+   */
   endRound(): { readonly settled: readonly LockCall[]; readonly early: readonly Uint8Array[] } {
     const round = this.#round;
     const busy = this.#isTrial ? round.findIndex(({ grant }) => grant === undefined) : -1;

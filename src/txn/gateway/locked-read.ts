@@ -1,19 +1,25 @@
 /**
  * Locks rows and reads them in one request, without a snapshot and without a proof of leadership (ADR 46).
- * Owns    what such a request needs, and what its answer adds to the transaction.
- * Leaves  waiting for locks, and the proof when one is needed, to `statement-run.ts`; the leader's half to `tablet/row-locks.ts`.
+ * Owns    the preconditions of such a request, and what its response adds to the transaction.
+ * Leaves  waiting for locks, and the proof when one is needed, to `statement-run.ts`; the leader's half to
+ *         `tablet/row-locks.ts`.
  * Source  a read under a lock that is kept until the commit needs no timestamp: Gray & Reuter 1993, section 7.6.
  *
- * U1. All locked reads of a transaction are answered by one leader: the one that has granted its *witness*, a lock that
- *     the transaction keeps until its end. The commit checks that lock (K3 of `tablet/row-locks.ts`). So if the transaction commits, that leader had
- *     not been replaced when it answered, and its answers had everything that was acknowledged before.
- * U2. Before the client sees a value that may come from a locked read, the witness is validated, which takes a proof of leadership. So it is validated
- *     before the next snapshot of the transaction is used, and before the end of a locked read whose values are shown.
- * U3. Only rows that exist are read in this way. "There is no such row" would leave no lock that the commit could check.
+ * U1. All locked reads of a transaction are served by one leader: the one that has granted its *witness*, a lock that
+ *     the transaction keeps until its end. The commit checks that lock (K3 of `tablet/row-locks.ts`). So if the
+ *     transaction commits, that leader had not been replaced when it responded, and its responses included everything
+ *     that was acknowledged before.
+ * U2. Before the client sees a value that may come from a locked read, the witness is validated, which requires a proof
+ *     of leadership. So it is validated before the next snapshot of the transaction is used, and before the end of a
+ *     locked read whose values the client sees.
+ * U3. Only rows that exist are read in this way. "There is no such row" would leave no lock that the commit could
+ *     check.
  *
  * Example: n1 has been replaced and does not know it. It has balance=100; its successor has committed balance=0.
- *     `UPDATE … SET balance = balance - 50` gets 100 from n1, and the client hears "UPDATE 1". Its commit fails (U1).
- *     With `RETURNING balance` the client would hear 50, and could act on that without a commit. So the statement fails instead (U2).
+ *     `UPDATE … SET balance = balance - 50` gets 100 from n1, and the client receives "UPDATE 1". Its commit fails
+ *     (U1).
+ *     With `RETURNING balance` the client would receive 50, and could act on that without a commit. So the statement
+ *     fails instead (U2).
  */
 import { containsKey } from "../../keyspace/key-range.ts";
 import type { KeyedRequest } from "../retried-request.ts";
@@ -29,10 +35,10 @@ type Values = readonly (Uint8Array | undefined)[];
 /** `busy`: the first row that another transaction has locked, and the rows after it. */
 export type LockedReadEnd = { readonly values: Values } | { readonly busy: readonly Uint8Array[] };
 
-/** All of them are locked and read in one turn of the leader. */
+/** Maximum keys per locked read. The leader locks and reads all of them in one event-loop iteration. */
 export const KEYS_MAX = 64;
 
-/** undefined: not in this way. */
+/** Builds the request. Returns undefined if a locked read is not applicable. */
 export function lockedReadRequest(
   { keys, guard, lock }: LockedRead,
   state: TransactionState,
@@ -87,7 +93,7 @@ export function takeLockedValues(
 /** U2. undefined: there is nothing to prove. */
 export function proofOf({ id: transaction, witness, isUnproved }: TransactionState): KeyedRequest | undefined {
   if (!isUnproved || witness === undefined) return undefined;
-  const at = startOf(transaction); // any would do, because no read is validated
+  const at = startOf(transaction); // any timestamp works, because no read is validated
   const work = { writes: [], locks: [witness], absent: [], reads: [], snapshot: at };
   return { key: witness.key, request: { type: "validate", transaction, at, work } };
 }

@@ -1,15 +1,19 @@
 /**
- * Reads that need no message: this process leads the tablets and the timestamp oracle. A point read costs a few microseconds then, instead of a chain of
- * promises and two turns of the event loop.
- * Leaves  the proof that this process still leads to `tablet/tablet-server.ts` (H5) and the oracle (O6 of `timestamp-oracle.ts`).
- * Source  Ongaro 2014, section 6.4.1 (reads under a lease); the leader's half of timestamp ordering: Bernstein & Goodman 1981, section 4.
+ * Local read fast path, used when this process leads the tablets and the timestamp oracle. A point read costs a few
+ * microseconds then, instead of a chain of promises and two event-loop iterations.
+ * Leaves  the proof that this process still leads to `tablet/tablet-server.ts` (H5) and the oracle (O6 of
+ *         `timestamp-oracle.ts`).
+ * Source  Ongaro 2014, section 6.4.1 (reads under a lease); the leader's half of timestamp ordering: Bernstein &
+ *         Goodman 1981, section 4.
  *
- * N1. The timestamp is taken first, then the tablets are read, all in one synchronous step. So the read sees every transaction that was acknowledged
- *     before it, in every tablet, and nothing is written at or below its timestamp later (G4 of `tablet/tablet-leader.ts`).
+ * N1. The timestamp is taken first, then the tablets are read, all in one synchronous step. So the read sees every
+ *     transaction that was acknowledged before it, in every tablet, and nothing is written at or below its timestamp
+ *     later (G4 of `tablet/tablet-leader.ts`).
  *
  * What goes wrong without N1, if a leader simply returned its newest version of `a`:
  *     T1 takes commit timestamp 10 for a=1, and its request is slow. T2 commits b=1 at 20 elsewhere.
- *     A client reads b=1, then a: nothing yet. Now T1 arrives and commits at 10, because nobody has read `a` above that.
+ *     A client reads b=1, then a: nothing yet. Now T1 arrives and commits at 10, because `a` has not been read above
+ *     that timestamp.
  *     A snapshot at 15 has a=1 without b=1, but the client has seen b=1 before a=1.
  */
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -21,11 +25,11 @@ import { defaultTxnLimits } from "../txn-limits.ts";
 export interface LocalReads {
   readonly link: TabletLink;
   readonly timestamps: { takeNow?(count: number): Timestamp | undefined };
-  /** The most rows that one tablet is asked for. */
+  /** Maximum rows requested from one tablet. */
   readonly pageRowsMax: number;
 }
 
-/** undefined: somebody has to be asked or waited for. */
+/** Returns undefined if the read needs a message or has to wait. */
 export function readNow(local: LocalReads, read: PlainRead): ReadAnswer | undefined {
   const { link, timestamps } = local;
   if (link.readNow === undefined) return undefined;
@@ -40,13 +44,13 @@ function valuesNow(link: TabletLink, keys: readonly Uint8Array[], at: Timestamp)
   const values = keysNow(link, first, keys, at);
   if (values !== undefined || keys.length === 1)
     return values === undefined ? undefined : { type: "values", values, at };
-  // Perhaps they are in several tablets.
+  // The keys may be in several tablets.
   const all: (Uint8Array | undefined)[] = [];
   let bytes = 0;
   for (const key of keys) {
     const one = keysNow(link, key, [key], at);
     bytes += one?.[0]?.length ?? 0;
-    if (one === undefined || bytes > defaultTxnLimits.scanBytesMax) return undefined; // large reads go in pages
+    if (one === undefined || bytes > defaultTxnLimits.scanBytesMax) return undefined; // large reads are paginated
     all.push(one[0]);
   }
   return { type: "values", values: all, at };
@@ -79,12 +83,12 @@ function rowsNow(
   return { type: "rows", rows, rest: restOf(range, piece, reverse, answer.more), at };
 }
 
-/** The part of the range that is in one tablet, and comes first. */
+/** Returns the part of the range that is in the first tablet in scan direction. */
 export function pieceOf(routing: Routing, range: KeyRange, reverse: boolean): KeyRange | undefined {
   return intersectRanges(range, (reverse ? routing.below(range.to) : routing.at(range.from)).range);
 }
 
-/** `more`: where the tablet has stopped. */
+/** Returns the remaining range. `more` is the key at which the tablet stopped. */
 export function restOf(
   range: KeyRange,
   piece: KeyRange,

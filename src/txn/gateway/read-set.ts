@@ -1,10 +1,11 @@
 /**
- * What a serializable transaction has read, as ranges of keys that must not have changed when it commits.
+ * The read set of a serializable transaction: key ranges that must not have changed when it commits.
  * Source  read sets of backward validation: Kung & Robinson 1981, section 3; ranges, against phantoms: Eswaran et al.
  *         1976, section 3.
  *
- * S1. The ranges cover every key that was added. They may cover more: when there are too many, neighbours are joined.
- *     That can make the transaction run again without need, but never hides a change.
+ * S1. The ranges cover every key that was added. They may cover more: when there are too many, adjacent ones are
+ *     merged.
+ *     That can cause an unnecessary retry, but never hides a change.
  */
 import { compareBytes } from "../../base/bytes.ts";
 import { compareEnds, isEmptyRange, type KeyRange } from "../../keyspace/key-range.ts";
@@ -25,7 +26,7 @@ export class ReadSet {
     if (this.#spans.length >= 2 * this.#spansMax) this.#order();
   }
 
-  /** In the order of keys. No two of them touch. */
+  /** Returns the ranges in key order. No two of them overlap or touch. */
   spans(): readonly KeyRange[] {
     if (!this.#isOrdered) this.#order();
     return this.#spans;
@@ -48,7 +49,7 @@ const joinOf = (a: KeyRange, b: KeyRange): KeyRange => ({
   to: compareEnds(a.to, b.to) >= 0 ? a.to : b.to,
 });
 
-/** S1: joins pairs of neighbours, including the keys between them. */
+/** S1: merges adjacent pairs, including the keys between them. */
 function halved(spans: readonly KeyRange[]): KeyRange[] {
   const joined: KeyRange[] = [];
   for (let i = 0; i < spans.length; i += 2) {

@@ -1,10 +1,11 @@
 /**
- * Repeats the unanswered requests of one staged round, for a patient commit (M8 of `transaction.ts`). Recovery would
- * find the outcome too, but it aborts the transaction if a request was lost before it reached its tablet.
+ * Retries the requests of one staged round that got no response, for a patient commit (M8 of `transaction.ts`).
+ * Recovery would find the outcome too, but it aborts the transaction if a request was lost before it reached its
+ * tablet.
  * Source  idempotent requests: Gray & Reuter 1993, section 10.4.
  *
  * The attempt and its timestamp stay the same. For the tablets that is a request that the network has delivered twice
- * (T6 of `tablet/participant.ts`), so the answer to the repetition counts as the answer to the original.
+ * (T6 of `tablet/participant.ts`), so the response to the retry counts as the response to the original.
  */
 import { type Pace, type RequestIds, RetriedRequest, type SendEffect } from "../retried-request.ts";
 import type { TabletAnswer } from "../tablet-protocol.ts";
@@ -26,7 +27,7 @@ export class RepeatedPrepares {
     this.#pace = pace;
   }
 
-  /** As `count` of `answer-tally.ts`: true for the last answer of the round. */
+  /** Like `count` of `answer-tally.ts`: returns true for the last response of the round. */
   count(id: number, answer: TabletAnswer, nowMs: number): boolean {
     const repeated = this.#calls.find(({ call }) => call.has(id));
     if (repeated === undefined) {
@@ -37,7 +38,7 @@ export class RepeatedPrepares {
       this.#calls.push({ first: id, call });
       return false;
     }
-    // A further repetition would get the same answer, and the original may have been prepared: recovery decides.
+    // Another retry would get the same response, and the original may have been prepared, so recovery decides.
     const isFutile = answer.type === "elsewhere" || (answer.type === "unavailable" && answer.why === NO_ROOM);
     const final = isFutile ? ({ type: "unknown" } as const) : repeated.call.take(id, answer, nowMs);
     return final !== undefined && count(this.#tally, repeated.first, final);

@@ -4,7 +4,7 @@
  *
  * N1. Rows come in the order of keys, or in reverse order, each key once, and at most `limit` of them. All are read at
  *     one timestamp, except own writes.
- * N2. `covered` is exactly the range that the scan has looked at: every row in it is in `rows`, and a row that is
+ * N2. `covered` is exactly the range that the scan has examined: every row in it is in `rows`, and a row that is
  *     inserted there later would have been. So it is exactly what the commit has to validate.
  *
  * Example for N2: a scan from a to z with limit 2 finds c and f. It covers a up to and including f, and not only the
@@ -29,7 +29,7 @@ export interface ScanPlan {
   readonly limit: number;
   /** The scan ends after the row with which its keys and values exceed this. */
   readonly bytesMax?: number | undefined;
-  /** How many writes of its own transaction it sees; undefined: all. */
+  /** Number of the transaction's own writes that are visible; undefined: all. */
   readonly written?: number | undefined;
   /** Rows per request to one tablet. */
   readonly pageRowsMax: number;
@@ -47,7 +47,7 @@ export class ScanCursor {
   readonly #routing: Routing;
   readonly #ids: RequestIds;
   readonly #pace: Pace;
-  /** What is still to be scanned. */
+  /** The range that remains to be scanned. */
   #rest: KeyRange;
   #covered: KeyRange | undefined;
   #page: { readonly range: KeyRange; readonly call: RetriedRequest } | undefined;
@@ -102,7 +102,7 @@ export class ScanCursor {
     return this.#page?.call.tick(nowMs) ?? [];
   }
 
-  /** The part of the rest that is in the next tablet. */
+  /** Returns the part of the remaining range that is in the next tablet. */
   #piece(): KeyRange {
     const { reverse } = this.#plan;
     const { range } = reverse ? this.#routing.below(this.#rest.to) : this.#routing.at(this.#rest.from);
@@ -119,7 +119,7 @@ export class ScanCursor {
   #ask(): readonly SendEffect[] {
     const { transaction, at, reverse, limit, pageRowsMax, written } = this.#plan;
     const range = this.#piece();
-    // Own deletions may remove rows from the answer, so ask for that many more.
+    // The transaction's own deletions may remove rows from the response, so request that many more.
     const wanted = limit - this.rows.length + this.#buffer.within(range, written).length;
     const request = {
       type: "scan",
@@ -134,7 +134,7 @@ export class ScanCursor {
     return [call.send()];
   }
 
-  /** `more`: where the tablet stopped. What lies beyond is not known yet. */
+  /** `more` is the key at which the tablet stopped. Rows beyond it are not known yet. */
   #merge(piece: KeyRange, rows: readonly Row[], more: Uint8Array | undefined): void {
     const { reverse, limit, range, written, bytesMax } = this.#plan;
     const seen: KeyRange =
@@ -156,7 +156,7 @@ export class ScanCursor {
   }
 }
 
-/** The rows of a tablet after the transaction's own writes. */
+/** Applies the transaction's own writes to a tablet's rows. */
 function withWrites(rows: readonly Row[], writes: readonly Write[], reverse: boolean): readonly Row[] {
   const merged = new Map<string, Row>();
   for (const row of rows) merged.set(keyName(row[0]), row);

@@ -1,5 +1,5 @@
 /**
- * Refuses a statement that is over the limits, before it does anything.
+ * Rejects a statement that exceeds the limits, before it has any effect.
  * Source  Corbett et al., Spanner (OSDI 2012), section 4.2.1: writes are buffered until the commit, so their size is
  *         limited.
  */
@@ -11,9 +11,7 @@ export type StatementLimits = Pick<
   "keyBytesMax" | "valueBytesMax" | "transactionBytesMax" | "transactionRowsMax"
 >;
 
-/**
- * Why the statement is refused; undefined: it is accepted. `written`: what the transaction has written so far.
- */
+/** Returns the reason to reject the statement, or undefined. `written` describes the transaction's writes so far. */
 export function statementFault(
   statement: Statement,
   written: { readonly bytes: number; readonly position: number },

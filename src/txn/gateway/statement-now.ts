@@ -1,8 +1,9 @@
 /**
- * Statements at READ COMMITTED that end in the step in which they begin: writes that are only buffered, and reads that this process can answer
- * (`read-now.ts`, `locked-read.ts`). They need neither requests nor a timeout.
+ * Fast path for READ COMMITTED statements that complete synchronously: writes that are only buffered, and reads that
+ * this process can serve (`read-now.ts`, `locked-read.ts`). They need neither requests nor a timeout.
  * Leaves  all others to `statement-run.ts`, which would give the same results for these.
- * Source  PostgreSQL's documentation, section 13.2.1 (each statement has a new snapshot, and sees the writes of its own transaction).
+ * Source  PostgreSQL's documentation, section 13.2.1 (each statement has a new snapshot, and sees the writes of its own
+ *         transaction).
  */
 import type { PlainRead, ReadAnswer, Statement, StatementResult } from "../transaction-service.ts";
 import type { LockedReadRequest, TabletAnswer } from "../tablet-protocol.ts";
@@ -12,7 +13,7 @@ import type { TransactionState } from "./transaction-state.ts";
 type ReadNow = (read: PlainRead) => ReadAnswer | undefined;
 
 export interface AnswersNow {
-  /** A few keys, in whatever tablets they are. */
+  /** Reads a few keys from any tablets. */
   readonly readNow: ReadNow;
   /** undefined: the leader is on another node, or busy. */
   readonly lockNow: (request: LockedReadRequest) => TabletAnswer | undefined;
@@ -20,7 +21,9 @@ export interface AnswersNow {
 
 const WRITTEN: StatementResult = { type: "written" };
 
-/** undefined: not in this way, and nothing was done that the usual way would not do too. */
+/**
+ * Returns undefined if the fast path does not apply. It has then done nothing that the general path would not also do.
+ */
 export function statementNow(
   statement: Statement,
   state: TransactionState,
@@ -36,7 +39,7 @@ export function statementNow(
   return WRITTEN;
 }
 
-/** What has to wait for a lock or a proof asks again in `statement-run.ts`, with the locks that it has got here. */
+/** A read that must wait for a lock or a proof is retried in `statement-run.ts`, and keeps the locks acquired here. */
 function lockedNow(
   statement: LockedRead,
   state: TransactionState,

@@ -1,17 +1,18 @@
 /**
  * Runs one statement of a transaction, from its snapshot to its result.
- * Owns    its requests to tablets, its timeout, and running it again at a newer snapshot (READ COMMITTED).
+ * Owns    its requests to tablets, its timeout, and restarting it at a newer snapshot (READ COMMITTED).
  * Leaves  what the statement adds to the transaction to `transaction-state.ts`; what a failure does to the transaction
  *         to `transaction.ts`.
  * Source  PostgreSQL's documentation, section 13.2 (what a statement sees at each level); Berenson et al. 1995, section
  *         4.2.
  *
  * The stages: take a snapshot, lock rows, read. A scan that locks reads first, because only its rows say what to lock.
- * At READ COMMITTED a row that changed before it was locked starts the statement again at a newer snapshot:
+ * At READ COMMITTED a row that changed before it was locked restarts the statement at a newer snapshot:
  *
  *   T1 scans at 10 and finds a=1. T2 holds the lock of a, writes a=2, and commits at 12.
  *   T1 gets the lock, and the grant says that the newest version is 12.
- *   T1 must not return a=1: the program would use a stale value under a valid lock. It scans again at 13, and returns a=2.
+ *   T1 must not return a=1: the application would use a stale value under a valid lock. It scans again at 13, and
+ *   returns a=2.
  */
 import { assert } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
@@ -39,7 +40,7 @@ import type { TransactionState } from "./transaction-state.ts";
 
 export type StatementEffect =
   | SendEffect
-  /** Wants a timestamp that the oracle gives out after this effect. */
+  /** Requests a timestamp that the oracle issues after this effect. */
   | { readonly type: "timestamp" }
   /** The transaction no longer waits for the lock of this key. */
   | { readonly type: "unblocked"; readonly key: Uint8Array }
@@ -51,13 +52,13 @@ type Stage =
   | { readonly type: "timing" }
   | { readonly type: "locking"; readonly sequence: LockSequence; readonly untilMs: number }
   | { readonly type: "trying"; readonly id: number; readonly request: LockedReadRequest }
-  /** `result`: of a locked read. undefined: the statement has its snapshot, and goes on. */
+  /** `result` is the result of a locked read. undefined: the statement has its snapshot, and continues. */
   | { readonly type: "proving"; readonly call: RetriedRequest; readonly result: StatementResult | undefined }
-  /** The versions that `#passed` has noted are checked. */
+  /** Validating the keys in `#passed`. */
   | { readonly type: "passing"; readonly call: RetriedKeysRequest }
   | { readonly type: "reading"; readonly call: RetriedKeysRequest }
   | { readonly type: "scanning"; readonly scan: ScanCursor }
-  /** `id`: of the request. `piece`: the part of `range` that it asks for. */
+  /** `id` is the request id. `piece` is the requested part of `range`. */
   | { readonly type: "computing"; readonly id: number; readonly range: KeyRange; readonly piece: KeyRange };
 
 const NOTHING: readonly StatementEffect[] = [];
@@ -65,11 +66,13 @@ const NO_KEYS: readonly Uint8Array[] = [];
 const NOT_COMPUTED: StatementResult = { type: "computed", page: undefined };
 const DECLINED: StatementResult = { type: "declined" };
 const TOO_LARGE: StatementResult = { type: "refused", why: TOO_MANY_BYTES };
-/** Each grant carries the value of its key, so a statement with `bytesMax` requests only this many locks at once. */
+/**
+ * Each grant carries the value of its key, so a statement with `bytesMax` requests only this many locks concurrently.
+ */
 const LIMITED_LOCKS = 64;
-/** How much longer than its tablet the gateway waits for a lock: time for the answer to arrive. */
+/** The gateway waits this much longer for a lock than the tablet does, to let the response arrive. */
 const GRACE_MS = 1_000;
-/** A lock request that got no refusal for so long is in the tablet's queue. Shorter than `LOCK_ASK_MS` of `gateway.ts`. */
+/** A lock request that was not rejected for this long is in the tablet's queue. Below `LOCK_ASK_MS` of `gateway.ts`. */
 const QUEUED_MS = 4_000;
 
 export class StatementRun {
@@ -77,28 +80,28 @@ export class StatementRun {
   readonly #statement: Statement;
   readonly #state: TransactionState;
   #untilMs: number;
-  /** `isLatest`: what this statement alone reads at. */
+  /** With `isLatest`: the statement's own snapshot. */
   #latest: Timestamp | undefined;
   #restarts = 0;
   #stage: Stage = { type: "timing" };
   /** Values that tablets returned, by key name; undefined: the key does not exist. */
   #found = new Map<string, Uint8Array | undefined>();
   #foundBytes = 0;
-  /** Keys that tablets have left out of large answers. */
+  /** Keys that tablets omitted from large responses. */
   #unread = NO_KEYS;
-  /** What a locking scan found, while its rows are being locked. */
+  /** The rows of a locking scan, while they are being locked. */
   #rows: readonly Row[] = [];
   #isCut = false;
-  /** A lock showed a version that is newer than the snapshot. */
+  /** A grant reported a version newer than the snapshot. */
   #isOutdated = false;
-  /** Since when a tablet has refused lock requests again and again, and the last time that it did. */
+  /** Start and latest time of the current series of rejected lock requests. */
   #refusedFromMs = Number.NEGATIVE_INFINITY;
   #refusedAtMs = Number.NEGATIVE_INFINITY;
-  /** `lock-rows`: what happened to keys that are not simply locked, by key name. */
+  /** `lock-rows`: the states other than `locked`, by key name. */
   #rowStates: Map<string, RowLockState> | undefined;
   /** Above READ COMMITTED: keys under `key-share` that were written after the snapshot. */
   #passed: Uint8Array[] | undefined;
-  /** Of the transaction's locks, before this statement. */
+  /** The transaction's lock position before this statement. */
   readonly #lockPosition: number;
   /** M7: the key that exists, while the locks are checked. */
   #duplicate: { readonly key: Uint8Array; readonly check: LockCheck } | undefined;
@@ -115,14 +118,14 @@ export class StatementRun {
     return this.#latest ?? this.#state.snapshot;
   }
 
-  /** It has its own snapshots while its transaction keeps one. */
+  /** True if the statement takes its own snapshots while the transaction keeps a fixed one. */
   get #readsLatest(): boolean {
     const { options, snapshot } = this.#state;
     const isWanted = "isLatest" in this.#statement && this.#statement.isLatest === true;
     return isWanted && options.level !== "read-committed" && snapshot !== TIMESTAMP_ZERO;
   }
 
-  /** It may run again at a newer snapshot. */
+  /** True if the statement may restart at a newer snapshot. */
   get #mayRestart(): boolean {
     return this.#state.options.level === "read-committed" || this.#readsLatest;
   }
@@ -157,13 +160,13 @@ export class StatementRun {
     }
     if (state.options.level !== "read-committed" && state.snapshot !== TIMESTAMP_ZERO) return this.#timed(nowMs);
     if (at !== undefined && at <= state.newestSnapshot) {
-      state.snapshot = at; // all pages of a scan, and all calls of a statement of SQL, read at the same timestamp
+      state.snapshot = at; // all pages of a scan, and all calls of a SQL statement, read at the same timestamp
       return this.#timed(nowMs);
     }
     return this.#needsSnapshot() ? [{ type: "timestamp" }] : this.#timed(nowMs);
   }
 
-  /** READ COMMITTED needs none for a blind write, or for a write under a lock whose grant tells the value. */
+  /** READ COMMITTED needs no snapshot for a blind write, or for a write under a lock whose grant carries the value. */
   #needsSnapshot(): boolean {
     const statement = this.#statement;
     if (statement.type === "lock" || statement.type === "locked-read") return false;
@@ -182,13 +185,13 @@ export class StatementRun {
     return this.#prove(undefined) ?? this.#timed(nowMs);
   }
 
-  /** The statement's snapshot is known. */
+  /** Continues once the statement's snapshot is known. */
   #timed(nowMs: number): readonly StatementEffect[] {
     const check = this.#duplicate?.check;
     // The timestamp of a transaction's first call was taken before its waits for locks.
     if (check !== undefined) return this.#snapshot < check.newest ? [{ type: "timestamp" }] : this.#wasRead();
     const statement = this.#statement;
-    // After a restart it has its locks. New grants of `key-share` could show newer versions again and again.
+    // After a restart the locks are already held. New `key-share` grants could report newer versions indefinitely.
     if (this.#restarts > 0 && statement.type === "read") return this.#locked();
     switch (statement.type) {
       case "read":
@@ -243,7 +246,7 @@ export class StatementRun {
     return ifAbsent !== true || this.#state.buffer.get(key) !== undefined;
   }
 
-  /** How many writes of the transaction the statement sees; undefined: all. */
+  /** Number of the transaction's writes that the statement sees; undefined: all. */
   get #written(): number | undefined {
     return "written" in this.#statement ? this.#statement.written : undefined;
   }
@@ -274,7 +277,7 @@ export class StatementRun {
     const { options } = this.#state;
     const longestMs = ("waitMs" in this.#statement ? this.#statement.waitMs : undefined) ?? options.lockMs;
     const waitMs = this.#waitsApart ? longestMs : Math.max(0, Math.min(longestMs, this.#untilMs - nowMs));
-    // SKIP LOCKED does not wait for others, but for a new leader it does.
+    // SKIP LOCKED does not wait for other transactions, but does wait for a new leader.
     const graceMs = this.#waitsApart ? options.statementMs : GRACE_MS;
     this.#stage = { type: "locking", sequence, untilMs: nowMs + waitMs + graceMs };
     return sequence.startRound(waitMs);
@@ -286,9 +289,9 @@ export class StatementRun {
     const snapshot = this.#snapshot;
     const wasLost = locks.take(key, strength, answer);
     // Only READ COMMITTED may use the value that the grant carries (M6), and not under `key-share`: such a lock may be
-    // granted while another transaction's write of the key is being committed. The higher levels read the key at their snapshot, because only a read
-    // raises the timestamp cache. Without it a write could be placed below the snapshot once the lock is released (G4
-    // of `tablet-leader.ts`).
+    // granted while another transaction's write of the key is being committed. The higher levels read the key at their
+    // snapshot, because only a read raises the timestamp cache. Without it a write could be placed below the snapshot
+    // once the lock is released (G4 of `tablet-leader.ts`).
     const isKept = value === undefined || !this.#unlocksIfFound;
     if (strength !== "key-share" && usesLockedValues && isKept && this.#statement.type !== "lock-rows")
       this.#keep(key, value);
@@ -298,12 +301,12 @@ export class StatementRun {
       return;
     }
     if (isLater) (this.#rowStates ??= new Map()).set(keyName(key), "changed");
-    // READ COMMITTED does not start again for a lost lock: a newer snapshot does not undo the loss, and the commit
+    // READ COMMITTED does not restart for a lost lock: a newer snapshot does not undo the loss, and the commit
     // detects it.
     if (isLater || (wasLost && !this.#mayRestart)) this.#isOutdated = true;
   }
 
-  /** The statement has all locks that it needs. */
+  /** Continues once the statement holds all locks that it needs. */
   #locked(): readonly StatementEffect[] {
     const statement = this.#statement;
     assert(statement.type !== "compute", "a program locks nothing");
@@ -359,7 +362,7 @@ export class StatementRun {
     return call.send();
   }
 
-  /** One request, which is not repeated: the usual way knows what to do about each answer. */
+  /** Sends one request without retries. The general path handles every other response. */
   #try(statement: LockedRead): readonly StatementEffect[] {
     const request = this.#restarts++ < 2 ? lockedReadRequest(statement, this.#state) : undefined;
     if (request === undefined) return done(DECLINED);
@@ -390,7 +393,7 @@ export class StatementRun {
 
   #keep(key: Uint8Array, value: Uint8Array | undefined): void {
     const { type } = this.#statement;
-    if (type === "lock" || type === "scan") return; // their results have no use for it
+    if (type === "lock" || type === "scan") return; // their results do not use the value
     this.#found.set(keyName(key), value);
     this.#foundBytes += value?.length ?? 0;
   }
@@ -464,7 +467,7 @@ export class StatementRun {
     return scan.isDone ? done(this.#rowsAt([])) : sends;
   }
 
-  /** One request, which is never repeated: the scan that the caller falls back on knows what to do about each answer. */
+  /** Sends one request without retries. The caller falls back to a scan, which handles every other response. */
   #compute({ range, program, written }: Extract<Statement, { readonly type: "compute" }>): readonly StatementEffect[] {
     const { id: transaction, buffer, routing, ids, options } = this.#state;
     const piece = pieceOf(routing, range, false);
@@ -503,9 +506,7 @@ export class StatementRun {
     return this.#lock(each(this.#unlocked(keys, statement.lock), statement.lock), nowMs);
   }
 
-  /**
-   * Runs the statement again at a newer snapshot. It keeps the locks that it has, so the same rows cannot change again.
-   */
+  /** Restarts the statement at a newer snapshot. It keeps its locks, so the same rows cannot change again. */
   #restart(): readonly StatementEffect[] {
     if (++this.#restarts > this.#state.options.restartsMax) return fail({ type: "retry", why: "contention" });
     this.#found.clear();
@@ -516,7 +517,7 @@ export class StatementRun {
     return [{ type: "timestamp" }];
   }
 
-  /** The end of a read, or of a scan that locks. */
+  /** Completes a read or a locking scan. */
   #finish(): readonly StatementEffect[] {
     const statement = this.#statement;
     if (statement.type === "scan") return done(this.#rowsAt(this.#rows));
@@ -530,7 +531,7 @@ export class StatementRun {
     return [...this.#state.dropLocks(this.#lockPosition), ...(isFound ? end : done(DECLINED))];
   }
 
-  /** For the next calls of the same statement of SQL. */
+  /** Returns the snapshot and write position for later calls of the same SQL statement. */
   #seen(): { readonly at: Timestamp; readonly written?: number } {
     const at = this.#snapshot;
     const { buffer } = this.#state;
@@ -543,7 +544,7 @@ export class StatementRun {
     return this.#isCut ? { ...result, isCut: true } : result;
   }
 
-  // Answers and time
+  // Responses and timeouts
 
   answer(id: number, answer: TabletAnswer, nowMs: number): readonly StatementEffect[] {
     const stage = this.#stage;
@@ -623,7 +624,7 @@ export class StatementRun {
     return [unblocked, ...unlocks, ...(sequence.isDone ? this.#locked() : this.#lockRound(sequence, nowMs))];
   }
 
-  /** The tablet has not taken the request. It is sent again, unless this transaction is the reason. */
+  /** The tablet rejected the request. It is retried, unless this transaction's own locks are the cause. */
   #noLock(answer: TabletAnswer, nowMs: number): readonly StatementEffect[] {
     if (nowMs - this.#refusedAtMs >= QUEUED_MS) this.#refusedFromMs = nowMs;
     this.#refusedAtMs = nowMs;
@@ -658,14 +659,13 @@ export class StatementRun {
     }
   }
 
-  /** The client wants no result any more. */
+  /** Cancels the statement at the client's request. */
   cancel(): readonly StatementEffect[] {
     return fail({ type: "aborted", why: { type: "statement-timeout" } });
   }
 
   /**
-   * Withdraws lock requests without an answer. A lock may be granted already, with the answer still on its way, so it
-   * is released too.
+   * Cancels pending lock requests. A lock may already be granted, with the response in flight, so it is released too.
    */
   withdrawLocks(): readonly (SendEffect | Extract<StatementEffect, { readonly type: "unblocked" }>)[] {
     const keys = this.wantedLocks;

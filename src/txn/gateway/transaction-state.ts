@@ -1,5 +1,5 @@
 /**
- * What a transaction has done so far, kept at its gateway: its snapshot, buffered writes, row locks, and what the
+ * The state of a transaction, kept at its gateway: its snapshot, buffered writes, row locks, and what the
  * commit has to validate. Its statements (`statement-run.ts`) and its commit (`transaction.ts`) share it. M3, M4 and M6
  * are stated in `transaction.ts`.
  * Source  read and write sets: Kung & Robinson 1981, section 3; savepoints: Gray & Reuter 1993, section 4.9.
@@ -29,20 +29,20 @@ import { WriteBuffer } from "./write-buffer.ts";
 export interface StatementOptions extends Pace {
   readonly level: IsolationLevel;
   readonly readBefore?: ReadBefore;
-  /** Longest wait for a row lock. 0: NOWAIT. */
+  /** Timeout for a row lock. 0: NOWAIT. */
   readonly lockMs: number;
-  /** Longest statement. */
+  /** Statement timeout. */
   readonly statementMs: number;
   /**
-   * Time that a statement waits for locks does not count for `statementMs`: SQL waits for locks without a limit. Time in
-   * which no tablet takes its request does count.
+   * Lock waits do not count towards `statementMs`, because SQL waits for locks indefinitely. Time during which no
+   * tablet accepts the request does count.
    */
   readonly waitsApart?: boolean;
   readonly limits: StatementLimits;
   readonly pageRowsMax: number;
-  /** Ranges that are validated; when there are more, neighbours are joined. */
+  /** Maximum ranges in the read set. Beyond it, adjacent ranges are merged. */
   readonly readSpansMax: number;
-  /** How often READ COMMITTED runs a locking scan again at a newer snapshot. */
+  /** Maximum restarts of a locking scan at a newer snapshot, at READ COMMITTED. */
   readonly restartsMax: number;
 }
 
@@ -55,7 +55,7 @@ export interface Savepoint {
 const NO_KEYS: readonly Uint8Array[] = [];
 const NO_SENDS: readonly SendEffect[] = [];
 
-/** It can be kept as it is. */
+/** True if the write can be buffered without conversion. */
 const isPlain = (write: WriteStatement): write is Write =>
   write.strength !== undefined &&
   write.ifAbsent === undefined &&
@@ -78,16 +78,16 @@ export class TransactionState {
   #absent: Map<string, { readonly key: Uint8Array; readonly position: number; readonly isInsert: boolean }> | undefined;
   /** M10 of `lock-sequence.ts`: tablets hold these locks for the transaction, but it does not rely on them. */
   #spare: Map<string, SpareLock> | undefined;
-  /** Partial unlocks without an answer, by request id. */
+  /** Pending partial unlocks, by request id. */
   #unlocks: Map<number, SendEffect> | undefined;
   #lostUnlocks: SendEffect[] | undefined;
-  /** What statements read at. TIMESTAMP_ZERO: no statement needed a snapshot yet. */
+  /** The read timestamp of statements. TIMESTAMP_ZERO: no statement has needed a snapshot yet. */
   snapshot: Timestamp = TIMESTAMP_ZERO;
   /** The newest snapshot so far: the next page of a READ COMMITTED scan goes back to that of its first page. */
   newestSnapshot: Timestamp = TIMESTAMP_ZERO;
   /** U1 of `locked-read.ts`. */
   witness: GrantedLock | undefined;
-  /** U2: the leader that has granted the witness has answered a locked read, and has not proved since that it leads. */
+  /** U2: the leader that granted the witness has served a locked read, and has not proved its leadership since. */
   isUnproved = false;
   /** L7 of `tablet/lock-table.ts`. */
   lockEpoch: LockEpoch = 0;
@@ -112,7 +112,7 @@ export class TransactionState {
     if (this.options.level === "serializable" && this.snapshot !== TIMESTAMP_ZERO) this.#reads.add(range);
   }
 
-  /** As if the transaction had begun with this read. */
+  /** Records an earlier read as if the transaction had begun with it. */
   readBefore({ at, keys }: ReadBefore): void {
     this.snapshot = at;
     for (const key of keys) this.noteRead(singleKeyRange(key));
@@ -133,7 +133,7 @@ export class TransactionState {
    */
   #noteAbsent(key: Uint8Array, position: number, isInsert: boolean): void {
     const name = keyName(key);
-    const isGuarded = this.locks.covers(key, "share"); // `key-share` lets an insert pass
+    const isGuarded = this.locks.covers(key, "share"); // `key-share` does not block an insert
     if (this.buffer.get(key) !== undefined || isGuarded || this.#absent?.has(name) === true) return;
     this.#absent ??= new Map();
     this.#absent.set(name, { key, position, isInsert });
@@ -207,8 +207,8 @@ export class TransactionState {
   }
 
   /**
-   * A partial unlock that is lost leaves a lock until the transaction ends, and that can close a cycle. So it is sent
-   * again at the next tick; its epoch makes that safe (L7 of `tablet/lock-table.ts`). False: `id` is another request.
+   * A partial unlock that is lost leaves a lock until the transaction ends, and that can close a cycle. So it is
+   * retried at the next tick; its epoch makes that safe (L7 of `tablet/lock-table.ts`). False: `id` is another request.
    */
   unlockAnswered(id: number, { type }: TabletAnswer): boolean {
     const send = this.#unlocks?.get(id);
@@ -224,7 +224,9 @@ export class TransactionState {
     return sends;
   }
 
-  /** At the end of the transaction. `wanted`: keys whose locks may have been granted without an answer so far. */
+  /**
+   * Called when the transaction ends. `wanted`: keys whose locks may have been granted with the response still pending.
+   */
   releaseLocks(wanted: readonly Uint8Array[]): readonly SendEffect[] {
     const others = wanted.concat(this.#takeSpare()).filter((key) => !this.locks.has(key));
     return this.#unlock(others.concat(this.locks.keys), {});

@@ -2,7 +2,7 @@
  * A transaction at its gateway, from its first statement to its end, as a state machine. It does one thing at a time.
  * Owns    whether the transaction is open, failed, committing or ended; savepoints; heartbeats for its locks.
  * Leaves  a statement to `statement-run.ts`, what has been read, written and locked to `transaction-state.ts`, the
- *         commit to `coordinator.ts`, deadlocks to `deadlock.ts`, and running the transaction again to the client.
+ *         commit to `coordinator.ts`, deadlocks to `deadlock.ts`, and retrying the transaction to the client.
  * Source  Berenson et al. 1995 (isolation levels; snapshot isolation: the first to commit wins); PostgreSQL's
  *         documentation, chapter 13 (what each level shows).
  *
@@ -14,20 +14,23 @@
  * M4. SERIALIZABLE validates every key and range that a statement read, including what was rolled back to a savepoint.
  * M5. Until the commit, writes stay at the gateway: tablets only get reads and lock requests. So a transaction that
  *     fails before its commit has changed nothing.
- * M6. READ COMMITTED returns a value that came with a lock only if the transaction keeps that lock until its end. A leader
- *     that was deposed, and does not know it yet, still grants locks and shows old values; the commit finds that out by
- *     the lock. Under a savepoint the lock may be released before, so the statement reads the value, which needs a proof
- *     of leadership.
- * M7. READ COMMITTED says that a key exists, which it has locked for an insert, only after it has read all keys that were
- *     locked since the last savepoint, and none has changed. In SQL that answer is an error, so no commit checks these locks.
- * M8. READ COMMITTED is never told to run again because of other transactions, if it locks the keys that it writes, waits
+ * M6. READ COMMITTED returns a value that came with a lock only if the transaction keeps that lock until its end. A
+ *     leader that was deposed, and does not know it yet, still grants locks and returns stale values; the commit
+ *     detects that when it checks the lock. Under a savepoint the lock may be released before, so the statement reads
+ *     the value, which needs a proof of leadership.
+ * M7. READ COMMITTED reports that a key locked for an insert exists only after it has read all keys that were
+ *     locked since the last savepoint, and none has changed. In SQL that result is an error, so no commit checks these
+ *     locks.
+ * M8. READ COMMITTED never has to retry because of other transactions, if it locks the keys that it writes, waits
  *     for locks without a limit, and loses none of them. That is how SQL uses it.
  *
- * Without M7: an upsert of T1 locks the primary key 1, which is absent. The lock is lost with its leader, and T2 inserts
- * the row. T1 goes on to insert, finds T2's entry in another unique index, and reports a duplicate instead of running again.
+ * Without M7: an upsert of T1 locks the primary key 1, which is absent. The lock is lost with its leader, and T2
+ * inserts the row. T1 proceeds with the insert, finds T2's entry in another unique index, and reports a duplicate
+ * instead of retrying.
  *
- * Why M4 includes what was rolled back: T1 sets a savepoint, reads a=1, and rolls back to the savepoint. The program
- * still knows that a was 1, and writes b because of it. If T2 changes a before T1 commits, T1 has to run again.
+ * Why M4 includes what was rolled back: T1 sets a savepoint, reads a=1, and rolls back to the savepoint. The
+ * application still knows that a was 1, and writes b because of it. If T2 changes a before T1 commits, T1 must be
+ * retried.
  */
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -81,7 +84,7 @@ export type TransactionEvent =
    * still cleans up.
    */
   | { readonly type: "give-up"; readonly nowMs: number }
-  /** What a `timestamp` effect wanted: taken from the oracle after the effect. */
+  /** Result of a `timestamp` effect, taken from the oracle after the effect was emitted. */
   | { readonly type: "timestamp"; readonly at: Timestamp; readonly nowMs: number }
   | { readonly type: "answer"; readonly id: number; readonly answer: TabletAnswer; readonly nowMs: number }
   | { readonly type: "deadlock"; readonly cycle: readonly TransactionId[] }
@@ -96,7 +99,7 @@ export type TransactionEffect =
 type Phase =
   | { readonly type: "open" }
   | { readonly type: "running"; readonly run: StatementRun }
-  /** Only rolling back to a savepoint helps. */
+  /** Only a rollback to a savepoint can recover the transaction. */
   | { readonly type: "failed"; readonly outcome: TransactionOutcome }
   | { readonly type: "committing"; readonly coordinator: Coordinator }
   | { readonly type: "ended"; readonly outcome: TransactionOutcome };
@@ -111,7 +114,7 @@ export class Transaction {
   #phase: Phase = OPEN;
   /** Set by the first tick. A lock request counts as a heartbeat, so a short transaction sends none. */
   #heartbeatAtMs: number | undefined;
-  /** Statements whose results the client has. */
+  /** Number of statements whose results the client has received. */
   #answered = 0;
   #outcome: TransactionOutcome | undefined;
 
@@ -122,7 +125,7 @@ export class Transaction {
     if (options.readBefore !== undefined) this.#state.readBefore(options.readBefore);
   }
 
-  /** The client has no result yet, so the transaction can run again without the client noticing. */
+  /** True if the client has no result yet, so the transaction can be retried transparently. */
   get isUnseen(): boolean {
     return this.#answered === 0;
   }
@@ -131,19 +134,19 @@ export class Transaction {
     return this.#phase.type === "ended";
   }
 
-  /** For people who ask what the transaction is doing. */
+  /** The current phase, for diagnostics. */
   get phase(): string {
     const phase = this.#phase;
     if (phase.type === "running") return phase.run.stage;
     return phase.type === "committing" ? phase.coordinator.phase : phase.type;
   }
 
-  /** What it would write if it committed now, in the order of keys. */
+  /** Returns the writes that a commit would apply now, in key order. */
   written(): readonly Write[] {
     return this.#state.buffer.writes();
   }
 
-  /** READ COMMITTED: its client has read at this timestamp, so a statement may go on there. */
+  /** READ COMMITTED: records that the client has read at this timestamp, so a statement may continue at it. */
   hasRead(at: Timestamp): void {
     if (at > this.#state.newestSnapshot) this.#state.newestSnapshot = at;
   }
@@ -179,12 +182,12 @@ export class Transaction {
       this.#state.abandonLocks(Math.max(position, saved));
   }
 
-  /** Forgets the savepoint and all later ones. What was done since stays. */
+  /** Releases the savepoint and all later ones. Changes made since are kept. */
   release(savepoint: Savepoint): void {
     this.#state.savepoints.length = this.#placeOf(savepoint);
   }
 
-  /** Undoes what was done since, and releases the locks that were taken since. The savepoint stays. */
+  /** Undoes the changes and releases the locks since the savepoint. The savepoint remains valid. */
   rollBackTo(savepoint: Savepoint): readonly TransactionEffect[] {
     const { type } = this.#phase;
     assert(type === "open" || type === "failed", "rolling back to a savepoint is done between statements", { type });
@@ -283,7 +286,7 @@ export class Transaction {
     return phase.type === "running" ? [...sends, ...this.#ran(phase.run, phase.run.tick(nowMs))] : sends;
   }
 
-  /** Without heartbeats a tablet takes the gateway for dead and releases the transaction's locks. */
+  /** Without heartbeats a tablet considers the gateway dead and releases the transaction's locks. */
   #sendHeartbeats(nowMs: number): readonly TransactionEffect[] {
     this.#heartbeatAtMs = nowMs + this.#options.heartbeatMs;
     const phase = this.#phase;
@@ -297,7 +300,7 @@ export class Transaction {
     });
   }
 
-  // Ends
+  // Commit and rollback
 
   #commit(nowMs: number): readonly TransactionEffect[] {
     const phase = this.#phase;

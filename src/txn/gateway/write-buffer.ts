@@ -1,9 +1,10 @@
 /**
- * What a transaction has written so far. The writes stay at its gateway until the commit, so nobody else sees them.
+ * A transaction's buffered writes. They stay at its gateway until the commit, so no other transaction sees them.
  * Source  savepoints as positions in a log of writes: Gray & Reuter 1993, section 4.9.
  *
  * B1. After rolling back to a position, the buffer is what it was when the position was taken.
- * B2. Who reads at a position sees the buffer as it was then, whatever was written later: a cursor of SQL must not meet rows that it has sent ahead.
+ * B2. A read at a position sees the buffer as it was then, whatever was written later: a SQL cursor must not revisit
+ *     rows that it has moved ahead of itself.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
@@ -19,8 +20,8 @@ interface Entry extends Write {
 
 export class WriteBuffer {
   /**
-   * All writes, as long as each key is above the one before: then they are the sorted list themselves. A load writes a thousand keys like that, and nobody
-   * looks for one of them. undefined: the fields below have them.
+   * All writes, as long as keys arrive in ascending order and so are already sorted. A bulk load writes a thousand keys
+   * that way and looks up none of them. undefined: the fields below hold the writes.
    */
   #rising: Write[] | undefined = [];
   readonly #log: Entry[] = [];
@@ -69,7 +70,7 @@ export class WriteBuffer {
     if (before < 0) this.#sorted = undefined;
   }
 
-  /** `position`: as the buffer was then. */
+  /** With `position`, reads the buffer as of that position. */
   get(key: Uint8Array, position: number = this.position): Write | undefined {
     const rising = this.#rising;
     if (rising !== undefined) {
@@ -111,7 +112,7 @@ export class WriteBuffer {
     return writes;
   }
 
-  /** `position`: as the buffer was then. */
+  /** With `position`, reads the buffer as of that position. */
   within(range: KeyRange, position: number = this.position): readonly Write[] {
     const rising = this.#rising;
     if (rising !== undefined) {
@@ -149,7 +150,7 @@ export class WriteBuffer {
   }
 
   #names(): readonly string[] {
-    this.#sorted ??= [...this.#last.keys()].sort(); // by code units, as the bytes
+    this.#sorted ??= [...this.#last.keys()].sort(); // by code units, which matches byte order
     return this.#sorted;
   }
 }

@@ -1,9 +1,9 @@
 /**
  * Drives the `RecoveryQueue` of a node, which all tablets of the node share.
- * Owns    its requests to tablets and their answers; its timer, which runs only while a recovery does; callers that
+ * Owns    its requests to tablets and their responses; its timer, which runs only while a recovery does; callers that
  *         wait for a transaction's end.
  * Leaves  which transactions to suspect to `stuck-transactions.ts`, and their outcome to `recovery.ts`.
- * Source  Gray & Lamport 2006, section 4 (anyone may begin a recovery, and several may run at once).
+ * Source  Gray & Lamport 2006, section 4 (any process may begin a recovery, and several may run concurrently).
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
@@ -31,7 +31,7 @@ interface Waiter {
 }
 
 const TICK_MS = 50;
-/** Timeout of one request. It is repeated until there is an answer. */
+/** Timeout of one request. The request is retried until it gets a response. */
 const TIMEOUT_MS = 1_000;
 
 export class RecoveryDriver {
@@ -64,8 +64,8 @@ export class RecoveryDriver {
   }
 
   /**
-   * Like `suspect`, for a caller that waits for the end. Returns the decision; undefined: it is forgotten. While the
-   * gateway is alive, this does not end. Fails with CLOSED.
+   * Like `suspect`, but waits for the end. Returns the decision, or undefined if the record was garbage-collected. Does
+   * not resolve while the gateway is alive. Fails with CLOSED.
    */
   settle(suspicion: Suspicion): Promise<Decision | undefined> {
     return new Promise((resolve, reject) => {

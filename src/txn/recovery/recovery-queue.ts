@@ -1,9 +1,9 @@
 /**
  * The transactions that one node suspects to be abandoned, and their recoveries, for all tablets that the node leads.
- * Owns    which recoveries run; finding old intents that nobody waits for (`IntentSweeper`).
+ * Owns    which recoveries run; finding old intents that no request waits for (`IntentSweeper`).
  * Leaves  each recovery to `recovery.ts`. Requests that wait for an intent, and the scan of `stuck-transactions.ts`,
  *         report transactions here.
- * Source  Gray & Lamport 2006, section 4 (anyone may begin a recovery, and several may run at once).
+ * Source  Gray & Lamport 2006, section 4 (any process may begin a recovery, and several may run concurrently).
  *
  * O1. One recovery per transaction at a time, and at most `recoveriesMax` in all. The others wait, first come first
  *     served.
@@ -20,8 +20,8 @@ export interface RecoveryQueueOptions extends Pace {
   readonly silentMs: number;
   readonly recoveriesMax: number;
   /**
-   * Transactions that wait for a recovery. Further ones are dropped, because a request that waits for one will report
-   * it again.
+   * Maximum transactions queued for recovery. Further ones are dropped, because a request that waits for one will
+   * report it again.
    */
   readonly suspectsMax: number;
 }
@@ -41,7 +41,7 @@ export type RecoveryQueueEvent =
 
 export type RecoveryQueueEffect =
   | SendEffect
-  /** For metrics and for people. `decision` undefined: it is forgotten. */
+  /** For metrics and diagnostics. `decision` is undefined if the record was garbage-collected. */
   | {
       readonly type: "recovered";
       readonly transaction: TransactionId;
@@ -153,7 +153,7 @@ export interface IntentSeen {
   readonly key: Uint8Array;
 }
 
-/** Finds intents that stay in a tablet. A transaction that is there for longer than `oldMs` is reported. */
+/** Finds long-lived intents in a tablet. Reports each transaction whose intents remain for longer than `oldMs`. */
 export class IntentSweeper {
   readonly #oldMs: number;
   #sinceMs = new Map<TransactionId, number>();
@@ -163,7 +163,7 @@ export class IntentSweeper {
     this.#oldMs = oldMs;
   }
 
-  /** Takes all intents of the tablet at this time. */
+  /** `intents` must be all current intents of the tablet. */
   sweep(intents: Iterable<IntentSeen>, nowMs: number): readonly Suspicion[] {
     const since = new Map<TransactionId, number>();
     const found = new Map<TransactionId, { readonly anchor: Uint8Array; readonly keys: Uint8Array[] }>();

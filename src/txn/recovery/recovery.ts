@@ -1,10 +1,10 @@
 /**
- * Ends a transaction whose gateway is silent: finds out from the logs how it ends, makes that durable, and resolves its
- * intents.
- * Owns    one recovery of one transaction. Several may run at the same time, on different nodes, and beside the gateway
- *         itself.
+ * Ends a transaction whose gateway is silent: determines its outcome from the logs, makes that durable, and resolves
+ * its intents.
+ * Owns    one recovery of one transaction. Several may run concurrently, on different nodes, and concurrently with the
+ *         gateway itself.
  * Leaves  when to begin, and how many at a time, to `recovery-queue.ts`.
- * Source  Gray & Lamport 2006, section 4 (anyone may finish what the leader began). The rules are explained in
+ * Source  Gray & Lamport 2006, section 4 (any process may finish what the leader began). The rules are explained in
  *         docs/internals/two-phase-commit.md.
  *
  * R1. Clocks decide only when recovery begins. The outcome is a decision in the log of the transaction's anchor.
@@ -13,13 +13,13 @@
  *     1 was not prepared" could abort attempt 2, which a gateway that woke up has reported as committed.
  * R4. Intents are resolved only after the decision is durable.
  *
- * Example, staged form: a reader meets an intent on m, which names a as its anchor, and the gateway has been silent for
- * a second.
+ * Example, staged form: a reader encounters an intent on m, which names a as its anchor, and the gateway has been
+ * silent for a second.
  *
  *   inquire  at a: STAGING, attempt 1 at 100, keys a and m. (Without a record: write ABORTED at a, remove the intent.)
- *   forbid   at a and at m: is this attempt prepared at 100? A tablet where it is not refuses it from now on.
+ *   forbid   at a and at m: is this attempt prepared at 100? A tablet where it is not rejects it from now on.
  *   decide   at a: all prepared, so COMMITTED at 100; otherwise ABORTED. Only if the record is still that of attempt 1.
- *   resolve  at a and at m: the intents become values, or go. The reader continues.
+ *   resolve  at a and at m: the intents become values, or are removed. The reader continues.
  */
 import { assert } from "../../base/assert.ts";
 import {
@@ -41,7 +41,10 @@ export interface Suspicion {
 }
 
 export interface RecoveryOptions extends Pace {
-  /** Recovery begins when the anchor's leader has heard nothing from the gateway for this long. 0: the gateway itself recovers. */
+  /**
+   * Recovery begins when the anchor's leader has received nothing from the gateway for this long. 0: the gateway itself
+   * recovers.
+   */
   readonly silentMs: number;
 }
 
@@ -52,7 +55,7 @@ export type RecoveryEvent =
 
 export type RecoveryEffect =
   | SendEffect
-  /** The decision that stands, durable. Its intents are resolved next. */
+  /** The final, durable decision. The intents are resolved next. */
   | { readonly type: "decided"; readonly decision: Decision }
   /** `forgotten`: the transaction is so old that its record is gone, and it has no intents any more. */
   | { readonly type: "ended"; readonly how: "resolved" | "forgotten" };
@@ -92,7 +95,7 @@ export class Recovery {
     this.#ids = ids;
   }
 
-  /** For people who ask what a stuck transaction waits for. */
+  /** The current phase, for diagnosing stuck transactions. */
   get phase(): Phase["type"] {
     return this.#phase.type;
   }

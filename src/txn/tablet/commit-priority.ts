@@ -13,7 +13,7 @@ import type { TabletRequest, TransactionId } from "../tablet-protocol.ts";
 
 export const OVERTAKEN_MAX = 4;
 export const PRIORITY_MS = 500;
-/** Transactions whose count is remembered. */
+/** Maximum number of transactions whose count is tracked. */
 const COUNTS_MAX = 1_024;
 
 type CommitRequest = Extract<TabletRequest, { readonly type: "one-phase-commit" | "prepare" | "stage" }>;
@@ -28,7 +28,7 @@ export class CommitPriority {
   }
 
   overtaken({ type, transaction, work }: CommitRequest): void {
-    // If such a transaction gave up, no message would tell this tablet.
+    // If such a transaction gave up, no message would notify this tablet.
     if (type === "one-phase-commit" && work.locks.length === 0) return;
     const count = (this.#counts.get(transaction) ?? 0) + 1;
     if (count === 1 && this.#counts.size >= COUNTS_MAX) this.#counts.clear();

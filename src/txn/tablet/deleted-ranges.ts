@@ -1,14 +1,16 @@
 /**
- * Scans at a tablet's leader, and the ranges in which it has found only deleted rows. A queue is read where its rows have just been deleted, and these
- * stay until garbage collection: without this, taking a job would pass all jobs of the last minutes.
+ * Scans at a tablet's leader, with a cache of ranges that contain only deleted rows. A queue is read where its rows
+ * have just been deleted, and these remain until garbage collection. Without the cache, dequeuing a job would skip over
+ * all jobs of the last minutes.
  * Owns    those ranges. They are lost with the leader, and the next scans find them again.
- * Source  PostgreSQL marks dead entries of an index for the same reason: its documentation, section 67.4.2 (bottom-up index deletion, and simple deletion).
+ * Source  PostgreSQL marks dead entries of an index for the same reason: its documentation, section 67.4.2 (bottom-up
+ *         index deletion, and simple deletion).
  *
- * G8. A read at or after `since` finds no value in such a range. When it was found it had no later version, no intent and no write in flight; and every
- *     write that the leader proposes afterwards cuts its key out first.
+ * G8. A read at or after `since` finds no value in such a range. When it was found it had no later version, no intent
+ *     and no write in flight; and every write that the leader proposes afterwards first removes its key from the range.
  *
- * Example: a and c are deleted, and a scan at 20 notes [a, c]. A commit at 19 has written b, but its entry is not applied yet. If the range were kept,
- * no later scan would see b. So a write in flight prevents the note.
+ * Example: a and c are deleted, and a scan at 20 finds the range [a, c]. A commit at 19 has written b, but its entry is
+ * not applied yet. If the range were cached, no later scan would see b. So a write in flight prevents caching.
  */
 import { compareBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
@@ -18,7 +20,7 @@ import { firstNotBelow } from "../sorted-keys.ts";
 import type { TxnLimits } from "../txn-limits.ts";
 import type { WriteConflicts } from "./write-conflicts.ts";
 
-/** From `key` to before `to`. `since`: its newest deletion. */
+/** The range [`key`, `to`). `since` is the timestamp of its newest deletion. */
 interface Deleted {
   readonly key: Uint8Array;
   readonly to: Uint8Array;
@@ -31,7 +33,7 @@ export class DeletedRanges {
   readonly #state: TabletState;
   readonly #conflicts: WriteConflicts;
   readonly #limits: TxnLimits;
-  /** In the order of keys. They do not touch each other. */
+  /** In key order. No two ranges overlap or touch. */
   #ranges: readonly Deleted[] = [];
 
   constructor(state: TabletState, conflicts: WriteConflicts, limits: TxnLimits) {
@@ -40,7 +42,9 @@ export class DeletedRanges {
     this.#limits = limits;
   }
 
-  /** As the state's scan `withDeleted`, without deleted keys that are known. It has to end in the step in which it begins. */
+  /**
+   * Like the state's scan with `withDeleted`, but skips the cached deleted ranges. Must be consumed within one step.
+   */
   *scan(range: KeyRange, at: Timestamp, reverse: boolean): Iterable<Entry> {
     if (reverse) {
       yield* this.#state.scan(range, { at, reverse, withDeleted: true });
@@ -71,12 +75,15 @@ export class DeletedRanges {
     this.#keep(this.#ranges.toSpliced(at, 1, ...parts));
   }
 
-  /** Other leaders may write keys of this tablet from now on, or have done so. */
+  /** Clears the cache, because other leaders may write keys of this tablet from now on, or have done so. */
   forget(): void {
     this.#ranges = [];
   }
 
-  /** `isBehindKnown`, `isBeforeKnown`: a known range ends where the part begins, or begins where it ends. What is found there joins it. */
+  /**
+   * `isBehindKnown`, `isBeforeKnown`: a cached range ends where the part begins, or begins where it ends. Adjacent
+   * deletions extend that range.
+   */
   *#scanPart(part: KeyRange, at: Timestamp, isBehindKnown: boolean, isBeforeKnown: boolean): Iterable<Entry> {
     if (isEmptyRange(part)) return;
     const { deletedKeysMin, deletedAgeMicros } = this.#limits;
@@ -92,7 +99,7 @@ export class DeletedRanges {
     try {
       for (const entry of this.#state.scan(part, { at, withDeleted: true })) {
         const [key, { timestamp, value }] = entry;
-        // With a young deletion the whole range would be of no use to scans whose snapshots are a moment older.
+        // A recent deletion would make the whole range unusable for scans with slightly older snapshots.
         if (value === undefined && timestamp !== TIMESTAMP_ZERO && timestamp + deletedAgeMicros <= at) {
           from ??= key;
           last = key;
@@ -109,7 +116,7 @@ export class DeletedRanges {
     }
   }
 
-  /** G8. The scan at `at` has found no value there. */
+  /** G8. Caches a range in which the scan at `at` found no value. */
   #note(found: Deleted, at: Timestamp): void {
     const range = { from: found.key, to: found.to };
     if (this.#conflicts.within(range, TIMESTAMP_MAX, undefined).length > 0) return;
@@ -125,7 +132,7 @@ export class DeletedRanges {
     this.#keep(others.toSpliced(firstNotBelow(others, key), 0, { key, to, since }));
   }
 
-  /** If they are too many, the one goes that has not grown for the longest time. */
+  /** Stores the ranges. Over the limit, evicts the one that has not grown for the longest time. */
   #keep(ranges: readonly Deleted[]): void {
     const isOver = ranges.length > this.#limits.deletedRangesMax;
     const oldest = isOver ? ranges.reduce((a, b) => (b.since < a.since ? b : a)) : undefined;

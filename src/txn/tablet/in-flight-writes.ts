@@ -22,12 +22,12 @@ export interface InFlightWrite {
 }
 
 export interface InFlightEntry {
-  /** Its number among all proposals of this leader. */
+  /** Sequence number among all proposals of this leader. */
   readonly sequence: number;
   readonly transaction: TransactionId;
   readonly type: "one-phase-commit" | "prepare";
   readonly at: Timestamp;
-  /** In the order of their keys. */
+  /** In key order. */
   readonly writes: readonly InFlightWrite[];
 }
 

@@ -1,21 +1,21 @@
 /**
- * Who waits at a tablet's leader for a change of some keys. Lost with the leader: whoever waits asks the next one.
+ * Key watches at a tablet's leader. They are lost with the leader, and the watchers retry at the next one.
  * Source  one-time watches: Hunt et al. 2010 (ZooKeeper), section 2.1.
  *
- * Y1. A commit of a key after `after` is told to whoever waits for it, or the wait fails. It is never passed over.
- * Y2. A watcher has one wait at a tablet: its next one ends the last one. So calls that nobody needs any more do not pile up.
+ * Y1. A commit of a key after `after` is reported to its watchers, or the wait fails. It is never skipped.
+ * Y2. A watcher has one wait at a tablet: a new wait ends the previous one. So obsolete calls do not accumulate.
  *
- * While nobody waits, a commit costs one comparison with zero.
+ * Without watchers, a commit costs one comparison with zero.
  *
- * Y1: a prepared write counts as a change. It may be aborted, so the news is a hint to read, and whoever reads waits for the end of the
- * transaction. For example a run ends with writes in two tablets:
- *     tablet   state = completed, prepared at 90     → news for whoever watches `state`
+ * Y1: a prepared write counts as a change. It may be aborted, so the notification is only a hint to read, and the
+ * reader waits for the end of the transaction. For example a run ends with writes in two tablets:
+ *     tablet   state = completed, prepared at 90     → notifies the watchers of `state`
  *     reader   takes the snapshot 95, finds the write at 90 without a decision, waits, and reads "completed"
- * If only decisions were news, the tablet would have to find the keys of each decided transaction.
+ * If only decisions were reported, the tablet would have to find the keys of each decided transaction.
  */
 import { assert } from "../../base/assert.ts";
 
-/** A wait ends after this time without news, and the watcher waits anew. */
+/** A wait times out after this long without a change, and the watcher renews it. */
 export const WATCH_MS = 5_000;
 
 interface Watch {
@@ -25,18 +25,18 @@ interface Watch {
 }
 
 export class KeyWatches {
-  /** By the id of the request. The oldest first, so also in the order in which they end. */
+  /** By request id, oldest first, which is also the order of expiry. */
   readonly #watches = new Map<number, Watch>();
   readonly #byWatcher = new Map<number, number>();
   readonly #byName = new Map<string, Set<number>>();
   #keys = 0;
 
-  /** Keys that are waited for, counted for each watcher. */
+  /** Number of watched keys, counted per watcher. */
   get size(): number {
     return this.#keys;
   }
 
-  /** Y2. Returns the request of the same watcher that ends with this one. */
+  /** Y2. Returns the id of the watcher's previous request, which this one replaces. */
   add(id: number, watcher: number, names: readonly string[], nowMs: number): number | undefined {
     assert(!this.#watches.has(id), "a request waits once", { id });
     const last = this.#byWatcher.get(watcher);
@@ -52,7 +52,7 @@ export class KeyWatches {
     return last;
   }
 
-  /** Y1. Ends the waits for these keys, and returns what to tell each of them. */
+  /** Y1. Ends the waits for these keys, and returns the changed keys for each request. */
   changed(names: Iterable<string>): ReadonlyMap<number, readonly string[]> {
     const news = new Map<number, string[]>();
     for (const name of names) {
@@ -66,7 +66,7 @@ export class KeyWatches {
     return news;
   }
 
-  /** Ends the waits whose time is over, and returns their requests. */
+  /** Ends the expired waits, and returns their request ids. */
   expired(nowMs: number): readonly number[] {
     const ids: number[] = [];
     for (const [id, { untilMs }] of this.#watches) {

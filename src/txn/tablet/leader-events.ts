@@ -1,20 +1,20 @@
 /**
- * What goes into the leader of a tablet (`tablet-leader.ts`), and what comes out. Types only.
- * Source  Bernstein & Goodman 1981, section 4 (the scheduler of a data manager: requests in, answers and log entries
+ * The events and effects of a tablet's leader (`tablet-leader.ts`). Types only.
+ * Source  Bernstein & Goodman 1981, section 4 (the scheduler of a data manager: requests in, responses and log entries
  *         out).
  *
- * The leader does nothing by itself. Its driver (`tablet-server.ts` around a real group, `testing/` around simulated
- * logs) has these duties:
+ * The leader is a passive state machine. Its driver (`tablet-server.ts` around a real group, `testing/` around
+ * simulated logs) has these duties:
  *
  * - One leader for each term in which this replica leads. It is created once the replica has applied an entry of that
  *   term, with a timestamp that is taken from the oracle after that (G1). The old leader gets `stop`.
- * - Before a `read`, `scan`, `compute`, `validate` or `watch`: prove that this replica still leads. The proof begins after the request
- *   came, and the request is evaluated in the turn in which the proof succeeds.
- * - `propose` commands at once and in their order, through one handle of the group. Their ends go to the leader that
+ * - Before a `read`, `scan`, `compute`, `validate` or `watch`: prove that this replica still leads. The proof begins
+ *   after the request arrived, and the request is evaluated in the event-loop iteration in which the proof succeeds.
+ * - `propose` commands immediately and in order, through one handle of the group. Their outcomes go to the leader that
  *   proposed them, stopped or not.
  * - Report applied entries as `applied`, before the `proposed` of the same entry. Entries that were evaluated in
- *   another term are left out: the leader would take one for the end of its own entry of the same transaction.
- * - While `status().abandoned` is not 0, send a `resolve` without keys now and then. Once it is applied, every earlier
+ *   another term are omitted: the leader would mistake one for the outcome of its own entry of the same transaction.
+ * - While `status().abandoned` is not 0, send a `resolve` without keys periodically. Once it is applied, every earlier
  *   entry of unknown outcome is settled.
  * - Hand transactions that block a request and have an `anchor` to recovery, and the edges of `lockWaits` to deadlock
  *   detection.
@@ -24,17 +24,17 @@ import type { TabletCommand, TabletResult } from "./tablet-command.ts";
 import type { Blocker } from "./write-conflicts.ts";
 
 export type LeaderEvent =
-  /** `id`: chosen by the driver, rising. */
+  /** `id`: chosen by the driver, increasing. */
   | { readonly type: "request"; readonly id: number; readonly request: TabletRequest; readonly nowMs: number }
   /** This replica has applied an entry. */
   | { readonly type: "applied"; readonly command: TabletCommand; readonly result: TabletResult }
   /** How a proposal of this leader ended. `committed` comes after `applied`. */
   | { readonly type: "proposed"; readonly id: number; readonly outcome: ProposalOutcome; readonly nowMs: number }
-  /** For lock timeouts, and the ends of watches. */
+  /** Drives lock timeouts and watch expiry. */
   | { readonly type: "tick"; readonly nowMs: number }
-  /** The answer to this request is no longer needed. */
+  /** The response to this request is no longer needed. */
   | { readonly type: "cancel"; readonly id: number }
-  /** The transaction is aborted to end a deadlock: its waiting lock requests are refused. */
+  /** The transaction is a deadlock victim: its waiting lock requests are rejected. */
   | { readonly type: "deadlock"; readonly transaction: TransactionId }
   /** A gateway's process is gone: its transactions lose their locks, but not what they have prepared. */
   | { readonly type: "gateway-gone"; readonly process: number }
@@ -48,7 +48,7 @@ export type ProposalOutcome =
 
 export type LeaderEffect =
   | { readonly type: "answer"; readonly id: number; readonly answer: TabletAnswer }
-  /** Propose the command to the group, at once and in this order. */
+  /** Propose the command to the group, immediately and in this order. */
   | {
       readonly type: "propose";
       readonly id: number;

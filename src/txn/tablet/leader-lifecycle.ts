@@ -1,22 +1,22 @@
 /**
  * Creates and stops the `TabletLeader` of one replica, as the replica gains and loses the leadership of its group.
- * Owns    when there is a leader in memory.
- * Leaves  what it answers and proposes to `tablet-server.ts`.
+ * Owns    the lifetime of the in-memory leader.
+ * Leaves  its responses and proposals to `tablet-server.ts`.
  * Source  Ongaro & Ousterhout 2014, section 8 (a leader knows all committed entries once an entry of its own term is
  *         committed); Bernstein & Goodman 1981, section 4 (read timestamps).
  *
  * E1. A leader is created when this replica has applied every entry that another leader evaluated, with a low-water
- *     mark that was taken from the oracle after no other leader could serve any more. So the mark is above everything
- *     that they have read out (trap 5 in docs/internals/two-phase-commit.md).
+ *     mark that was taken from the oracle after no other leader could serve any more. So the mark is above every read
+ *     that they served (trap 5 in docs/internals/two-phase-commit.md).
  * E2. A leader belongs to one term. If it is stopped and replaced within the term, nothing of it is in progress.
  *
  * The leader is created as soon as the replica leads, so a request after an election does not wait for the oracle too.
  * It is stopped when there was no request for a long time, and the next request creates another one. So a thousand
  * unused tablets have no leaders in memory.
  *
- * Example for E1: n1 leads in term 3 and reads out a at timestamp 100. n2 is elected in term 4. It takes its mark after
- * that: 105. A write of a at 90 reaches n2, which knows nothing of the read, but treats a as read up to 105, and
- * answers `later`.
+ * Example for E1: n1 leads in term 3 and serves a read of a at timestamp 100. n2 is elected in term 4. It takes its
+ * mark after that: 105. A write of a at 90 reaches n2, which knows nothing of the read, but treats a as read up to 105,
+ * and returns `later`.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -26,7 +26,7 @@ import type { GroupHandle } from "../../group/handle.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { TabletLeader } from "./tablet-leader.ts";
 
-/** `coordination/timestamps/timestamps.ts`, as far as it is needed here. */
+/** The subset of `coordination/timestamps/timestamps.ts` that is used here. */
 export interface FreshTimestamps {
   next(): Promise<Timestamp>;
 }
@@ -39,7 +39,7 @@ export interface LeaderLifecycleOptions {
 }
 
 export interface LeaderLifecycleListener {
-  /** Requests wait for a leader. Only then a term gets a second one. */
+  /** True if requests wait for a leader. Only then is a second one created in the same term. */
   readonly isWanted: () => boolean;
   started(leader: TabletLeader): void;
   /** The leader is not current any more, and has to get its `stop` event. */
@@ -47,8 +47,8 @@ export interface LeaderLifecycleListener {
 }
 
 /**
- * The low-water mark is on its way from the oracle. `appliedMin`: log index that must be applied before the leader
- * starts (E1).
+ * The oracle request for the low-water mark is in flight. `appliedMin`: log index that must be applied before the
+ * leader starts (E1).
  */
 interface Starting {
   readonly type: "starting";
@@ -105,7 +105,7 @@ export class LeaderLifecycle {
     if (this.#state.type === "none") this.#start();
   }
 
-  /** E2: stops a leader that holds nothing. The next request creates another one. */
+  /** E2: stops a leader that has no locks, waiters or entries in flight. The next request creates another one. */
   stopIdle(): void {
     const state = this.#state;
     if (state.type !== "leading") return;
@@ -146,7 +146,7 @@ export class LeaderLifecycle {
     );
   }
 
-  /** Things may have changed since the oracle was asked, so E1 is checked again. */
+  /** The state may have changed during the oracle request, so E1 is checked again. */
   #markTaken({ term, appliedMin }: Starting, low: Timestamp): void {
     const { group, make } = this.#options;
     this.#state = NONE;

@@ -1,9 +1,12 @@
 /**
  * Keeps transactions from getting their first lock in a tablet, shortly before a change that would lose it.
- * Leaves  when that is to `node/tablets/lock-drain.ts`. Safety does not depend on it: the commit checks each lock (K3 of `row-locks.ts`).
- * Source  new transactions wait while the active ones end, as before a commit consistent checkpoint: Bernstein, Hadzilacos & Goodman 1987, chapter 6.
+ * Leaves  the timing to `node/tablets/lock-drain.ts`. Safety does not depend on it: the commit checks each lock (K3 of
+ *         `row-locks.ts`).
+ * Source  new transactions wait while the active ones end, as before a commit consistent checkpoint: Bernstein,
+ *         Hadzilacos & Goodman 1987, chapter 6.
  *
- * It opens by itself after its time. A request that it refuses has done nothing, and its gateway sends it again after a pause.
+ * The gate reopens automatically at its deadline. A rejected request has no effect, and its gateway retries it after a
+ * delay.
  */
 import type { TransactionId } from "../tablet-protocol.ts";
 

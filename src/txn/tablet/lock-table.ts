@@ -1,5 +1,5 @@
 /**
- * Row locks of one tablet, in the memory of its leader: who holds what, and who waits for whom.
+ * Row locks of one tablet, in the memory of its leader: holders and wait queues.
  * Owns    lock strengths, first come first served, upgrades, and two kinds of holding. A *hint* is a lock that a
  *         statement took; it is lost with the leader. A *pin* stands for a write in flight or an intent.
  * Leaves  whether a lock still counts at the commit to `validation.ts`: prepare checks it, so safety does not depend on
@@ -8,21 +8,22 @@
  *         requests).
  *
  * L1. Two transactions never hold conflicting strengths of one key.
- * L2. Nobody overtakes: a request waits if it conflicts with a holder, or with an earlier request that still waits.
+ * L2. Requests are served in FIFO order: a request waits if it conflicts with a holder, or with an earlier request that
+ *     still waits.
  *     Only an upgrade goes before requests of transactions that hold nothing, because these may wait for what the
  *     upgrading transaction holds. The only other exception is `overtake`, which resolves a deadlock.
  * L3. What can be granted is granted: after each step, every waiting request conflicts with a holder or an earlier
  *     request.
  * L4. A pin ends only by `unpin`, whatever happens to the hints of its transaction.
  * L5. A hint keeps its number until it ends, and no other hint ever has that number. So a transaction that still has
- *     the number has held the lock without a break.
- * L6. A transaction that asks again for what it waits for takes the place of its first request. Otherwise it would wait for those behind itself, who
- *     wait for it as soon as its first request is granted and nobody hears the answer.
+ *     the number has held the lock continuously.
+ * L6. A retry of a waiting request takes the queue position of the original. Otherwise it would wait for the requests
+ *     behind the original, which wait for its transaction as soon as the original is granted and the response is lost.
  * L7. A partial unlock does not affect a lock that its transaction has requested after sending it, in whatever order
  *     and however often the two messages arrive.
  *
- * Example for L2: T1 holds `share` of a, T2 waits for `update`. T3 asks for `share`, which T1's lock would allow. T3
- * waits behind T2: otherwise a stream of readers could keep T2 waiting for ever. T1 asks for `update`: it goes before
+ * Example for L2: T1 holds `share` of a, T2 waits for `update`. T3 requests `share`, which T1's lock would allow. T3
+ * waits behind T2: otherwise a stream of readers could starve T2. T1 requests `update`: it goes before
  * T2, because T2 waits for T1.
  */
 import { assert } from "../../base/assert.ts";
@@ -30,17 +31,17 @@ import { combineRanks, rankCovers, rankOf, ranksConflict, type StrengthRank } fr
 import type { LockEpoch, LockStrength, PartialUnlock, TransactionId } from "../tablet-protocol.ts";
 
 export interface LockTableOptions {
-  /** Maximum of hints and waiting requests. Pins are limited by what is written. */
+  /** Maximum number of hints and waiting requests. Pins are bounded by the number of writes. */
   readonly entriesMax: number;
   /** Hints are numbered from here: above all numbers of earlier lock tables. */
   readonly firstGrant?: number;
 }
 
 export interface LockRequest {
-  /** A number that no other request has. */
+  /** A unique request id. */
   readonly id: number;
   readonly transaction: TransactionId;
-  /** The key, one character a byte. */
+  /** The key, one character per byte. */
   readonly name: string;
   readonly strength: LockStrength;
   /** When the wait ends, on the leader's monotonic clock. */
@@ -61,7 +62,7 @@ export interface WaitEdge {
   readonly sinceMs: number;
 }
 
-/** -1: does not hold it. */
+/** -1: not held. */
 type MaybeRank = StrengthRank;
 
 interface Holder {
@@ -69,7 +70,7 @@ interface Holder {
   grant: number;
   hint: MaybeRank;
   pin: MaybeRank;
-  /** L7. Of the latest request that was granted. */
+  /** L7. The epoch of the latest granted request. */
   epoch: LockEpoch;
 }
 
@@ -112,8 +113,8 @@ export class LockTable {
   }
 
   /**
-   * A transaction may ask again for a lock that it has, or for a stronger one. `full`: nothing was done. `replaced`: gets the number of the request whose
-   * place this one takes (L6).
+   * A transaction may request a lock that it already holds, or a stronger one. `full`: nothing was done. `replaced`
+   * receives the id of the request that this one replaces (L6).
    */
   acquire(request: LockRequest, replaced: number[] = []): LockReply {
     assert(!this.#waiters.has(request.id), "a lock request's number is its own", { id: request.id });
@@ -154,7 +155,10 @@ export class LockTable {
     return "waiting";
   }
 
-  /** As `acquire`, if the transaction has the lock, or nobody waits for the key and no holder conflicts. False: nothing was done. */
+  /**
+   * Like `acquire`, but succeeds only if the transaction holds the lock, or the key has no waiter and no conflicting
+   * holder. False: nothing was done.
+   */
   acquireIfFree(transaction: TransactionId, name: string, strength: LockStrength, epoch: LockEpoch = 0): boolean {
     const rank = rankOf(strength);
     const lock = this.#locks.get(name);
@@ -170,8 +174,8 @@ export class LockTable {
   }
 
   /**
-   * Releases or downgrades a hint, and removes the transaction's own waiting requests for the key (`dropped`). Returns the requests
-   * that are granted by it.
+   * Releases or downgrades a hint, and removes the transaction's own waiting requests for the key (`dropped`). Returns
+   * the requests that are granted by it.
    */
   release(
     transaction: TransactionId,
@@ -255,7 +259,7 @@ export class LockTable {
     return this.#waiters.has(id);
   }
 
-  /** Waiting requests whose time is over. They are not removed. */
+  /** Returns the waiting requests that have timed out, without removing them. */
   expired(nowMs: number): readonly LockRequest[] {
     if (this.#waiters.size === 0) return [];
     return [...this.#waiters.values()].filter(({ untilMs }) => untilMs <= nowMs);
@@ -283,7 +287,7 @@ export class LockTable {
     return all;
   }
 
-  /** All that hold a key from this name on. */
+  /** Returns the transactions that hold a key at or above `from`. */
   holdersFrom(from: string): readonly TransactionId[] {
     const found: TransactionId[] = [];
     for (const [transaction, locks] of this.#held) {
@@ -307,7 +311,7 @@ export class LockTable {
     return undefined;
   }
 
-  /** L5. Numbers up to `grant` may have been given out for keys that this table did not have. */
+  /** L5. Numbers up to `grant` may have been issued for keys that this table did not have. */
   raiseGrants(grant: number): void {
     this.#nextGrant = Math.max(this.#nextGrant, grant + 1);
   }
@@ -339,7 +343,7 @@ export class LockTable {
     return [...found];
   }
 
-  /** Requests that have waited since `sinceMs` or longer, and for whom: deadlock detection starts there. */
+  /** Returns the wait-for edges of requests that have waited since `sinceMs` or longer, for deadlock detection. */
   edges(sinceMs: number): readonly WaitEdge[] {
     const edges: WaitEdge[] = [];
     for (const waiter of this.#waiters.values()) {

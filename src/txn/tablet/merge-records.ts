@@ -1,5 +1,5 @@
 /**
- * What a tablet stores about merges, in rows beside its transaction records: its role as the left tablet, its role as
+ * A tablet's merge state, stored in rows next to its transaction records: its role as the left tablet, its role as
  * the right one, and the parts of the right one's content until the merge is decided.
  * Source  log records of coordinator and participant in two-phase commit: Mohan, Lindsay & Obermarck 1986, section 2.
  */
@@ -18,13 +18,13 @@ export type LeftMerge =
       readonly type: "grown" | "called-off";
       readonly merge: MergeId;
       readonly right: GroupId;
-      /** The neighbour knows it, and nothing is left to do. */
+      /** The neighbour has been notified of the decision, and nothing is left to do. */
       readonly isTold: boolean;
     };
 
 /** The last merge into the left neighbour. */
 export interface RightMerge {
-  /** `dissolved`: the left neighbour owns the keys now, for ever. */
+  /** `dissolved`: the left neighbour owns the keys now, permanently. */
   readonly type: "open" | "sealed" | "dissolved";
   /** The merge for which it is sealed or dissolved. */
   readonly merge: MergeId;
@@ -32,7 +32,7 @@ export interface RightMerge {
   readonly over: MergeId;
 }
 
-// These rows sort behind the records of transactions, whose keys begin with a zero byte.
+// These rows sort after the records of transactions, whose keys begin with a zero byte.
 const LEFT_ROW = new Uint8Array([1]);
 const RIGHT_ROW = new Uint8Array([2]);
 const PART = 3;

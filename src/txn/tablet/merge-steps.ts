@@ -1,12 +1,12 @@
 /**
- * Chooses the next step of a merge of two neighbouring tablets, from what both have stored. It remembers nothing: the
+ * Chooses the next step of a merge of two neighbouring tablets, from what both have stored. It is stateless: the
  * leader of the left tablet reads both states, takes the step, and reads them again. So a crash between two steps loses
  * nothing.
  * Leaves  why each step is safe to `tablet-merge.ts`; whether the merge is wanted, and for how long, to the caller.
  * Source  the coordinator of two-phase commit, whose whole state is one record: Mohan, Lindsay & Obermarck 1986,
  *         section 2.
  *
- * - The reports may be old. A step that was taken already finds what it did, and one that is no longer due is refused.
+ * - The reports may be stale. Steps are idempotent, and an obsolete step is rejected.
  * - `at` is taken from the oracle after both reports. So when the left tablet has all parts, `at` is above every
  *   timestamp at which the right one was read.
  * - A declaration in the directory is decided once. While the left tablet's epoch is the declared one, nothing is
@@ -14,16 +14,17 @@
  *
  * What the caller does (`node/tablets/merge-driver.ts`), until the step is `ended`:
  *
- * - It asks both tablets for `{ type: "merge" }`, and takes `at` after that. Any replica may answer, but a leader knows
- *   more: a replica that is cut off would delay the merge for ever.
- * - `to-left`, `to-right`: it proposes the command, and starts over whatever the outcome is. The answers `too-large`
- *   and `horizon` mean that the next steps will call the merge off.
+ * - It queries both tablets with `{ type: "merge" }`, and takes `at` after that. Any replica may respond, but a leader
+ *   is more current: a partitioned replica would delay the merge indefinitely.
+ * - `to-left`, `to-right`: it proposes the command, and starts over whatever the outcome is. The results `too-large`
+ *   and `horizon` mean that the next steps will abort the merge.
  * - `carry`: it reads the right tablet's `content` from `offset` on and proposes it to the left one as a `merge-part`.
- *   If a replica returns no bytes, it has not applied the seal yet, and another one is asked.
+ *   If a replica returns no bytes, it has not applied the seal yet, and another one is queried.
  * - The right tablet serves nothing while the merge is undecided. So after a second or two without a step, the caller
  *   sets `isWanted` to false.
- * - Only after `ended` it removes the declaration and raises the left tablet's epoch in the directory, merged or not.
- *   Only then may replicas of a merged right tablet be deleted, because nobody will send them log entries any more.
+ * - Only after `ended` does it remove the declaration and raise the left tablet's epoch in the directory, merged or
+ *   not.
+ *   Only then may replicas of a merged right tablet be deleted, because no node will send them log entries any more.
  */
 import type { GroupId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -37,7 +38,7 @@ export interface MergeOutlook {
   readonly declared: { readonly epoch: number; readonly right: GroupId };
   readonly left: MergeReport;
   readonly right: MergeReport;
-  /** False: the merge is called off, if it is still undecided. */
+  /** False: abort the merge if it is still undecided. */
   readonly isWanted: boolean;
   readonly at: Timestamp;
   readonly limits: Pick<TxnLimits, "mergeBytesMax">;
@@ -50,7 +51,9 @@ export type MergeStep =
   | { readonly type: "carry"; readonly merge: MergeId; readonly offset: number }
   /** The report of the left tablet is older than the declaration: read it again. */
   | { readonly type: "wait" }
-  /** Both know how the merge ended. Remove the declaration and raise the left tablet's epoch in the directory. */
+  /**
+   * Both tablets have recorded the outcome. Remove the declaration and raise the left tablet's epoch in the directory.
+   */
   | { readonly type: "ended"; readonly isMerged: boolean };
 
 export function nextMergeStep(outlook: MergeOutlook): MergeStep {
@@ -89,7 +92,7 @@ function callOff(merge: MergeId, { declared: { right, epoch } }: MergeOutlook): 
   return { type: "to-left", command: { type: "call-off-merge", merge, right, epoch: epoch + 1 } };
 }
 
-/** The right tablet is told first, and then the left one may forget the merge. */
+/** The right tablet is notified first. Only then may the left one forget the merge. */
 function decided({ type, merge }: LeftMerge, { right }: MergeReport): MergeStep {
   const isSealed = right.type === "sealed" && right.merge === merge;
   const isTold = type === "grown" ? right.type === "dissolved" : !isSealed && right.over >= merge;

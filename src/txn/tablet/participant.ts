@@ -11,7 +11,7 @@
  * T2. A record that says COMMITTED or ABORTED never changes.
  * T3. An intent ends only by a decision, or by a later attempt of the same transaction.
  * T4. What was forbidden is never prepared. Refusals and ABORTED records ensure this. Once they are garbage collected,
- *     the horizon does: it refuses every transaction that old.
+ *     the horizon does: it rejects every transaction that old.
  * T5. An entry that was evaluated in one term is not applied in another one, because the leader of that term may have
  *     served reads in between.
  * T6. The result of an entry depends only on state, command and term. Applying a command again changes nothing.
@@ -20,9 +20,9 @@
  *     them wait for one entry less. Intents in other tablets need a `resolve`.
  *
  * Why T4 needs refusals: a staged transaction writes a and m, and its prepare of m is late. Its gateway is silent, so
- * recovery asks the tablet of m to forbid the attempt. The tablet has no intent on m. It stores "refuse this
+ * recovery asks the tablet of m to forbid the attempt. The tablet has no intent on m. It stores "reject this
  * transaction up to attempt 1", and recovery writes ABORTED. Now the prepare arrives. Without the refusal it would get
- * a yes, and the gateway would report `committed`.
+ * a yes vote, and the gateway would report `committed`.
  */
 import { assert } from "../../base/assert.ts";
 import type { GroupId, Term } from "../../base/ids.ts";
@@ -83,7 +83,7 @@ export class Participant {
     return this.#state;
   }
 
-  /** `dissolved`: the left neighbour has taken over everything, for ever. */
+  /** `dissolved`: the left neighbour has permanently taken over all keys. */
   get phase(): RightMerge["type"] {
     return this.#merging.phase;
   }
@@ -93,12 +93,12 @@ export class Participant {
     this.#merging.restored();
   }
 
-  /** `term`: of the log entry. */
+  /** `term` is the term of the log entry. */
   apply(command: TabletCommand, term: Term): TabletResult {
     return runToEnd(this.applyInSlices(command, term, unlimited));
   }
 
-  /** The same in slices. In between the state has a part of the command, and nothing else may change it. */
+  /** Time-sliced `apply`. Between slices the command is partly applied, and nothing else may change the state. */
   *applyInSlices(command: TabletCommand, term: Term, meter: SliceMeter): Steps<TabletResult> {
     if ("merge" in command) return this.#merging.apply(command);
     if (this.#merging.phase !== "open") return this.#closedResult(command);
@@ -171,7 +171,7 @@ export class Participant {
     if (before === undefined) {
       if (startOf(transaction) < factsOf(state).forgotten) return { type: "forgotten" }; // T4, I6
       if (ifAttempt !== undefined && (ifAttempt !== 0 || decision.type === "committed")) return UNDECIDED;
-      // The anchor does not commit without its own intent: recovery has made it refuse the prepare, or there never was
+      // The anchor does not commit without its own intent: recovery has made it reject the prepare, or there never was
       // one.
       const stands = decision.type === "aborted" || isIntentOf(intentOn(state, anchor), transaction, decision);
       return this.#decided(transaction, anchor, stands ? decision : ABORTED);
@@ -232,7 +232,7 @@ export class Participant {
       // The key was prepared and is resolved already: timestamps are unique, so the version is this transaction's.
       (at > state.horizon && state.get(key, at)?.timestamp === at);
     if (keys.every(isPrepared)) return { type: "prepared" };
-    // T4. A transaction that began before the horizon is refused anyway. A refusal for it would never be garbage
+    // T4. A transaction that began before the horizon is rejected anyway. A refusal for it would never be garbage
     //     collected.
     const isOld = startOf(transaction) < state.horizon;
     if (!isOld && refusedAttempt(state, transaction) < attempt) setRefusedAttempt(state, transaction, attempt);

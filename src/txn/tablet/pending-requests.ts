@@ -1,13 +1,13 @@
 /**
- * Requests that a tablet has accepted and not answered yet.
- * Owns    answering each one exactly once, and never before the caller's present step is done; the deadlines of
+ * Requests that a tablet has accepted and not yet responded to.
+ * Owns    responding to each one exactly once, and never before the caller's current step is done; the deadlines of
  *         requests that wait for something that may never come.
  * Source  Birrell & Nelson 1984, section 3 (the server's half of a call, at most once).
  */
 import type { TabletAnswer, TabletRequest } from "../tablet-protocol.ts";
 
 export interface PendingRequest {
-  /** Rising. */
+  /** Increasing. */
   readonly id: number;
   readonly request: TabletRequest;
   readonly timeoutMs: number;
@@ -26,7 +26,7 @@ export class PendingRequests {
   #ids = 0;
   readonly #open = new Map<number, PendingRequest>();
   readonly #waiting = new Map<number, PendingRequest>();
-  /** Answers that are delivered together, after the present step. */
+  /** Responses that are delivered in one batch, after the current step. */
   #answered: Answered[] = [];
 
   get size(): number {
@@ -62,7 +62,7 @@ export class PendingRequests {
     for (const { call, answer } of answered) if (!call.isCancelled) call.done(answer);
   }
 
-  /** The answer is no longer needed. Returns true if there was none yet. */
+  /** Cancels the request. Returns true if it had no response yet. */
   cancel(call: PendingRequest): boolean {
     call.isCancelled = true;
     return this.#open.delete(call.id);
@@ -78,7 +78,7 @@ export class PendingRequests {
     return this.#waiting.size > 0 && this.#waiting.delete(id);
   }
 
-  /** Requests whose deadline is over. */
+  /** Returns the requests whose deadline has passed. */
   expired(nowMs: number): readonly PendingRequest[] {
     if (this.#waiting.size === 0) return NONE;
     return [...this.#waiting.values()].filter(({ deadlineMs }) => deadlineMs <= nowMs);

@@ -7,7 +7,7 @@ import { compareBytes } from "../../base/bytes.ts";
 import type { TabletRequest, TabletWork } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
 
-/** undefined: the request is well formed. Otherwise, why it is not. */
+/** Returns why the request is malformed, or undefined if it is well formed. */
 export function faultOf(request: TabletRequest, limits: TxnLimits): string | undefined {
   const { keyBytesMax } = limits;
   const isLong = (key: Uint8Array): boolean => key.length > keyBytesMax;
@@ -80,7 +80,7 @@ function faultOfWork({ writes, locks, absent, reads }: TabletWork, limits: TxnLi
     bytes += key.length;
   }
   for (const { from, to } of reads) {
-    // The end of a range just behind the longest key is one byte longer.
+    // The end of a range just after the longest key is one byte longer.
     if (from.length > keyBytesMax + 1 || (to !== undefined && to.length > keyBytesMax + 1)) return LONG_KEY;
     bytes += from.length + (to?.length ?? 0);
   }

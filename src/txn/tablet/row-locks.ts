@@ -1,22 +1,22 @@
 /**
- * The row locks that a tablet's leader grants. A request waits here until it gets the lock, its time is over, or its
+ * The row locks that a tablet's leader grants. A request waits here until it gets the lock, it times out, or its
  * transaction is aborted to end a deadlock.
  * Owns    lock requests, and the heartbeats of transactions. All of it is lost with the leader.
- * Leaves  who holds what and who is next to `lock-table.ts`; checking at the commit whether a lock still counts to
+ * Leaves  holders and wait queues to `lock-table.ts`; checking at the commit whether a lock still counts to
  *         `validation.ts`.
  * Source  Gray, Lorie, Putzolu & Traiger 1976; timeouts and victims of deadlocks: Gray & Reuter 1993, chapter 7.
  *
- * K1. A write in flight or an intent holds its key like a lock. The lock table looks for it whenever a lock on that key
- *     is requested. So a new leader misses no intent.
- * K2. Every request gets one answer, also when the leader stops or the tablet loses the key.
+ * K1. A write in flight or an intent holds its key like a lock. The lock table checks for it whenever a lock on that
+ *     key is requested. So a new leader misses no intent.
+ * K2. Every request gets one response, also when the leader stops or the tablet loses the key.
  * K3. A lock is lost with its leader, when its gateway is silent, and when its key moves to another tablet. A
  *     transaction that relied on it cannot commit, except at SERIALIZABLE, which validates all its reads anyway.
  * K4. A request with `isArbiter` for a key that has a value is a soft edge (D5 of `deadlock.ts`). It waits because the
- *     holder may delete the key, but the holder may also have only locked it. In a cycle it is refused with `exists`.
+ *     holder may delete the key, but the holder may also have only locked it. In a cycle it is rejected with `exists`.
  *
  * Example for K3: T1 locks m, and then does nothing but write a. The leader of m's tablet dies, and T2 gets the lock of
  * m from the new leader. If T1 could commit, both would have worked under "their" lock of m. But the commit names the
- * number of T1's grant, and the new leader does not know that number: T1 runs again.
+ * number of T1's grant, and the new leader does not know that number: T1 must retry.
  */
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
@@ -66,7 +66,7 @@ type Locked = Extract<TabletAnswer, { readonly type: "locked" }>;
 type RefusalReason = Extract<TabletAnswer, { readonly type: "lock-refused" }>["why"];
 
 const NOT_DONE: TabletAnswer = { type: "done" };
-/** How many times within `lockSilenceMs` the leader looks for holders without heartbeats. */
+/** Number of checks for holders without heartbeats per `lockSilenceMs`. */
 const CHECKS_PER_SILENCE = 6;
 /** Ticks come at least every half second while locks are held. */
 const PAUSED_MS = 1_000;
@@ -79,7 +79,7 @@ export class RowLocks {
   readonly #heartbeats: TransactionHeartbeats;
   /** Requests that wait for their lock. */
   readonly #waiting = new Map<number, RowLockRequest>();
-  /** When to look for holders without heartbeats next. */
+  /** Time of the next check for holders without heartbeats. */
   #nextCheckMs = 0;
   #tickedMs = Number.NEGATIVE_INFINITY;
 
@@ -99,7 +99,9 @@ export class RowLocks {
     return this.#table.size;
   }
 
-  /** Those that hold a lock or wait for one. With `from`, those that hold a lock from this key on. */
+  /**
+   * Returns the transactions that hold or wait for a lock. With `from`, those that hold a lock at or above this key.
+   */
   transactions(from?: Uint8Array): Iterable<TransactionId> {
     return from === undefined ? this.#table.transactions() : this.#table.holdersFrom(this.#port.latin1(from));
   }
@@ -108,7 +110,7 @@ export class RowLocks {
     return this.#waiting.size;
   }
 
-  /** Transactions that have waited since `sinceMs` or longer, and who blocks them. */
+  /** Returns the wait-for edges of transactions that have waited since `sinceMs` or longer. */
   edges(sinceMs: number): readonly WaitEdge[] {
     return this.#table.edges(sinceMs).map((edge) => {
       return this.#softRequest(edge.transaction, edge.name) === undefined ? edge : { ...edge, isQueued: true };
@@ -122,7 +124,7 @@ export class RowLocks {
     return request?.isArbiter === true && this.#port.state.latest(request.key)?.value !== undefined ? id : undefined;
   }
 
-  /** The grant, if nobody has to be waited for; undefined: the transaction has no more than before. */
+  /** Grants the lock if that needs no wait. undefined: the transaction's locks are unchanged. */
   requestNow({ transaction, key, strength, epoch }: WantedLock, nowMs: number): Locked | undefined {
     const name = this.#port.latin1(key);
     this.#pinWriter(key, name);
@@ -173,7 +175,7 @@ export class RowLocks {
     const replaced: number[] = [];
     const wanted = { id, transaction, name, strength, sinceMs: nowMs, untilMs: nowMs + waitMs, epoch };
     const reply = this.#table.acquire(wanted, replaced);
-    // Its sender has given it up, or has got this answer before it asked again.
+    // The sender has abandoned the replaced request, or already got this response before it retried.
     for (const each of replaced) if (this.#waiting.delete(each)) this.#port.answer(each, { type: "unknown" });
     if (reply === "full") return this.#port.answer(id, { type: "unavailable", why: TOO_MANY_LOCKS });
     if (reply === "granted") return this.#port.answer(id, this.#lockedAnswer(transaction, key, name));
@@ -202,19 +204,19 @@ export class RowLocks {
     if (soft !== undefined) this.#refuse(soft, "exists");
   }
 
-  /** The answer is no longer needed. */
+  /** Cancels a request whose response is no longer needed. */
   cancel(id: number): void {
     this.#waiting.delete(id);
     this.#granted(this.#table.cancel(id));
   }
 
-  /** The transaction is aborted: its waiting requests are refused. */
+  /** The transaction is aborted: its waiting requests are rejected. */
   deadlock(transaction: TransactionId): void {
     for (const { id } of this.#table.waitingOf(transaction)) this.#refuse(id, "deadlock");
   }
 
   /**
-   * K3. Checks the locks of a commit: refused if another transaction holds a conflicting lock now, or if the lock was
+   * K3. Checks the locks of a commit. Rejects it if another transaction now holds a conflicting lock, or if a lock was
    *     lost in between.
    */
   refusalOf(transaction: TransactionId, { locks }: TabletWork): Refusal | undefined {
@@ -228,7 +230,7 @@ export class RowLocks {
   }
 
   /**
-   * A write without a lock is refused if another transaction holds a lock on the key: it locked the key first, and may
+   * A write without a lock is rejected if another transaction holds a lock on the key: it locked the key first, and may
    * have waited for it.
    */
   refusalOfWrites(transaction: TransactionId, writes: readonly InFlightWrite[]): Refusal | undefined {
@@ -274,7 +276,10 @@ export class RowLocks {
     return this.#heartbeats.silentMs(transaction, nowMs);
   }
 
-  /** Its heartbeats are no longer needed, and its intents here may have become versions. */
+  /**
+   * Called when the transaction is decided. Its heartbeats are no longer needed, and its intents here may have become
+   * versions.
+   */
   decided(transaction: TransactionId): void {
     this.#heartbeats.forget(transaction);
     const { inFlight, state } = this.#port;
@@ -286,7 +291,8 @@ export class RowLocks {
 
   tick(nowMs: number): void {
     for (const { id } of this.#table.expired(nowMs)) this.#refuse(id, "timeout");
-    // After a pause of the whole process, heartbeats that came meanwhile are still unread: nobody was silent.
+    // After a pause of the whole process, heartbeats that arrived meanwhile are still unread, so no gateway counts as
+    // silent.
     if (nowMs - this.#tickedMs > PAUSED_MS) this.#nextCheckMs = Math.max(this.#nextCheckMs, nowMs + PAUSED_MS);
     this.#tickedMs = nowMs;
     if (nowMs < this.#nextCheckMs) return;
@@ -305,9 +311,9 @@ export class RowLocks {
     }
   }
 
-  // Ends
+  // Shutdown and loss of keys
 
-  /** These keys are not served here any more: their locks are dropped, and waiting requests get the answer `why`. */
+  /** These keys are not served here any more: their locks are dropped, and waiting requests get the response `why`. */
   forget(isGone: (name: string) => boolean, why: TabletAnswer): void {
     for (const id of this.#table.forget(isGone)) if (this.#waiting.delete(id)) this.#port.answer(id, why);
   }
@@ -321,7 +327,7 @@ export class RowLocks {
     this.#waiting.clear();
   }
 
-  /** Releases the locks of a silent transaction and refuses its waiting requests. What it has prepared stays. */
+  /** Releases the locks of a silent transaction and rejects its waiting requests. What it has prepared stays. */
   #releaseSilent(transaction: TransactionId): void {
     for (const { id } of this.#table.waitingOf(transaction)) this.#refuse(id, "timeout");
     this.free(transaction);

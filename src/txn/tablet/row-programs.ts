@@ -1,13 +1,14 @@
 /**
- * Row programs: a large scan is filtered, narrowed or aggregated where its rows are, in a reader thread of the tablet's leader. What a program means is
- * the business of `sql/`. Here it is bytes.
- * Owns    one request for `compute`: its way to the thread and back, and how much it reads.
- * Leaves  the proof of leadership, intents and the timestamp cache to `tablet-leader.ts`, which has settled the range before.
+ * Row programs: pushdown for large scans. Rows are filtered, projected or aggregated in a reader thread of the tablet's
+ * leader. `sql/` interprets a program; here it is opaque bytes.
+ * Owns    one request for `compute`: its round trip to the thread, and how much it reads.
+ * Leaves  the proof of leadership, intents and the timestamp cache to `tablet-leader.ts`, which has settled the range
+ *         before.
  * Source  sending the query to the data: Bacon et al. 2017, "Spanner: Becoming a SQL System", section 3; ADR 31.
  *
- * P1. Nobody depends on a program. Whatever goes wrong with one, the answer is `done`, and the gateway scans the rows themselves. So an error of the
- *     query is raised there, for the right row.
- * P2. One request reads a bounded number of rows, and its answer is bounded too.
+ * P1. Programs are only an optimization. On any failure the response is `done`, and the gateway falls back to a plain
+ *     scan. So an error of the query is raised there, for the right row.
+ * P2. One request reads a bounded number of rows, and its response is bounded too.
  */
 import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
 import { isCoreError } from "../../base/errors.ts";
@@ -25,7 +26,7 @@ import { valueOf } from "./stored-value.ts";
 
 /** One run of a program. Its functions may throw anything (P1). */
 export interface ProgramRun {
-  /** The next row, in the order of keys. */
+  /** Processes the next row, in key order. */
   add(key: Uint8Array, value: Uint8Array): void;
   /** How many rows `finish` would return now, and about how many bytes. */
   readonly rows: number;
@@ -35,7 +36,7 @@ export interface ProgramRun {
 
 export type OpenProgram = (program: Uint8Array, kernels: Kernels) => ProgramRun;
 
-/** P2. A request reads so many rows for each one that it may return, and so many bytes for each byte. */
+/** P2. Maximum rows that a request reads per row that it may return. The same factor applies to bytes. */
 const READ_FOR_EACH = 32;
 const ANSWER_BYTES_MAX = 1024 * 1024;
 const WORK = "row-program";
@@ -80,7 +81,7 @@ export function rowProgramWorks(open: OpenProgram): ReaderWorks {
   return { [WORK]: work };
 }
 
-/** P1, P2. `limit`: rows of the answer. */
+/** P1, P2. `limit` applies to the rows of the response. */
 export function* computeRows(
   open: () => ProgramRun,
   rows: Iterable<readonly [key: Uint8Array, version: Version]>,

@@ -1,12 +1,12 @@
 /**
  * Finds transactions that have prepared in this tablet and do not end: a request waits for one too long, or a scan of
  * all intents finds an old one. Runs at the tablet's leader.
- * Owns    how long requests have waited; the pace of the scan, which looks at a limited number of rows at a time.
- * Leaves  how old an intent must be that nobody waits for to `IntentSweeper`; ending the transaction to
+ * Owns    how long requests have waited; the pace of the scan, which examines a limited number of rows at a time.
+ * Leaves  the age threshold for intents without waiters to `IntentSweeper`; ending the transaction to
  *         `recovery-driver.ts`.
  * Source  readers that clean up abandoned locks: Peng & Dabek 2010, section 2.2.
  *
- * Q1. While this replica leads, every intent in the tablet is looked at again and again: those that were prepared here,
+ * Q1. While this replica leads, every intent in the tablet is checked periodically: those that were prepared here,
  *     those that an earlier leader has left, and those that came with a merge.
  *
  * A live gateway resolves its intents within milliseconds, so no transaction is suspected before `STUCK_MS`.

@@ -1,8 +1,8 @@
 /**
- * The bytes of a tablet's log entries, and of what comes of them.
+ * The encoding of a tablet's log entries and their results.
  * Source  RFC 4506, section 4 (no field names in the bytes, a tag before each variant), as in `tablet-wire.ts`.
  *
- * Decoded keys and values are views of the entry's bytes. Tags are places in the lists below, so a new one goes to the
+ * Decoded keys and values are views of the entry's bytes. Tags are indexes in the lists below, so a new one goes to the
  * end of its list.
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
@@ -206,7 +206,10 @@ function decodeKeys(input: ByteReader): readonly Uint8Array[] {
 
 const encodedAhead = new WeakMap<TabletWork, Uint8Array>();
 
-/** Does most of what `encodeCommand` will do for this work, so that a large one is not checked and encoded in one turn. */
+/**
+ * Pre-encodes the work for `encodeCommand`, so that large work is not checked and encoded in the same event-loop
+ * iteration.
+ */
 export function encodeAhead(work: TabletWork): void {
   const out = new ByteWriter(sizeOfWork(work));
   encodeWork(out, work);
@@ -274,7 +277,7 @@ const NO_KEYS: readonly Uint8Array[] = [];
 const NO_LOCKS: readonly LockedKey[] = [];
 const NO_READS: readonly KeyRange[] = [];
 
-/** Enough for most commands, because a buffer that has to grow is copied. */
+/** An initial buffer size that fits most commands, because growing a buffer copies it. */
 function sizeOf(command: TabletCommand<Write>): number {
   if (command.type === "split") return 64 + command.meta.length + command.at.length;
   if (command.type === "merge-part") return 32 + command.bytes.length;

@@ -1,10 +1,10 @@
 /**
- * What a tablet's log contains, and what comes of each entry. Types only; the bytes are in `tablet-command-codec.ts`.
+ * The commands in a tablet's log, and their results. Types only; the encoding is in `tablet-command-codec.ts`.
  * Source  Gray & Lamport 2006, section 4: a participant's vote is a value that a consensus group chooses, here an entry
  *         of its log.
  *
  * A command that a leader evaluated against its memory carries that leader's term. If it reaches the log in another
- * term, it is refused: a leader of that term may have served reads of which the first one knows nothing.
+ * term, it is rejected: a leader of that term may have served reads of which the first one knows nothing.
  */
 import type { GroupId, Term } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -49,7 +49,7 @@ export interface Prepare<W> {
   readonly work: Work<W>;
 }
 
-/** Names a merge of two neighbours: a timestamp that was taken for it, so later merges have higher names. */
+/** Identifies a merge of two neighbours: a timestamp taken for it, so later merges have higher ids. */
 export type MergeId = Timestamp;
 
 /**
@@ -57,7 +57,7 @@ export type MergeId = Timestamp;
  * `tablet-merge.ts` explains the steps.
  */
 export type LeftMergeCommand =
-  /** `horizon`: of the right tablet, as far as is known. */
+  /** `horizon`: the last known horizon of the right tablet. */
   | {
       readonly type: "open-merge";
       readonly merge: MergeId;
@@ -72,7 +72,7 @@ export type LeftMergeCommand =
    * it.
    */
   | { readonly type: "grow"; readonly merge: MergeId; readonly read: Timestamp }
-  /** Calls off a merge that is undecided, or was never opened. */
+  /** Aborts a merge that is undecided, or was never opened. */
   | { readonly type: "call-off-merge"; readonly merge: MergeId; readonly right: GroupId; readonly epoch: number }
   /** The right tablet knows how the merge ended. */
   | { readonly type: "end-merge"; readonly merge: MergeId };
@@ -80,8 +80,8 @@ export type LeftMergeCommand =
 /** For the right tablet of a merge. */
 export type RightMergeCommand =
   /**
-   * The tablet does nothing any more. `from`, `horizon`: the end and the horizon of the left tablet, which stay fixed
-   * while the merge is undecided. Refused if the tablet holds more than `bytesMax`.
+   * The tablet stops serving requests. `from`, `horizon`: the end and the horizon of the left tablet, which stay fixed
+   * while the merge is undecided. Rejected if the tablet holds more than `bytesMax`.
    */
   | {
       readonly type: "seal";
@@ -90,7 +90,7 @@ export type RightMergeCommand =
       readonly horizon: Timestamp;
       readonly bytesMax: number;
     }
-  /** The left tablet has called the merge off. */
+  /** The left tablet has aborted the merge. */
   | { readonly type: "unseal"; readonly merge: MergeId }
   /** The left tablet has grown: this one never holds keys again. */
   | { readonly type: "dissolve"; readonly merge: MergeId };
@@ -121,7 +121,8 @@ export type TabletCommand<W = StoredWrite> =
       readonly keys: readonly Uint8Array[];
     }
   /**
-   * Garbage collection. `horizon`: nobody reads below it any more, and no transaction that began before it can prepare.
+   * Garbage collection. `horizon`: no read below it is served any more, and no transaction that began before it can
+   * prepare.
    * `forget`: no transaction that began before it has an intent in any tablet, or ever will, so their records are
    * deleted (X2 of `gc-safe-point.ts`).
    */
@@ -139,7 +140,7 @@ export type TabletCommand<W = StoredWrite> =
     }
   | MergeCommand;
 
-/** Why a tablet refuses to change its range, or does nothing at all. */
+/** The reasons why a tablet rejects a change of its range, or any command at all. */
 export const refusalsOfChange = [
   /** The tablet is sealed: its left neighbour may own its keys. */
   "sealed",
@@ -178,8 +179,8 @@ export type TabletResult =
   | { readonly type: "refused"; readonly why: ChangeRefusal };
 
 /**
- * True if the command adds data. The others are carried out on a full disk: deletions and garbage collection make room,
- * and a transaction that has begun to commit must end.
+ * True if the command adds data. The others are executed even on a full disk: deletions and garbage collection free
+ * space, and a transaction that has begun to commit must end.
  */
 export function addsData(command: TabletCommand<Write>): boolean {
   switch (command.type) {

@@ -1,37 +1,38 @@
 /**
- * What only the leader of a tablet does: it evaluates requests against the tablet's state and its own memory, proposes
- * log entries, and lets requests wait. One evaluation is one synchronous step, so nothing can change in the middle of
- * it.
+ * The leader's part of a tablet: it evaluates requests against the tablet's state and its own memory, proposes
+ * log entries, and queues blocked requests. One evaluation is one synchronous step, so nothing can change in the middle
+ * of it.
  * Owns    the timestamp cache, entries in flight, waiting requests. All of it is lost with the leader.
- * Leaves  row locks to `row-locks.ts`, who waits for changes of keys to `key-watches.ts`, finding conflicting writes to
- *         `write-conflicts.ts`, validation against the replicated state to `validation.ts`. Its driver `tablet-server.ts` proves leadership, and proposes the
- *         entries that this class returns (its duties: `leader-events.ts`).
+ * Leaves  row locks to `row-locks.ts`, key watches to `key-watches.ts`, finding conflicting writes to
+ *         `write-conflicts.ts`, validation against the replicated state to `validation.ts`. Its driver
+ *         `tablet-server.ts` proves leadership, and proposes the entries that this class returns (its duties:
+ *         `leader-events.ts`).
  * Source  the leader's half of basic timestamp ordering (Bernstein & Goodman 1981, section 4) over replicated versions.
  *         "Trap 5" is a section of docs/internals/two-phase-commit.md: a mistake that is easy to make here.
  *
  * G1. A key is never written at or below a timestamp at which it was read. A new leader does not know which
- *     reads earlier leaders have answered, so it treats every key as read up to a fresh timestamp of the oracle (trap
+ *     reads earlier leaders have served, so it treats every key as read up to a fresh timestamp of the oracle (trap
  *     5).
  * G2. From the moment the leader accepts a request until its log entry is applied, its writes count as intents (trap
  *     7).
- * G3. A commit or prepare waits only for entries in flight that end soon by themselves: a one-phase commit, or a
- *     `decide` or `resolve` of another transaction. It never waits for an undecided transaction. A `validate` may wait
- *     for one, but holds nothing that others wait for. So only locks can make a cycle of waiting requests.
- * G4. A read is answered only when no other transaction's intent at or below its timestamp is left in the range. It
+ * G3. A commit or prepare waits only for entries in flight that finish soon without outside help: a one-phase commit,
+ *     or a `decide` or `resolve` of another transaction. It never waits for an undecided transaction. A `validate` may
+ *     wait for one, but holds nothing that others wait for. So only locks can cause a deadlock.
+ * G4. A read is served only when no other transaction's intent at or below its timestamp is left in the range. It
  *     raises the timestamp cache for the whole range, including the gaps between keys.
- * G5. Every request gets one answer, also when the leader stops. If its log entry may still be applied,
- *     the answer is `unknown`.
- * G6. A one-phase commit that was refused is never carried out later, even if the network delivers the request again.
+ * G5. Every request gets one response, also when the leader stops. If its log entry may still be applied,
+ *     the response is `unknown`.
+ * G6. A one-phase commit that was rejected is never executed later, even if the network delivers the request again.
  * G7. A tablet that is being merged into its left neighbour is sealed: it reads, locks and proposes nothing, because
  *     the neighbour may own its keys already.
  *
  * G1: a transaction takes commit timestamp 90, and its request is slow. Meanwhile a reader at 100 sees a=old. If the
- * leader now wrote a=new at 90, the snapshot at 100 should have contained a=new, but the reader was shown a=old. So it
- * answers `later, after 100`, and the transaction commits at 101.
+ * leader now wrote a=new at 90, the snapshot at 100 should have contained a=new, but the reader saw a=old. So it
+ * returns `later, after 100`, and the transaction commits at 101.
  * G2: a=new at 100 is proposed, and applied 3 ms later. During these 3 ms a read with timestamp 110 arrives. The
- * state still says a=old, but the reader has to wait: a=new will stand below its timestamp.
- * G3: T1 has prepared a and T2 has prepared b; now T1 wants b and T2 wants a. If prepares waited, both would wait for
- * ever. Both are refused instead.
+ * state still says a=old, but the reader has to wait: a=new will be below its timestamp.
+ * G3: T1 has prepared a and T2 has prepared b; now T1 wants b and T2 wants a. If prepares waited, they would deadlock.
+ * Both are rejected instead.
  */
 import { AssertionError, assert } from "../../base/assert.ts";
 import type { Term } from "../../base/ids.ts";
@@ -83,7 +84,7 @@ export interface TabletLeaderOptions {
 }
 
 type CommitRequest = Extract<TabletRequest, { readonly type: "one-phase-commit" | "prepare" | "stage" }>;
-/** An answer, or whom the request has to wait for. */
+/** A response, or the transactions that block the request. */
 type Found = TabletAnswer | readonly Blocker[];
 /** Requests that may wait for writes of other transactions. */
 type WaitingRequest =
@@ -140,7 +141,7 @@ export class TabletLeader {
     this.#conflicts = new WriteConflicts(state, this.#inFlight, latin1);
     this.#deleted = new DeletedRanges(state, this.#conflicts, limits);
     const { read } = factsOf(state);
-    // `low` may have been taken before a merge. The neighbour that was merged in had answered reads up to `read`, so
+    // `low` may have been taken before a merge. The neighbour that was merged in had served reads up to `read`, so
     // the higher of the two counts.
     const served = read > low ? read : low;
     this.#locks = new RowLocks({
@@ -178,12 +179,14 @@ export class TabletLeader {
     return this.#locks.transactions(from);
   }
 
-  /** Transactions that have waited for a lock since `sinceMs` or longer, and who blocks them. */
+  /** Returns the wait-for edges of transactions that have waited for a lock since `sinceMs` or longer. */
   lockWaits(sinceMs: number): readonly WaitEdge[] {
     return this.#locks.edges(sinceMs);
   }
 
-  /** Treats every key as read up to `at`, so nothing is written at or below it any more. Tests provoke `later` with it. */
+  /**
+   * Treats every key as read up to `at`, so nothing is written at or below it any more. Tests provoke `later` with it.
+   */
   close(at: Timestamp): void {
     this.#timestampCache.raiseLow(at);
   }
@@ -284,7 +287,7 @@ export class TabletLeader {
     }
   }
 
-  /** The grant of a lock that is free; undefined: it has to be requested. */
+  /** Grants a free lock synchronously. undefined: the caller must send a request. */
   lockNow(request: LockingRequest, nowMs: number): TabletAnswer | undefined {
     if (this.#phase !== "open" || faultOf(request, this.#limits) !== undefined) return undefined;
     if (request.type === "locked-read") return this.#locks.lockAndRead(request, nowMs);
@@ -293,7 +296,7 @@ export class TabletLeader {
 
   // Reading
 
-  /** The answer to a read that need not wait for anybody; undefined: it has to. */
+  /** Serves a read synchronously. Returns undefined if it has to wait. */
   readNow(request: ReadRequest): TabletAnswer | undefined {
     if (this.#priority.isGranted) return undefined;
     if (this.#phase !== "open" || faultOf(request, this.#limits) !== undefined) return undefined;
@@ -340,7 +343,7 @@ export class TabletLeader {
     return { type: "rows", rows, more };
   }
 
-  /** G4 for a range that somebody else will read: after `done`, its content at `at` is final. */
+  /** G4 for a range that a reader thread will read: after `done`, its content at `at` is final. */
   #settle(id: number, request: ComputeRequest): void {
     const { at, range, transaction } = request;
     if (!containsRange(this.#state.range, range)) return this.#answer(id, this.#elsewhere());
@@ -443,7 +446,9 @@ export class TabletLeader {
     this.#propose(id, request, commandOf(request, this.#term));
   }
 
-  /** G3. Waits for a transaction whose decision is in the log already; refuses the request because of any other one. */
+  /**
+   * G3. Waits for a transaction whose decision is in the log already; rejects the request if any other one blocks it.
+   */
   #refuseOrWait(id: number, request: CommitRequest, refusal: Refusal): void {
     if (refusal.type !== "intent" || !this.#endsInFlight.has(refusal.holder)) {
       return this.#refuse(id, request, { type: "no", refusal });
@@ -452,7 +457,7 @@ export class TabletLeader {
     this.#wait(id, request, request.transaction, [{ transaction, key, anchor: undefined }]);
   }
 
-  /** G6. Marks the keys as read at the request's timestamp, so a second delivery of the request is refused too. */
+  /** G6. Marks the keys as read at the request's timestamp, so a second delivery of the request is rejected too. */
   #refuse(id: number, request: TabletRequest, answer: TabletAnswer): void {
     const isUnsure = answer.type === "yes" || answer.type === "unknown";
     if (request.type === "one-phase-commit" && !isUnsure) {
@@ -567,7 +572,7 @@ export class TabletLeader {
     if (phase === this.#phase) return;
     this.#phase = phase;
     if (phase === "open") return;
-    // G7. Locks are dropped, as when a leader is lost. Entries in flight are refused when they are applied.
+    // G7. Locks are dropped, as when a leader is lost. Entries in flight are rejected when they are applied.
     const closed = this.#closedAnswer();
     this.#locks.forget(() => true, closed);
     this.#endWatches(closed);
@@ -600,7 +605,8 @@ export class TabletLeader {
         for (const lost of this.#inFlight.overtaken(sequence)) this.#neverApplied(lost.transaction);
         if (outcome.result.type === "undecided" && request.type === "decide")
           return this.#answer(id, this.#recordAnswer(transaction, request.anchor, nowMs));
-        // The record is forgotten for good, so this answer is final: after `unknown` the caller would ask for ever.
+        // The record is permanently deleted, so this response is final. After `unknown` the caller would retry
+        // indefinitely.
         if (outcome.result.type === "forgotten" && request.type === "decide") return this.#answer(id, FORBIDDEN);
         return this.#refuse(id, request, this.#answerFor(outcome.result));
       case "rejected":
@@ -621,7 +627,7 @@ export class TabletLeader {
     this.#wake(transaction);
   }
 
-  /** G5. Proposals in flight end later: their entries are applied or refused without this leader. */
+  /** G5. Proposals in flight end later: their entries are applied or rejected without this leader. */
   #stop(): void {
     for (const [id, request] of this.#waiting.takeAll()) {
       // A second delivery of a request that is in flight: the entry may still be applied.

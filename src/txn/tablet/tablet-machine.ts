@@ -2,8 +2,8 @@
  * A tablet as the state machine of a consensus group: the participant, over a store that keeps its own state on disk.
  * Owns    the connection between the group's log and the participant; local queries about transactions.
  * Source  Schneider 1990: replicas that apply the same commands in the same order.
- * Leaves  storage to `keyspace/`, and requests to `tablet-leader.ts`, which hears of every applied command through
- *         `listener`.
+ * Leaves  storage to `keyspace/`, and requests to `tablet-leader.ts`, which is notified of every applied command
+ *         through `listener`.
  */
 import type { GroupId } from "../../base/ids.ts";
 import { ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
@@ -26,7 +26,10 @@ export interface TabletBackend extends MergeableTablet {
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
   readonly durable: DurableState;
   split(child: TabletSplit): void;
-  /** Does `steps`; between them the store shows its state from before the first. Without it every command is applied at once. */
+  /**
+   * Runs `steps`; between them the store exposes its state from before the first. If absent, every command is applied
+   * in one step.
+   */
   asOneWrite?<T>(steps: Steps<T>): Steps<T>;
 }
 
@@ -43,7 +46,7 @@ export interface TabletMachineOptions {
   readonly children: ChildHost;
 }
 
-/** Questions about this replica's state, as far as it has applied the log. */
+/** Queries of this replica's applied state. */
 export type TabletQuery =
   | { readonly type: "facts" }
   /** Writes that are prepared and not resolved, in the order of keys from `from` on, at most `limit`. */
@@ -51,7 +54,7 @@ export type TabletQuery =
   | { readonly type: "record"; readonly transaction: TransactionId }
   /** Staged transactions without a decision, oldest first, at most `limit`. */
   | { readonly type: "staging"; readonly limit: number }
-  /** How far a merge with a neighbour is: for `merge-steps.ts`. */
+  /** The progress of a merge with a neighbour, for `merge-steps.ts`. */
   | { readonly type: "merge" }
   /** The content of a sealed tablet, from the byte at `offset` on, at most `bytesMax`. */
   | { readonly type: "content"; readonly merge: MergeId; readonly offset: number; readonly bytesMax: number };
@@ -100,7 +103,7 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
   readonly results: Codec<TabletResult> = { encode: encodeResult, decode: decodeResult };
   /** Called after each command is applied. Set by `TabletServer`. */
   listener: ((command: TabletCommand, result: TabletResult) => void) | undefined;
-  /** The content of a sealed tablet, once somebody has asked for it. It does not change while the tablet is sealed. */
+  /** The content of a sealed tablet, cached on first use. It does not change while the tablet is sealed. */
   #content: Uint8Array | undefined;
 
   constructor({ store, children }: TabletMachineOptions) {
@@ -113,7 +116,7 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
     return this.#store;
   }
 
-  /** The left neighbour owns its keys, for ever: this replica may be deleted. */
+  /** True if the left neighbour permanently owns the keys, so this replica may be deleted. */
   get isMerged(): boolean {
     return this.#participant.phase === "dissolved";
   }
@@ -195,7 +198,7 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
   }
 }
 
-/** How many keys a command may write or check; 0 for those that are never cut into slices. */
+/** How many keys a command may write or check; 0 for those that are never time-sliced. */
 function rowsOf(command: TabletCommand, state: TabletState): number {
   if ("work" in command) return rowsOfWork(command.work);
   if (command.type === "resolve") return command.keys.length;

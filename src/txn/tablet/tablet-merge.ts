@@ -1,8 +1,8 @@
 /**
  * Merges a tablet into its left neighbour: what each log entry of a merge does, on every replica of the left and of the
  * right tablet.
- * Owns    the seal of the right tablet, the parts of its content on their way, the growth of the left one.
- * Leaves  choosing the next step to `merge-steps.ts`, and carrying it out to the left tablet's leader.
+ * Owns    the seal of the right tablet, the parts of its content in transit, the growth of the left one.
+ * Leaves  choosing the next step to `merge-steps.ts`, and executing it to the left tablet's leader.
  * Source  Gray 1978 (two-phase commit): the seal is the right tablet's vote, and the left tablet's log decides. Why
  *         tablets are merged: Chang et al. 2006 (Bigtable), section 5.2.
  *
@@ -12,31 +12,31 @@
  *   in R  seal         R serves nothing from now on; its content no longer changes
  *   in L  merge-part   a piece of R's content; as many as needed
  *   in L  grow         the decision: L now holds a to t, with everything that R knew
- *   in R  dissolve     R has no keys, for ever, and its replicas can be deleted
+ *   in R  dissolve     R permanently has no keys, and its replicas can be deleted
  *   in L  end-merge    R knows how it ended, and L may start another merge
  *
  * Until `grow`, L can decide `call-off-merge` instead. Then R gets `unseal`, and serves its keys again.
  *
  * J1. A sealed tablet does nothing. So its content is the same at every replica and at any time, and includes
  *     everything that it ever accepted: versions, intents, records, refusals.
- * J2. L's log decides, once: after `grow` the merge cannot be called off, and after `call-off-merge` L cannot grow. R
- *     is told only after that, and the next merge starts only when R knows. A seal that comes late is refused, or finds
- *     what it did before. Either decision raises L's epoch: so one declaration in the directory is decided once, and a
- *     node that still uses an older one is refused, as with splits.
+ * J2. L's log decides, once: after `grow` the merge cannot be aborted, and after `call-off-merge` L cannot grow. R
+ *     is notified only after that, and the next merge starts only when R knows. A late seal is rejected, or is a no-op
+ *     duplicate. Either decision raises L's epoch: so one declaration in the directory is decided once, and a node that
+ *     still uses an older one is rejected, as with splits.
  * J3. While the merge is undecided, L's end and horizon do not move, and R is sealed only if it begins at that end and
  *     has that horizon. So the two fit together: no intent is at or below the horizon, and no version above it is
  *     missing.
- * J4. No reader sees a part of R's content. The parts are rows that belong to no transaction. They count all at once,
- *     and only if all are there; otherwise they are deleted.
+ * J4. No reader sees a part of R's content. The parts are rows that belong to no transaction. They take effect
+ *     atomically, and only if all are present; otherwise they are deleted.
  * J5. Nothing is written at or below a timestamp at which R was read. `read` is taken from the oracle when all parts
  *     have arrived, so after the seal, and every read that R served had an earlier timestamp. L stores it for later
  *     leaders.
  *
- * Every command may be applied twice or late: it finds what it did before, or is refused.
+ * Every command may be applied twice or late: it is then a no-op, or is rejected.
  *
- * What J5 prevents: R serves a read of m at 100, and is sealed. A transaction with commit timestamp 90 was on its way
- * to R, and now reaches L, whose timestamp cache knows nothing of the read. L must not write m at 90. It treats R's
- * keys as read up to `read`, say 105, and answers `later`.
+ * What J5 prevents: R serves a read of m at 100, and is sealed. A transaction with commit timestamp 90 was in flight to
+ * R, and now reaches L, whose timestamp cache knows nothing of the read. L must not write m at 90. It treats R's keys
+ * as read up to `read`, say 105, and returns `later`.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
@@ -141,7 +141,7 @@ export class TabletMerge {
     return DONE;
   }
 
-  /** Calls off a merge that was never opened here. */
+  /** Aborts a merge that was never opened here. */
   #callOffUnopened(command: Command<"call-off-merge">, last: LeftMerge | undefined): TabletResult {
     const refusal = this.#refusal(command, last);
     if (refusal === undefined) this.#callOff(command);
@@ -161,13 +161,13 @@ export class TabletMerge {
     if (last.type !== "open") return OVER;
     const { right, received } = last;
     if (offset > received) return refused("incomplete");
-    if (offset < received) return DONE; // this part has arrived before
+    if (offset < received) return DONE; // a duplicate part
     addPart(this.#state, offset, bytes);
     setLeftMerge(this.#state, { type: "open", merge, right, received: received + bytes.length });
     return DONE;
   }
 
-  /** J3, J4, J5. If a part is missing now, it will never come, so the merge is called off. */
+  /** J3, J4, J5. If a part is missing now, it will never come, so the merge is aborted. */
   #grow({ merge, read }: Command<"grow">, last: Extract<LeftMerge, { readonly type: "open" }>): TabletResult {
     const state = this.#state;
     const rows = state.mergeRight(partsOf(state));
@@ -202,7 +202,7 @@ export class TabletMerge {
     if (type !== "open") return sealed === merge ? DONE : BUSY;
     if (merge <= over) return OVER;
     const refusal = this.#sealRefusal(command);
-    // A refused merge stays refused: whoever asks again has missed the answer, and will call the merge off.
+    // A rejected merge stays rejected: a caller that retries has missed the response, and will abort the merge.
     this.#become(
       refusal === undefined ? { type: "sealed", merge, over } : { type: "open", merge: sealed, over: merge },
     );

@@ -1,23 +1,24 @@
 /**
- * One replica of a tablet at work: it answers the requests of gateways while it leads the tablet.
+ * The server of one tablet replica: it serves the requests of gateways while it leads the tablet.
  * Owns    the duties of the driver around `TabletLeader` (`leader-events.ts`): proof of leadership before reads,
- *         proposals and their ends, time.
- * Leaves  when there is a leader to `leader-lifecycle.ts`; abandoned transactions to `stuck-transactions.ts` and
- *         `recovery-driver.ts`; splits, garbage collection and members to the callers of `propose`.
+ *         proposals and their outcomes, timers.
+ * Leaves  the lifetime of the in-memory leader to `leader-lifecycle.ts`; abandoned transactions to
+ *         `stuck-transactions.ts` and `recovery-driver.ts`; splits, garbage collection and members to the callers of
+ *         `propose`.
  * Source  reads after a round of heartbeats: Ongaro 2014, section 6.4.
  *
- * H1. A read is evaluated in the turn in which the proof of leadership succeeds. The proof began after the request
- *     came, and the leader object is still the same.
- * H2. The end of a proposal goes to the leader that proposed it. A leader does not hear of entries that another leader
- *     evaluated: they were refused, and its own entry of the same transaction may still come.
- * H3. Every caller gets one answer, at the latest `unknown` when its timeout is over.
- * H4. A tablet that holds nothing for anybody has no timer, and nothing here keeps its group from becoming quiescent.
- * H5. A read that is answered at once is proved afterwards: with a lease that holds *after* the read, or because nobody else has a vote. Its timestamp was
- *     taken before.
+ * H1. A read is evaluated in the event-loop iteration in which the proof of leadership succeeds. The proof began after
+ *     the request arrived, and the leader object is still the same.
+ * H2. The outcome of a proposal goes to the leader that proposed it. A leader is not notified of entries that another
+ *     leader evaluated: they were rejected, and its own entry of the same transaction may still come.
+ * H3. Every caller gets one response, which is `unknown` if it times out.
+ * H4. An idle tablet has no timer, and nothing here keeps its group from becoming quiescent.
+ * H5. For a synchronous read, leadership is proved afterwards: with a lease that holds *after* the read, or because
+ *     this replica is the only voter. Its timestamp was taken before.
  *
  * What H1 prevents: n1 leads, and is suspended for a minute. n2 is elected, and commits a=new. n1 wakes up with a read
  * of a in its queue, and still believes that it leads. The round of heartbeats, which starts only now, fails, and the
- * stale value is not read out.
+ * stale value is not returned.
  */
 
 import type { AlthingError } from "../../base/errors.ts";
@@ -89,9 +90,9 @@ export interface TabletStatus {
   readonly oldest: SeenTransaction | undefined;
 }
 
-/** While requests wait, or the outcome of a write is unknown. */
+/** Tick interval while requests wait, or the outcome of a write is unknown. */
 const BUSY_TICK_MS = 25;
-/** While locks are held, to find holders without heartbeats; while keys are watched, to end the waits in time. */
+/** Tick interval while locks are held or keys are watched, to find holders without heartbeats and to expire watches. */
 const LOCK_TICK_MS = 500;
 /** A leader that holds nothing is stopped after this time without a request. */
 const IDLE_MS = 30_000;
@@ -105,7 +106,7 @@ const BUSY: TabletAnswer = { type: "unavailable", why: "too many requests wait f
 const NOT_BEGUN: TabletAnswer = { type: "unavailable", why: "the tablet's new leader was not ready in time" };
 const GATE_CLOSED: TabletAnswer = { type: "unavailable", why: "the tablet is about to be split, merged or moved" };
 const UNKNOWN: TabletAnswer = { type: "unknown" };
-/** Work for more slices than this is large. */
+/** Work that needs more than this many time slices counts as large. */
 const LARGE_SLICES = 8;
 /** An id that belongs to no transaction. */
 const NOBODY: TransactionId = transactionId({ start: TIMESTAMP_ZERO, process: 0, counter: 0 });
@@ -120,11 +121,11 @@ export class TabletServer {
   readonly #recoveries: RecoveryDriver;
   readonly #stopListening: () => void;
   readonly #calls = new PendingRequests();
-  /** Calls that wait for a leader, in the order in which they came. */
+  /** Calls that wait for a leader, in arrival order. */
   readonly #queue = new Set<PendingRequest>();
-  /** Calls that came after a large one that is not checked yet. Undefined: there is no such one. */
+  /** Calls queued behind a large call that is not checked yet. undefined: there is no such call. */
   #behindLarge: PendingRequest[] | undefined;
-  /** Proposals without an end. */
+  /** Number of proposals without an outcome. */
   #proposalsInFlight = 0;
   /** The fence that this node has sent: see `#proposeFence`. */
   #fence: number | undefined;
@@ -161,14 +162,14 @@ export class TabletServer {
     this.#onGroupChange();
   }
 
-  /** The node that leads the tablet, as far as this replica knows. All others answer `unavailable`. */
+  /** The node that leads the tablet, as far as this replica knows. All others return `unavailable`. */
   get leader(): NodeId | undefined {
     return this.#options.group.leader;
   }
 
   /**
-   * `done` is called once, and not before this function returns. Returns a function to call when the answer is no
-   * longer needed: then `done` is not called, and a lock request is withdrawn.
+   * `done` is called once, and not before this function returns. Returns a function to call when the response is no
+   * longer needed: then `done` is not called, and a lock request is cancelled.
    */
   handle(request: TabletRequest, timeoutMs: number, done: (answer: TabletAnswer) => void): () => void {
     const nowMs = this.#options.clock.monotonicMs();
@@ -194,8 +195,9 @@ export class TabletServer {
   }
 
   /**
-   * This turn has gathered or decoded the work. The next one encodes it for the log, and the third checks it. The rest of the
-   * node goes on in between, but not this tablet: a read with a newer timestamp would make the commit begin again, each time.
+   * Spreads large work over three event-loop iterations: this one has gathered or decoded it, the next encodes it for
+   * the log, and the third checks it. The rest of the node runs in between, but not this tablet: a read with a newer
+   * timestamp would restart the commit every time.
    */
   #takeInTurns(call: PendingRequest, work: TabletWork): void {
     const { clock } = this.#options;
@@ -221,7 +223,7 @@ export class TabletServer {
     return answer;
   }
 
-  /** Like every lock, it needs no proof of leadership: the commit checks it. */
+  /** Grants a free lock synchronously. Locks need no proof of leadership, because the commit checks them. */
   lockNow(request: LockingRequest): TabletAnswer | undefined {
     if (this.#behindLarge !== undefined) return undefined;
     const nowMs = this.#options.clock.monotonicMs();
@@ -281,14 +283,17 @@ export class TabletServer {
     return this.#survey().transactions.slice(0, limit);
   }
 
-  /** Whether `transactions` has any. A leader that knows of no intent (Q1 of `stuck-transactions.ts`) and of no lock reads no row. */
+  /**
+   * Whether `transactions` has any. A leader that knows of no intent (Q1 of `stuck-transactions.ts`) and of no lock
+   * reads no row.
+   */
   get hasTransactions(): boolean {
     const hasNoIntent = this.#term !== undefined && this.#stuck.dueMs === undefined;
     if (hasNoIntent && (this.#lifecycle.leader?.status().locks ?? 0) === 0) return false;
     return this.transactions(1).length > 0;
   }
 
-  /** Answers all waiting calls. Proposals in flight end when the group reports their outcome. */
+  /** Responds to all waiting calls. Proposals in flight end when the group reports their outcome. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -308,14 +313,14 @@ export class TabletServer {
     if ((type === "lock" || type === "locked-read") && !this.lockGate.admits(request.transaction, nowMs))
       return this.#calls.answer(call, GATE_CLOSED);
     if (type === "lock" || type === "locked-read" || type === "watch") this.#tickWithin(LOCK_TICK_MS, nowMs);
-    if (type === "watch") this.#calls.wait(call); // so that the leader hears when its caller gives up
-    // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. Whoever waits at a leader that has been replaced hears of it
-    // as soon as that leader does.
+    if (type === "watch") this.#calls.wait(call); // so that the leader is notified when the caller gives up
+    // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. A watcher at a deposed
+    // leader learns of the change as soon as that leader does.
     if (type === "read" || type === "scan" || type === "compute" || type === "validate") this.#prove(leader, call);
     else this.#step(leader, { type: "request", id, request, nowMs });
   }
 
-  /** H1. All reads of one turn share one round of the group. */
+  /** H1. All reads of one event-loop iteration share one heartbeat round of the group. */
   #prove(leader: TabletLeader, call: PendingRequest): void {
     const { group, clock } = this.#options;
     const { id, request, timeoutMs } = call;
@@ -381,7 +386,7 @@ export class TabletServer {
   #leaderStarted(leader: TabletLeader): void {
     const nowMs = this.#options.clock.monotonicMs();
     const calls = [...this.#queue];
-    this.#tickWithin(IDLE_MS, nowMs); // and again, until it is stopped
+    this.#tickWithin(IDLE_MS, nowMs); // rearmed until the leader is stopped
     this.#queue.clear();
     for (const call of calls) {
       this.#calls.stopWaiting(call.id);
@@ -441,7 +446,7 @@ export class TabletServer {
     this.#tickForStuck(nowMs);
   }
 
-  // Time
+  // Timers
 
   #tickWithin(delayMs: number, nowMs: number): void {
     const { clock } = this.#options;
@@ -517,7 +522,7 @@ export class TabletServer {
   }
 }
 
-/** Keeps the three outcomes apart. */
+/** Converts the group's outcome, keeping committed, rejected and unknown distinct. */
 function endOf(outcome: Outcome<TabletResult>): ProposalOutcome {
   return outcome.type === "rejected" ? { type: "rejected", why: rejections[outcome.reason] } : outcome;
 }

@@ -1,6 +1,6 @@
 /**
- * Remembers up to which timestamp each key was read, because nothing may be written at or below it any more.
- * CockroachDB has the same under the same name.
+ * Tracks the highest timestamp at which each key was read, because nothing may be written at or below it any more.
+ * CockroachDB has the same structure under the same name.
  * Owns    a bounded memory for it: hashed slots for single keys, a list of ranges for scans, and a low-water mark for
  *         everything else.
  * Source  read timestamps in basic timestamp ordering: Bernstein & Goodman 1981, section 4.
@@ -10,9 +10,10 @@
  *     a writer a newer timestamp.
  * S2. Timestamps only rise.
  *
- * Example: the list has room for four ranges, and holds four, read at 10, 20, 30 and 40, and a fifth one comes, read at
- * 50. The older half is dropped, and the low-water mark rises to 30. A write at 25 to a key that nobody has read is now
- * answered `later`. The writer takes a new timestamp from the oracle, 51, and passes. Dropping the ranges without
+ * Example: the list has a capacity of four ranges, and holds four, read at 10, 20, 30 and 40. A fifth one is added,
+ * read at
+ * 50. The older half is dropped, and the low-water mark rises to 30. A write at 25 to a key that was never read now
+ *     gets `later`. The writer takes a new timestamp from the oracle, 51, and succeeds. Dropping the ranges without
  * raising the mark would let a write come below a read.
  */
 import { assert } from "../../base/assert.ts";
@@ -76,7 +77,7 @@ export class TimestampCache {
     let stamp = this.#low;
     if (this.#high <= stamp) return stamp;
     if (this.#slots.length > 0) {
-      const slot = this.#slots[this.#slotOf(key)] as number; // by the mask
+      const slot = this.#slots[this.#slotOf(key)] as number; // the mask keeps the index in bounds
       if (slot > stamp) stamp = slot as Timestamp; // only timestamps are stored
     }
     if (this.#spansHigh <= stamp) return stamp;
@@ -94,7 +95,7 @@ export class TimestampCache {
     if (at > this.#high) this.#high = at;
     if (++this.#raises > this.#slots.length && this.#slots.length < this.#slotsMax) this.#grow();
     const slot = this.#slotOf(key);
-    if ((this.#slots[slot] as number) < at) this.#slots[slot] = at; // by the mask
+    if ((this.#slots[slot] as number) < at) this.#slots[slot] = at; // the mask keeps the index in bounds
   }
 
   raiseRange(range: KeyRange, at: Timestamp): void {
@@ -140,7 +141,7 @@ export class TimestampCache {
     this.#slots = new Float64Array(before.length === 0 ? FIRST_SLOTS : before.length * 2);
     this.#raises = 0;
     for (let i = 0; before.length > 0 && i < this.#slots.length; i++) {
-      this.#slots[i] = before[i & (before.length - 1)] as number; // by the mask
+      this.#slots[i] = before[i & (before.length - 1)] as number; // the mask keeps the index in bounds
     }
   }
 
@@ -152,7 +153,7 @@ export class TimestampCache {
 /** FNV-1a with a final mix, so that the lower bits depend on all: enough to spread keys, and the same on every host. */
 function hash(key: Uint8Array): number {
   let value = 0x811c9dc5;
-  for (let i = 0; i < key.length; i++) value = Math.imul(value ^ (key[i] as number), 0x01000193); // by the bound
+  for (let i = 0; i < key.length; i++) value = Math.imul(value ^ (key[i] as number), 0x01000193); // in bounds
   value = Math.imul(value ^ (value >>> 15), 0x2c1b3c6d);
   return (value ^ (value >>> 13)) >>> 0;
 }

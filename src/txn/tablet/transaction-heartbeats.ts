@@ -1,19 +1,19 @@
 /**
- * When a tablet's leader last heard from each transaction's gateway, on its own monotonic clock. This only decides when
- * recovery may begin, never how a transaction ends. So when the table is full, old entries are dropped.
- * Source  Chandra & Toueg 1996: a failure detector that may be wrong, under a protocol that is safe all the same.
+ * The time of the last heartbeat from each transaction's gateway, on the tablet leader's monotonic clock. This only
+ * decides when recovery may begin, never how a transaction ends. So when the table is full, old entries are dropped.
+ * Source  Chandra & Toueg 1996: a failure detector that may be wrong, under a protocol that is safe regardless.
  *
- * For an unknown transaction the silence starts when someone first asks about it, because its first heartbeat may still
- * be on the way, or this leader may be new.
+ * For an unknown transaction the timeout starts at the first status request, because its first heartbeat may still
+ * be in flight, or this leader may be new.
  */
 import type { TransactionId } from "../tablet-protocol.ts";
 
-/** Each lock is a heartbeat, and a transaction takes several within a moment. */
+/** Each lock request counts as a heartbeat, and a transaction sends several in quick succession. */
 const PRECISION_MS = 5;
 
 export class TransactionHeartbeats {
   readonly #max: number;
-  /** The longest silent transaction comes first. */
+  /** Ordered by last heartbeat, oldest first. */
   readonly #heardMs = new Map<TransactionId, number>();
 
   constructor(max: number) {
@@ -29,7 +29,7 @@ export class TransactionHeartbeats {
     this.#heardMs.delete(transaction);
     this.#heardMs.set(transaction, nowMs);
     if (this.#heardMs.size <= this.#max) return;
-    // Drops half of them at once: finding the first entry of a map is slow after many removals.
+    // Evicts half of the entries in one batch: finding the first entry of a map is slow after many removals.
     let left = this.#max >> 1;
     for (const oldest of this.#heardMs.keys()) {
       if (left-- <= 0) return;

@@ -1,7 +1,7 @@
 /**
- * The rows that the protocol stores beside the versions: intents, transaction records, refusals, and facts about the
+ * The rows that the protocol stores alongside the versions: intents, transaction records, refusals, and facts about the
  * tablet itself.
- * Owns    their bytes, and which half of a split tablet gets each of them.
+ * Owns    their encoding, and which half of a split tablet gets each of them.
  * Source  an intent that points to the place where its transaction is decided: Peng & Dabek 2010 (Percolator), section
  *         2.2.
  *
@@ -61,7 +61,7 @@ export function encodeIntent({ transaction, attempt, at, anchor, stored }: Inten
   return out.finish();
 }
 
-/** Views of `bytes`. */
+/** The result holds views of `bytes`. */
 export function decodeIntent(bytes: Uint8Array): Intent {
   const input = new ByteReader(bytes);
   const transaction = decodeTransactionId(input);
@@ -139,7 +139,7 @@ export function* recordsOf(state: TabletState): Iterable<readonly [TransactionId
   }
 }
 
-/** Attempts up to this one are never prepared in this tablet; 0: none is refused. */
+/** Attempts up to this one are never prepared in this tablet; 0: none is rejected. */
 export function refusedAttempt(state: TabletState, transaction: TransactionId): Attempt {
   const bytes = state.row("refusal", transactionRow(transaction));
   return bytes === undefined ? 0 : new ByteReader(bytes).varint();
@@ -168,8 +168,8 @@ export function setFacts(state: TabletState, { epoch, forgotten, read }: TabletF
 }
 
 /**
- * Adds what a merged neighbour knew of transactions. A record exists only at the anchor, so only one of the two tablets
- * has it. A refusal now holds for the keys of both, as after a split: it refuses only attempts that can never be
+ * Adds the transaction rows of a merged neighbour. A record exists only at the anchor, so only one of the two tablets
+ * has it. A refusal now holds for the keys of both, as after a split: it rejects only attempts that can never be
  * committed anyway.
  */
 export function mergeRows(state: TabletState, rows: readonly MergedRow[]): void {
@@ -183,7 +183,9 @@ export function mergeRows(state: TabletState, rows: readonly MergedRow[]): void 
   }
 }
 
-/** What one of the two has forgotten may be gone. A record is forgotten only when no tablet needs it any more. */
+/**
+ * A record that either tablet has forgotten may be gone. A record is forgotten only when no tablet needs it any more.
+ */
 function joinFacts(state: TabletState, theirs: TabletFacts): void {
   const ours = factsOf(state);
   const forgotten = theirs.forgotten > ours.forgotten ? theirs.forgotten : ours.forgotten;
@@ -213,7 +215,7 @@ function encodeStart(out: ByteWriter, start: Timestamp): void {
 
 /**
  * Which half of a split tablet gets a row. A record goes where its anchor is. A refusal goes to both halves, because it
- * does not say for which keys it was made: it refuses only attempts that can never be committed anyway.
+ * does not say for which keys it was made: it rejects only attempts that can never be committed anyway.
  */
 export function sideOf(
   child: KeyRange,

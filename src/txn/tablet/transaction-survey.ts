@@ -1,5 +1,5 @@
 /**
- * Lists the transactions that may block others in a tablet, for people who ask: those that have prepared, and those
+ * Lists the transactions that may block others in a tablet, for diagnostics: those that have prepared, and those
  * that wait for locks.
  * Source  the wait-for graph of Holt 1972, as a list.
  */

@@ -36,7 +36,7 @@ export class TransactionWaitQueue<Request> {
     return waiting.request;
   }
 
-  /** Removes the requests that wait for `blocker`, and returns them in the order in which they came. */
+  /** Removes the requests that wait for `blocker`, and returns them in arrival order. */
   takeBlockedBy(blocker: TransactionId): readonly (readonly [id: number, request: Request])[] {
     const ids = this.#byBlocker.get(blocker);
     return ids === undefined ? [] : this.#takeAll([...ids]);

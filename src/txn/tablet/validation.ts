@@ -1,7 +1,7 @@
 /**
- * Can a transaction's work in this tablet be committed at its timestamp? The leader checks it before it proposes
- * anything, and every replica checks it again when it applies the entry. Both checks are here, and use only the
- * replicated state.
+ * Validates that a transaction's work in this tablet can be committed at its timestamp. The leader checks it before it
+ * proposes anything, and every replica checks it again when it applies the entry. Both checks are here, and use only
+ * the replicated state.
  * Source  backward validation: Kung & Robinson 1981, section 3; versions and timestamps: Bernstein & Goodman 1983.
  *
  * V1. The version that was seen under a lock is still the newest one. Only writes that do not conflict with the lock's
@@ -10,15 +10,15 @@
  * V3. Nothing was written in the ranges that were read, between the snapshot and the commit timestamp, and no other
  *     transaction has an intent there.
  * V4. A write is newer than every version of its key, and no other transaction has an intent on the key.
- * V5. A transaction that began before the horizon is refused, because it may have been aborted, and the record of that
+ * V5. A transaction that began before the horizon is rejected, because it may have been aborted, and the record of that
  *     is gone.
- * V6. An attempt that is refused in this tablet, or older than a later attempt or a decision, is refused.
+ * V6. An attempt that has a refusal in this tablet, or is older than a later attempt or a decision, is rejected.
  *
  * Example for V3, write skew. Two doctors are on duty, and each may go home if the other one stays:
  *
  *   T1 at snapshot 10 reads a=on, b=on, writes a=off, and commits at 20.
  *   T2 at snapshot 10 reads a=on, b=on, and writes b=off. At 21 it validates its reads: a has a version at 20.
- *   T2 is refused and runs again. Without V3 both would go home, though no key was written twice.
+ *   T2 is rejected and retried. Without V3 both would go home, though no key was written twice.
  */
 import { ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
@@ -39,7 +39,7 @@ import {
   refusedAttempt,
 } from "./transaction-records.ts";
 
-/** What validation needs to know of a write. */
+/** The part of a write that validation uses. */
 export interface KeyedWrite {
   readonly key: Uint8Array;
 }
@@ -68,7 +68,7 @@ export function validate(
   const newest = first === undefined ? undefined : state.latest(first.key);
   const early = checkAge(state, { transaction, attempt, at, work }, newest);
   if (early !== undefined) return early;
-  // Looking at a range is dear where it has rows, and the first key shows that already.
+  // Scanning a range is expensive if it has rows, and the first key already shows that.
   const untouched = newest === undefined ? untouchedRange(state, work.writes) : undefined;
   let own = 0;
   for (const { key } of untouched === undefined ? work.writes : NO_WRITES) {
@@ -94,8 +94,9 @@ export function rowsOfWork({ writes, locks, absent, reads }: Work<KeyedWrite>): 
 }
 
 /**
- * `validate` in slices; the state must not change in between. Work can be committed if each of its parts can. Otherwise the
- * verdict is that on the whole, at once. That is rare, because the leader has checked it before.
+ * Time-sliced `validate`; the state must not change between slices. Work can be committed if each of its parts can.
+ * Otherwise the whole work is validated in one step for the verdict. That is rare, because the leader has already
+ * checked it.
  */
 export function* validateInSlices(
   state: TabletState,
@@ -116,13 +117,14 @@ export function* validateInSlices(
   return undefined;
 }
 
-/** From so many writes on, a look at the range that they are in costs less than looks at its keys. */
+/** From this many writes on, one scan of their range is cheaper than a lookup per key. */
 export const BULK_WRITES = 32;
 const NO_WRITES: readonly KeyedWrite[] = [];
 
 /**
- * The range from the first to the last written key, if nothing was ever written there: so no write of a large load meets a version or an intent, and no
- * key has to be looked at. undefined: there is something, or too few writes.
+ * Returns the range from the first to the last written key, if nothing was ever written there. Then no write of a bulk
+ * load conflicts with a version or an intent, and no key needs a lookup. undefined: the range is not empty, or there
+ * are too few writes.
  */
 function untouchedRange(state: TabletState, writes: readonly KeyedWrite[]): KeyRange | undefined {
   const [first, last] = [writes[0], writes.at(-1)];
@@ -218,7 +220,7 @@ function checkWrites(
 ): TabletResult | undefined {
   let later: Timestamp | undefined;
   for (let i = 0; i < writes.length; i++) {
-    const newest = i === 0 ? first : state.latest((writes[i] as KeyedWrite).key, at); // by the bound
+    const newest = i === 0 ? first : state.latest((writes[i] as KeyedWrite).key, at); // in bounds
     if (newest === undefined || newest.timestamp < at) continue;
     if (later === undefined || newest.timestamp > later) later = newest.timestamp;
   }
@@ -268,7 +270,8 @@ export function foreignIntentIn(
   at: Timestamp,
 ): FoundIntent | undefined {
   if (isOneKey(range)) {
-    const intent = containsKey(state.range, range.from) ? intentOn(state, range.from) : undefined; // much cheaper than a scan
+    // Much cheaper than a scan
+    const intent = containsKey(state.range, range.from) ? intentOn(state, range.from) : undefined;
     const isForeign = intent !== undefined && intent.transaction !== transaction && intent.at <= at;
     return isForeign ? { key: range.from, intent } : undefined;
   }
@@ -289,7 +292,7 @@ export function isWithin(range: KeyRange, { writes, locks, absent, reads }: Work
 }
 
 /**
- * The answer for a key or range that is not in this tablet. A tablet that was merged into its neighbour has no keys.
+ * The response for a key or range that is not in this tablet. A tablet that was merged into its neighbour has no keys.
  */
 export function elsewhere(state: TabletState, isMerged = false): Extract<TabletResult, { readonly type: "elsewhere" }> {
   const { range } = state;
@@ -298,7 +301,7 @@ export function elsewhere(state: TabletState, isMerged = false): Extract<TabletR
   return { type: "elsewhere", range: { from: range.from, to: range.from }, epoch: epoch + 1 };
 }
 
-// Results are kept longer than the entry's bytes, so they copy keys.
+// Results outlive the entry's bytes, so they copy keys.
 
 function blockedBy(key: Uint8Array, { transaction }: Intent): TabletResult {
   return { type: "no", refusal: { type: "intent", key: key.slice(), holder: transaction } };

@@ -12,7 +12,7 @@ import type { LockStrength, TabletWork, TransactionId } from "../tablet-protocol
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
 import { decodeIntent, intentOn } from "./transaction-records.ts";
 
-/** One with an `anchor` has prepared: if its gateway is silent, recovery has to end it. */
+/** A blocking transaction. One with an `anchor` has prepared: if its gateway is silent, recovery has to end it. */
 export interface Blocker {
   readonly transaction: TransactionId;
   readonly key: Uint8Array;
@@ -20,7 +20,7 @@ export interface Blocker {
 }
 
 export interface InFlightConflict {
-  /** The conflicting entry is a one-phase commit, which ends soon by itself. */
+  /** The conflicting entry is a one-phase commit, which finishes soon without outside help. */
   readonly isOnePhase: boolean;
   readonly blocker: Blocker;
 }

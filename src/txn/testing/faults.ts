@@ -1,5 +1,5 @@
 /**
- * The faults that `txn-world.ts` puts into messages, logs, leaders and gateways. Numbers without a unit are
+ * The faults that `txn-world.ts` injects into messages, logs, leaders and gateways. Numbers without a unit are
  * probabilities.
  */
 export interface Faults {
@@ -14,18 +14,18 @@ export interface Faults {
   readonly logMs: number;
   /** An entry of a lost leader may reach the log this much later. */
   readonly lateLogMs: number;
-  /** For each proposal: its leader never learns the outcome (`silentLog`), or it is refused (`fullLog`). */
+  /** For each proposal: its leader never learns the outcome (`silentLog`), or it is rejected (`fullLog`). */
   readonly silentLog: number;
   readonly fullLog: number;
   /** Every 100 ms. */
   readonly leaderLoss: number;
-  /** That a lost leader does not know it yet, and goes on answering for a while. */
+  /** Probability that a deposed leader does not know it yet, and keeps responding for a while. */
   readonly deposed: number;
   readonly gatewayLoss: number;
   readonly gatewayPause: number;
   readonly split: number;
   readonly merge: number;
-  /** That merges in progress are no longer wanted. */
+  /** Probability that merges in progress are aborted. */
   readonly callOff: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Watches every tablet and every client of a simulated cluster, and fails at once when they contradict each other. The
- * numbers are those of docs/internals/two-phase-commit.md, and one more.
+ * Watches every tablet and every client of a simulated cluster, and fails immediately when they contradict each other.
+ * The numbers are those of docs/internals/two-phase-commit.md, and one more.
  *
  * I1. Every key of a transaction has the same outcome.
  * I2. A version comes only from a durable decision, at its timestamp.
@@ -27,7 +27,7 @@ interface Entry {
   reported: TransactionOutcome | undefined;
 }
 
-/** The answer of a tablet to a reader: rows with the timestamps of their versions, in the order of keys. */
+/** A tablet's response to a read: rows with the timestamps of their versions, in key order. */
 interface Answered {
   readonly at: Timestamp;
   readonly range: KeyRange;
@@ -45,7 +45,7 @@ export class Ledger {
     this.#entries.set(transaction, { writes, decision: undefined, reported: undefined });
   }
 
-  /** For each answer of a tablet's leader, whether it arrives or not. */
+  /** Called for each response of a tablet's leader, whether it is delivered or not. */
   answered(request: TabletRequest, answer: TabletAnswer): void {
     if (request.type === "lock" && answer.type === "locked") {
       const name = `${keyName(request.key)}@${answer.grant}`;

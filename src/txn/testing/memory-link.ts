@@ -1,7 +1,7 @@
 /**
  * Tablets in this process behind a `TabletLink`, for tests of gateways and databases: real leaders and participants
- * over simple stores, logs that are applied in the next turn, and a clock that the test moves. `txn-world.ts` has a
- * network with faults.
+ * over simple stores, logs that are applied in the next event-loop iteration, and a clock that the test advances.
+ * `txn-world.ts` has a network with faults.
  */
 import { assert } from "../../base/assert.ts";
 import type { AlthingError } from "../../base/errors.ts";
@@ -25,7 +25,7 @@ import { processOf } from "../transaction-id.ts";
 import { defaultTxnLimits } from "../txn-limits.ts";
 import { PlainRouting } from "./plain-routing.ts";
 
-/** What happens to a request instead of the usual. `lost-answer`: it is carried out, and its answer is lost. */
+/** A fault injected into a request. `lost-answer`: the request is executed, and its response is lost. */
 export type Mishap = TabletAnswer | "lost" | "lost-answer" | undefined;
 
 const TERM = term(1);
@@ -45,7 +45,7 @@ export class MemoryLink implements TabletLink {
   programs: ((program: Uint8Array) => ProgramRun) | undefined;
   /** How often the oracle was called. */
   oracleCalls = 0;
-  /** False: the probes for a one-phase commit that was lost, or whose answer was, are lost too. So its outcome stays unknown. */
+  /** False: if a one-phase commit or its response was lost, its probes are lost too, so its outcome stays unknown. */
   answersProbes = false;
   readonly #lostCommits = new Set<Timestamp>();
   #onSend: (request: TabletRequest) => Mishap = () => undefined;
@@ -63,7 +63,10 @@ export class MemoryLink implements TabletLink {
     this.#survey();
   }
 
-  /** Called for each request that is sent. Reads are sent from then on too, as if another node led the tablets: a test that meddles with requests means all. */
+  /**
+   * Called for each request that is sent. Also disables local reads, as if another node led the tablets, so that the
+   * test intercepts every request.
+   */
   set onSend(meddle: (request: TabletRequest) => Mishap) {
     this.#onSend = meddle;
     this.readsNow = false;
@@ -95,7 +98,7 @@ export class MemoryLink implements TabletLink {
     return answer?.type === "locked-values" ? { ...answer, isProved: true } : answer; // as for `readNow`
   }
 
-  /** Sets who receives the messages for a process. */
+  /** Registers the listener for a process's messages. */
   listen(process: number, hear: (message: DeadlockMessage) => void): void {
     this.#gateways.set(process, hear);
   }
@@ -155,7 +158,7 @@ export class MemoryLink implements TabletLink {
     return await work;
   }
 
-  /** Each tablet gets a new leader, which knows no locks. Open requests are answered `unknown`. */
+  /** Each tablet gets a new leader, which knows no locks. Pending requests get `unknown`. */
   changeLeaders(): void {
     for (const tablet of this.#tablets.values()) tablet.changeLeader(this.#next());
   }

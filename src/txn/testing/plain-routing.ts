@@ -1,4 +1,4 @@
-/** A tablet map that is made from the first keys of the tablets. */
+/** A tablet map that is built from the first keys of the tablets. */
 import { assert } from "../../base/assert.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";

@@ -60,7 +60,7 @@ export function* readAll(keys: readonly string[], found: (values: readonly unkno
   return "commit";
 }
 
-/** Sets a savepoint, does something, and rolls back to the savepoint. What was read counts all the same. */
+/** Sets a savepoint, does something, and rolls back to the savepoint. What was read still counts. */
 export function* undone<T>(work: Generator<Step, T, StatementResult>): Generator<Step, T, StatementResult> {
   const kept: Savepoint[] = [];
   yield { type: "savepoint", keep: (savepoint) => void kept.push(savepoint) };

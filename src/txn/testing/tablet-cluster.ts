@@ -6,7 +6,7 @@
  * Leaves  faults, clocks, disks and the network of the groups to the simulator: `scenario` returns what `runSimulation`
  *         takes.
  *
- * L1. A request is delivered at most once. Its sender gets one answer, at the latest `unknown` after its timeout.
+ * L1. A request is delivered at most once. Its sender gets one response, which is `unknown` if it times out.
  */
 import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
@@ -159,7 +159,7 @@ export class TabletCluster {
     });
   }
 
-  /** What `runSimulation` takes. The cluster is ready once every tablet has a leader. */
+  /** Returns the argument of `runSimulation`. The cluster is ready once every tablet has a leader. */
   scenario(seed: number, plan: Omit<SimulationPlan<TabletClusterNode>, "factory">): Scenario<TabletClusterNode> {
     return {
       seed,
@@ -219,7 +219,7 @@ export class TabletCluster {
     return undefined;
   }
 
-  /** Above all timestamps that were handed out before. */
+  /** Above all timestamps that were issued before. */
   nextTimestamp(count = 1): Timestamp {
     const first = this.#lastTimestamp + 1;
     this.#lastTimestamp += count;

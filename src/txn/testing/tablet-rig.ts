@@ -3,7 +3,7 @@
  * entries and are compared. The test decides when each entry is applied, or that it is lost, has an unknown outcome, or
  * comes in another term. Besides the assertions of the modules, it asserts:
  *
- * G5. Every request has one answer.
+ * G5. Every request has one response.
  * T6. Replicas that apply the same entry have the same result.
  */
 import { assert } from "../../base/assert.ts";
@@ -136,7 +136,7 @@ export class TabletRig {
     return id;
   }
 
-  /** Sends a request, applies the log, and returns the answer. */
+  /** Sends a request, applies the log, and returns the response. */
   ask(request: TabletRequest): TabletAnswer {
     const id = this.send(request);
     this.applyAll();
@@ -158,7 +158,7 @@ export class TabletRig {
     while (this.log.length > 0) this.applyNext();
   }
 
-  /** Applies an entry to both replicas and tells the leader. */
+  /** Applies an entry to both replicas and notifies the leader. */
   apply(bytes: Uint8Array, entryTerm: Term = this.leader.term): TabletResult {
     const [first, second] = this.#replicas.map((replica) => replica.apply(decodeCommand(bytes), entryTerm));
     assert(first !== undefined && second !== undefined, "two replicas");
@@ -239,7 +239,7 @@ export class TabletRig {
     return this.send({ ...request, work: { ...NO_WORK, ...work } });
   }
 
-  /** Everything that is replicated, as text. Equal replicas have equal texts. */
+  /** Returns all replicated state as a string. Equal replicas give equal strings. */
   dump(state: NaiveTablet = this.tablet): string {
     const lines: string[] = [`horizon ${state.horizon}`];
     const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");

@@ -1,6 +1,6 @@
 /**
  * A cluster of tablets and gateways in one thread, run from a seed: the real state machines of this folder, with a
- * simulated network that delays, reorders, loses and repeats messages, and simulated logs that commit late or lose
+ * simulated network that delays, reorders, loses and duplicates messages, and simulated logs that commit late or lose
  * entries with their leader.
  * Owns    time, the oracle, messages, elections, splits, merges, crashes. Everything else is done by the real state
  *         machines.
@@ -35,11 +35,11 @@ export interface WorldOptions {
   /** Called at each message of a gateway, and at each log entry before and after it is applied. */
   readonly at?: (point: CrashPoint) => void;
   readonly hasRecovery?: boolean;
-  /** How long old versions can be read. Records are deleted a little later. Default: for ever. */
+  /** How long old versions can be read. Records are deleted a little later. Default: unlimited. */
   readonly historyMs?: number;
   /**
-   * Silence of a gateway after which recovery ends its transactions. Default 600: longer than a gateway waits for an
-   * answer.
+   * Silence of a gateway after which recovery ends its transactions. Default 600: longer than a gateway waits for a
+   * response.
    */
   readonly silentMs?: number;
 }

@@ -1,6 +1,6 @@
 /**
- * Garbage collection in a simulated cluster, as `node/tablets/gc-controller.ts` does it on nodes: the real marks, and
- * tablets as a map names them that may be late.
+ * Garbage collection in a simulated cluster, as `node/tablets/gc-controller.ts` does it on nodes: the real marks, sent
+ * to the tablets of a possibly stale map.
  */
 import type { GroupId } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
@@ -8,7 +8,7 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import { type GcMarks, GcSafePoint, type SettledKeys } from "../gc-safe-point.ts";
 import { CachedMap, type WorldDirectory } from "./world-directory.ts";
 
-/** What the collector needs of `txn-world.ts`. */
+/** The part of `txn-world.ts` that the collector uses. */
 interface CollectedWorld {
   readonly prng: Prng;
   readonly nowMs: number;
@@ -24,9 +24,9 @@ interface CollectedTablet {
   collect(marks: GcMarks, answered: (answer: SettledKeys) => void): void;
 }
 
-/** Rounds in the time for which old versions are kept. */
+/** Rounds per retention period of old versions. */
 const ROUNDS = 2;
-/** Time for a log entry and its messages. Answers that come later are lost. */
+/** Time for a log entry and its messages. Later responses are lost. */
 const ROUND_TRIP_MS = 50;
 /** The chance, in each round, that another node takes over. */
 const TAKEOVER = 0.03;

@@ -1,8 +1,8 @@
 /**
- * The directory of a simulated cluster: the real records of tablets, and maps of them that arrive late.
+ * The tablet directory of a simulated cluster: the real records of tablets, and maps of them that arrive late.
  *
  * W4. A split or a merge is declared here before it begins, and recorded as done some time after the tablets' logs have
- *     carried it out. Until then all maps show the old ranges. A map is one that the directory once had, and a later one
+ *     applied it. Until then all maps show the old ranges. A map is one that the directory once had, and a later one
  *     is never older.
  */
 import { assert } from "../../base/assert.ts";
@@ -22,19 +22,19 @@ import {
 } from "../../keyspace/tablet-map.ts";
 import type { Routing } from "../tablet-link.ts";
 
-/** What the directory needs of `txn-world.ts`. */
+/** The part of `txn-world.ts` that the directory uses. */
 interface DirectoryWorld {
   readonly options: { readonly seed: number };
   readonly nowMs: number;
 }
 
-/** Most maps are a few milliseconds old. One in ten comes from a node that hears little of the others. */
+/** Most maps are a few milliseconds old. One in ten comes from a node that rarely receives updates from the others. */
 const LAG_MS = 5;
 const LAG_MS_MAX = 250;
 
 export class WorldDirectory implements TabletRecords {
   readonly #world: DirectoryWorld;
-  /** Of its own: whoever looks at a map changes nothing else of a run. */
+  /** A separate generator, so that reading a map does not affect the rest of a run. */
   readonly #prng: Prng;
   readonly #records = new Map<string, TabletRecord>();
   /** The oldest first. */
@@ -51,7 +51,7 @@ export class WorldDirectory implements TabletRecords {
       this.update(declareSplit(this, tablet, utf8(key)));
       this.update(completeSplit(this, tablet));
     }
-    this.#maps = [{ sinceMs: Number.NEGATIVE_INFINITY, map: this.#newest }]; // everybody knows these tablets
+    this.#maps = [{ sinceMs: Number.NEGATIVE_INFINITY, map: this.#newest }]; // all nodes know these tablets
   }
 
   get(name: string): TabletRecord | undefined {
@@ -63,7 +63,7 @@ export class WorldDirectory implements TabletRecords {
     return found.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** What the directory says now, in the order of keys. */
+  /** The directory's current records, in key order. */
   get descriptors(): readonly TabletDescriptor[] {
     return this.#newest.descriptors;
   }
@@ -103,7 +103,7 @@ export class WorldDirectory implements TabletRecords {
   }
 }
 
-/** A tablet map that is as old as its last renewal. */
+/** A tablet map that is as old as its last refresh. */
 export class CachedMap implements Routing {
   readonly #directory: WorldDirectory;
   #map: TabletMap;

@@ -11,7 +11,7 @@ import type { Ledger } from "./ledger.ts";
 import { CachedMap } from "./world-directory.ts";
 import { type NetworkWorld, send } from "./world-network.ts";
 
-/** What a client does in one transaction. It gets the result of each step, and returns how the transaction ends. */
+/** A client's logic for one transaction. It gets the result of each step, and returns how the transaction ends. */
 export type Program = Generator<Step, "commit" | "rollback", StatementResult>;
 export type Step =
   | Statement
@@ -30,7 +30,7 @@ export interface GatewayPoint {
   readonly request: TabletRequest;
 }
 
-/** What the gateway needs of `txn-world.ts`. */
+/** The part of `txn-world.ts` that the gateway uses. */
 export interface GatewayWorld extends NetworkWorld {
   readonly transactionOptions: TransactionOptions;
   readonly nowMs: number;

@@ -1,8 +1,8 @@
 /**
  * How gateways and recovery of `txn-world.ts` reach tablets: with a tablet map that may be out of date.
  *
- * W3. A request gets at most one answer, and `unknown` after a timeout. The network never repeats a `one-phase-commit`,
- *     because connections between nodes number their requests.
+ * W3. A request gets at most one response, and `unknown` after a timeout. The network never duplicates a
+ *     `one-phase-commit`, because connections between nodes number their requests.
  */
 import { assert } from "../../base/assert.ts";
 import type { Prng } from "../../base/prng.ts";
@@ -14,11 +14,11 @@ const ANSWER_MS = 300;
 
 interface ReachableTablet {
   readonly name: string;
-  /** Returns a function that withdraws the request. */
+  /** Returns a function that cancels the request. */
   receive(request: TabletRequest, reply: (answer: TabletAnswer) => void): (() => void) | undefined;
 }
 
-/** What the network needs of `txn-world.ts`. */
+/** The part of `txn-world.ts` that the network uses. */
 export interface NetworkWorld {
   readonly prng: Prng;
   readonly tablets: readonly ReachableTablet[];

@@ -3,8 +3,8 @@
  * be lost with the leader.
  *
  * W2. The log keeps the order of proposals. When the leader changes, it loses at most its end.
- * W5. A leader that was deposed and does not know it sees no later entry and appends none. It still answers requests that
- *     need no proof of leadership.
+ * W5. A leader that was deposed and does not know it sees no later entry and appends none. It still serves requests
+ *     that need no proof of leadership.
  */
 import { type GroupId, term } from "../../base/ids.ts";
 import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
@@ -53,7 +53,7 @@ const SILENT_MS = 600;
 /** Scans for old intents within `SILENT_MS`. */
 const SWEEPS = 6;
 const GONE_MS = 200;
-/** Longest time for which a deposed leader goes on. */
+/** Maximum time for which a deposed leader keeps serving. */
 const DEPOSED_MS = 1_500;
 /** Longest time until the directory records that a change is done. */
 const RECORDED_MS = 100;
@@ -74,7 +74,7 @@ export interface TabletPoint {
   readonly when: "proposed" | "applied";
 }
 
-/** What a tablet needs of `txn-world.ts`. */
+/** The part of `txn-world.ts` that a tablet uses. */
 export interface TabletWorld extends NetworkWorld {
   readonly tablets: WorldTablet[];
   readonly options: { readonly silentMs?: number; readonly hasRecovery?: boolean };
@@ -94,11 +94,11 @@ export interface TabletWorld extends NetworkWorld {
 interface LogEntry {
   readonly id: number;
   readonly bytes: Uint8Array;
-  /** undefined: the entry changes the tablet itself, and nobody waits for its outcome. */
+  /** undefined: the entry changes the tablet itself, and no caller waits for its outcome. */
   readonly proposer: TabletLeader | undefined;
   readonly term: number;
   isSilent: boolean;
-  /** Called with the result, whoever leads by then. */
+  /** Called with the result, even if the leader has changed. */
   readonly applied?: (result: TabletResult) => void;
 }
 
@@ -113,7 +113,7 @@ export class WorldTablet {
   readonly recoveries: RecoveryQueue;
   readonly #sweeper: IntentSweeper;
   readonly #sweepTicks: number;
-  /** The content of a sealed tablet, once somebody has asked for it. It does not change. */
+  /** The content of a sealed tablet, cached on first use. It does not change. */
   #content: Uint8Array | undefined;
   #term = 0;
   #log: LogEntry[] = [];
@@ -145,7 +145,7 @@ export class WorldTablet {
     return new Participant({ state: this.state, split: (plan) => this.#split(plan) });
   }
 
-  /** As tablet maps have it. */
+  /** The tablet's name in tablet maps. */
   get name(): string {
     return String(this.tablet);
   }
@@ -302,7 +302,7 @@ export class WorldTablet {
 
   // Merging
 
-  /** Takes the next step of a merge from the states of both tablets. Earlier steps may still be on their way. */
+  /** Takes the next step of a merge from the states of both tablets. Earlier steps may still be in flight. */
   #merge(): void {
     const { world } = this;
     const declared = world.merges.get(this);
