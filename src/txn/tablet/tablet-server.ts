@@ -235,7 +235,7 @@ export class TabletServer {
     return this.#withProof(answer);
   }
 
-  /** H5, in the turn in which the values were read. */
+  /** H5, in the event-loop iteration in which the values were read. */
   #withProof(answer: TabletAnswer): TabletAnswer {
     return answer.type === "locked-values" && this.#options.group.mayReadNow() ? { ...answer, isProved: true } : answer;
   }
