@@ -8,8 +8,8 @@
  *     put     older a@10   (it was the newest until now)
  *     put     older a@20
  *
- * A key whose newest version is a deletion at or below the horizon leaves the engine at once. That needs no room, so such
- * a checkpoint can be written on a full disk.
+ * A key whose newest version is a deletion at or below the horizon is removed from the engine immediately. That needs
+ * no free space, so such a checkpoint can be written on a full disk.
  */
 
 import { compareBytes } from "../base/bytes.ts";
@@ -22,23 +22,24 @@ import { isDeletion, timestampOf, withoutTimestamp } from "./stored-version.ts";
 import type { VersionEntry } from "./version-chain.ts";
 
 /**
- * Rows between two pauses: a few milliseconds of work, because each row may have to read its predecessor from the
- * engine.
+ * Rows between two yields to the event loop: a few milliseconds of work, because each row may have to read its
+ * predecessor from the engine.
  */
 const BATCH = 512;
-/** A deleted key with more older versions in the engine is left to GC, which works in steps. */
+/** A deleted key with more older versions in the engine is left to GC, which works incrementally. */
 const REMOVED_VERSIONS_MAX = 16;
-/** For each deleted row, besides key and value: its deletion marker, which is stored twice. */
+/** Bytes per deleted row in addition to key and value: its deletion marker, which is stored twice. */
 const MARKER_BYTES = 64;
 
 export interface CheckpointPort {
   readonly engine: EngineReader;
   readonly keys: TabletKeys;
-  /** Lets other work run in between. */
+  /** Yields to the event loop. */
   readonly pause: () => Promise<void>;
   /**
-   * What the tablet still has of this piece; undefined: nothing. The other keys of the memtable are a child's, whose horizon
-   * is that of the time of the split. That holds also if a merge has brought these keys back, as another piece.
+   * The part of this piece that the tablet still owns; undefined: none. The memtable's other keys belong to a child,
+   * which has the horizon from the time of the split. That also holds if a merge has brought these keys back as another
+   * piece.
    */
   readonly range: KeyRange | undefined;
   readonly horizon: Timestamp;
@@ -46,13 +47,13 @@ export interface CheckpointPort {
 
 export interface CheckpointBatch {
   readonly writes: EngineWrite[];
-  /** The room that is needed for deleted rows that can still be read: for their copies, and for the pages that they leave. */
+  /** Space needed for deleted rows that are still readable: for their copies, and for the pages that they vacate. */
   keptBytes: number;
-  /** Of the deleted rows that leave the engine. */
+  /** Size of the deleted rows that are removed from the engine. */
   removedBytes: number;
 }
 
-/** Adds to `batch`. Until this function has returned, nobody may change the memtable or the tablet's rows in the engine. */
+/** Appends to `batch`. The memtable and the tablet's rows in the engine must not change until this function returns. */
 export async function checkpointWrites(
   batch: CheckpointBatch,
   memtable: Memtable,
@@ -83,7 +84,7 @@ export async function checkpointWrites(
   for (const write of memtable.extras) writes.push(write);
 }
 
-/** True: no read can see the key any more, and the batch removes all that the engine has of it. */
+/** Returns true if no read can see the key any more, and the batch removes all its versions from the engine. */
 function noteDeletion(
   batch: CheckpointBatch,
   { key, timestamp }: VersionEntry,
@@ -107,18 +108,18 @@ function noteDeletion(
   return true;
 }
 
-/** After so many new keys in a row, more of them are likely. */
+/** After this many consecutive new keys, more are likely. */
 const NEW_KEYS = 8;
 
 /**
- * The newest versions that the engine has, for keys in rising order. A large load brings many new keys between two that exist: then one look at where the
- * next one is saves a look-up for each of them.
+ * Looks up the newest stored versions, for keys in ascending order. A bulk load inserts many new keys between two
+ * existing ones, so one seek to the next existing key saves a lookup for each of them.
  */
 class StoredVersions {
   readonly #engine: EngineReader;
   readonly #keys: TabletKeys;
   #newKeys = 0;
-  /** The engine has no key from the last one that was asked for up to here. */
+  /** The engine has no key between the last one that was looked up and this one. */
   #next: Uint8Array | "none" | undefined;
 
   constructor(engine: EngineReader, keys: TabletKeys) {

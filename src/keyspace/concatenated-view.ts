@@ -1,7 +1,7 @@
 /**
- * Reads a tablet that consists of several pieces. Each piece has a view of its own: a read of one key goes to the piece
- * that holds it, a read of a range to one piece after the other. Records and refusals belong to the whole tablet and
- * are stored with the first piece.
+ * Reads a tablet that consists of several pieces. Each piece has a view of its own: a point read goes to the piece that
+ * holds the key, and a range read visits the pieces in order. Records and refusals belong to the whole tablet and are
+ * stored with the first piece.
  * Source  a tablet as a list of files, some of them shared with other tablets: Chang et al. 2006 (Bigtable), section
  *         5.3.
  */
@@ -70,7 +70,7 @@ export class ConcatenatedView implements ContentView {
     for (const view of this.#views) yield* view.versions(range);
   }
 
-  /** For a key outside the tablet it returns some piece, whose view then refuses the key (K3). */
+  /** For a key outside the tablet it returns some piece, whose view then rejects the key (K3). */
   #of(key: Uint8Array): ContentView {
     return this.#views.findLast(({ range }) => compareBytes(range.from, key) <= 0) ?? this.#first;
   }

@@ -3,23 +3,23 @@
  * pass goes over the older versions of one piece of a tablet, in bounded steps. Reads give the same results before and
  * after it (K1 of `tablet-state.ts`), so each replica runs GC at its own pace.
  *
- * G1. GC uses the horizon of the last checkpoint, not the present one. After a crash the log is applied again from that
+ * G1. GC uses the horizon of the last checkpoint, not the current one. After a crash the log is replayed from that
  *     checkpoint, and its commands must find every version that they read the first time.
  * G2. Once the horizon is in a durable checkpoint, no more versions are written to the engine at or below it: that
  *     checkpoint contained everything that was put before the horizon rose, and K2 forbids later puts there. So what a
  *     pass has learned about a key stays true.
  * G3. A deletion marker is removed after the versions that it hides. If it is the newest version of its key, it stays
- *     while a checkpoint writes that key: the checkpoint's write may be in the queue already, and a removal behind it
- *     would delete the new value.
+ *     while a checkpoint writes that key: the checkpoint's write may be in the queue already, and a removal queued
+ *     after it would delete the new value.
  *
- * G4. A pass reads what it removes, and a few versions more of each key, however many newer ones that has.
+ * G4. A pass reads what it removes, plus a few versions per key, however many newer versions the key has.
  *
  * Example: the horizon is 25, and key "a" has the versions 10, 20 and 30.
  *     30   stays, because it is above the horizon
  *     20   stays, because a read at 25 returns it
- *     10   goes: every read at 25 or later finds 20 or 30
- * If 20 is a deletion marker, a read at 25 finds nothing, with or without the marker. Then 10 goes first and the marker
- * after it. In the other order a read between the two steps would return 10: a deleted value would come back.
+ *     10   is removed: every read at 25 or later finds 20 or 30
+ * If 20 is a deletion marker, a read at 25 finds nothing, with or without the marker. Then 10 is removed first and the
+ * marker after it. In the other order a read between the two steps would return 10: a deleted value would come back.
  *
  * Example for G1: the last checkpoint is at log index 50 with horizon 5. Entry 60 reads "a" at 15, entry 70 raises the
  * horizon to 25. If GC removed a@10 now, a crash would make this replica apply entry 60 again without a@10, and its
@@ -34,7 +34,7 @@ import { isDeletion, isOlderDeletion, timestampOf } from "./stored-version.ts";
 
 const STEP_VERSIONS = 512;
 const STEP_BYTES = 4 * 1024 * 1024;
-/** After so many versions of one key above the horizon, the pass looks up where the others begin. */
+/** After this many versions of one key above the horizon, the pass seeks past the remaining ones above it. */
 const YOUNG_MAX = 8;
 
 export interface GcPassPort {
@@ -45,10 +45,10 @@ export interface GcPassPort {
   isBeingWritten(key: Uint8Array): boolean;
 }
 
-/** What the pass knows about the key that it has come to. A step may end in the middle of a key's versions. */
+/** The pass's state for the current key. A step may end in the middle of a key's versions. */
 interface KeyRun {
   readonly key: Uint8Array;
-  /** The key's newest version in the engine, at the time when the pass came to its first older one. */
+  /** The key's newest version in the engine when the pass reached its first older version. */
   readonly head: { readonly timestamp: Timestamp; readonly isDeletion: boolean } | undefined;
   /** A later version at or below the horizon was found: no read can see the rest. */
   isShadowed: boolean;
@@ -62,13 +62,13 @@ export class GcPass {
   #next: Uint8Array | undefined;
   #run: KeyRun | undefined;
 
-  /** `horizon`: that of the last durable checkpoint (G1). */
+  /** `horizon` is the horizon of the last durable checkpoint (G1). */
   constructor(horizon: Timestamp) {
     this.horizon = horizon;
   }
 
   /**
-   * The deletions of one bounded step. The caller writes them before it asks for the next step. undefined: the pass is
+   * The deletions of one bounded step. The caller writes them before it requests the next step. undefined: the pass is
    * complete.
    */
   step(port: GcPassPort): { readonly writes: readonly EngineWrite[]; readonly bytes: number } | undefined {

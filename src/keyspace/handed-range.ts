@@ -1,14 +1,17 @@
 /**
- * A range of a tablet at one timestamp, handed to a reader thread: where its rows are in the engine, and what is not in the engine yet.
+ * A range of a tablet at one timestamp, handed to a reader thread: where its rows are in the engine, and the versions
+ * that are not in the engine yet.
  * Source  ADR 18 (reader threads) and ADR 31.
  *
- * D1. The thread sees what the tablet itself would return at that timestamp. Its view of the engine is opened later than the memtables were copied, so
- *     each version is in one of the two, or in both. This needs the versions of a key to arrive in the order of their timestamps, as a leader writes them.
- * D2. Rows may leave the engine before the thread has its view: by garbage collection, after a split, or with their replica. So its answer counts only
- *     if the tablet could still serve the same read when the answer has come (`isStillValid`).
+ * D1. The thread sees what the tablet itself would return at that timestamp. Its view of the engine is opened later
+ *     than the memtables were copied, so each version is in one of the two, or in both. This needs the versions of a
+ *     key to arrive in the order of their timestamps, as a leader writes them.
+ * D2. Rows may leave the engine before the thread has its view: by garbage collection, after a split, or with their
+ *     replica. So its result is valid only if the tablet could still serve the same read when the result arrives
+ *     (`isStillValid`).
  *
- * Example for D2: the range is handed over at timestamp 10. The horizon rises to 20, and GC removes a@5, because there is a@15. The thread finds no
- * version of a at 10. Its answer is thrown away.
+ * Example for D2: the range is handed over at timestamp 10. The horizon rises to 20, and GC removes a@5, because there
+ * is a@15. The thread finds no version of a at 10. Its result is discarded.
  */
 import { type ByteReader, ByteWriter } from "../base/bytes.ts";
 import { groupId } from "../base/ids.ts";
@@ -24,25 +27,25 @@ import { TabletView } from "./tablet-view.ts";
 import { type VersionEntry, versionAt } from "./version-chain.ts";
 
 export interface HandedRange {
-  /** For `openHandedRange`. It has its own memory. */
+  /** The input of `openHandedRange`, in a buffer of its own. */
   readonly bytes: Uint8Array;
-  /** The first part of the range that was asked for, or all of it. */
+  /** The requested range, or a prefix of it. */
   readonly range: KeyRange;
   /** D2 */
   readonly isStillValid: () => boolean;
 }
 
 export interface HandOver {
-  /** It begins in the piece. */
+  /** The range, which must begin in the piece. */
   readonly range: KeyRange;
   readonly at: Timestamp;
-  /** Of each memtable. The range ends where there are more. At least 1. */
+  /** Maximum keys copied per memtable; at least 1. The range is truncated if there are more. */
   readonly unsavedKeysMax: number;
 }
 
 type Latin1 = (bytes: Uint8Array) => string;
 
-/** Copied of each memtable, and one version more. */
+/** Maximum bytes copied per memtable. One version may exceed it. */
 const UNSAVED_BYTES_MAX = 1024 * 1024;
 
 export function packRange(
@@ -75,7 +78,7 @@ export function packRange(
   return { bytes: out.finish(), range };
 }
 
-/** D1. The keys of the range in their order, deleted ones too. Throws `BytesError`, and DATA_CORRUPT. */
+/** D1. Returns the keys of the range in order, including deleted ones. Throws `BytesError` or DATA_CORRUPT. */
 export function openHandedRange(
   input: ByteReader,
   engine: EngineReader,
@@ -84,7 +87,7 @@ export function openHandedRange(
   const keys = new TabletKeys(input.varint(), groupId(input.varint()));
   const at = timestamp(input.u53());
   const range = decodeRange(input);
-  const unsaved = new Memtable(TIMESTAMP_MAX); // nothing is known of what the engine has by now
+  const unsaved = new Memtable(TIMESTAMP_MAX); // the engine's newest timestamp is unknown here
   while (input.remaining > 0) {
     const [key, stored] = [input.bytes(), input.bytes()];
     unsaved.putVersion(latin1(key), key, versionOf(stored, timestampOf(stored)));

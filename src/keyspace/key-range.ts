@@ -6,7 +6,7 @@
 import { type ByteReader, type ByteWriter, compareBytes, EMPTY_BYTES, equalBytes } from "../base/bytes.ts";
 
 export interface KeyRange {
-  /** Inclusive. Without bytes: from the first possible key. */
+  /** Inclusive. Empty: from the first possible key. */
   readonly from: Uint8Array;
   /** Exclusive. undefined: no end. */
   readonly to: Uint8Array | undefined;
@@ -19,7 +19,7 @@ export function singleKeyRange(key: Uint8Array): KeyRange {
   return { from: key, to: successor(key) };
 }
 
-/** Whether the range is what `singleKeyRange` makes. */
+/** Whether the range has the form that `singleKeyRange` returns. */
 export function isOneKey({ from, to }: KeyRange): boolean {
   if (to === undefined || to.length !== from.length + 1 || to[from.length] !== 0) return false;
   for (let i = 0; i < from.length; i++) if (from[i] !== to[i]) return false;
@@ -92,7 +92,7 @@ export function encodeRange(out: ByteWriter, { from, to }: KeyRange): void {
   else out.u8(1).bytes(to);
 }
 
-/** Reads what `encodeRange` wrote, as a copy. Throws `BytesError`. */
+/** Decodes the output of `encodeRange` into a copy. Throws `BytesError`. */
 export function decodeRange(input: ByteReader): KeyRange {
   const from = input.bytes().slice();
   return { from, to: input.u8() === 0 ? undefined : input.bytes().slice() };

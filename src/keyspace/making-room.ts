@@ -1,6 +1,7 @@
 /**
  * The writes that are allowed on a full disk: deletions, and the few small rows without which SQL and the file system
- * cannot delete anything. `DROP TABLE` writes to the catalog, and the deletion of an object changes the count of its bucket.
+ * cannot delete anything. `DROP TABLE` writes to the catalog, and the deletion of an object changes the count of its
+ * bucket.
  * Source  ADR 39. The keys are those of `sql/storage/row-keys.ts` and `fs/objects/object-keys.ts`.
  */
 import { containsKey, type KeyRange, prefixRange } from "./key-range.ts";

@@ -28,7 +28,7 @@ export function putMemcomparable(bytes: Uint8Array, at: number, key: Uint8Array)
   const { length } = key;
   let from = 0;
   for (; length - from >= GROUP; from += GROUP) {
-    for (let i = 0; i < GROUP; i++) bytes[at + i] = key[from + i] as number; // eight are left
+    for (let i = 0; i < GROUP; i++) bytes[at + i] = key[from + i] as number; // eight bytes remain
     bytes[at + GROUP] = FULL;
     at += GROUP + 1;
   }
@@ -51,7 +51,7 @@ export function getMemcomparable(bytes: Uint8Array, at: number): { readonly key:
     const count = marker - (FULL - GROUP);
     if (count < 0) throw new BytesError("a memcomparable key has an unknown marker");
     for (let i = 0; i < GROUP; i++) {
-      const byte = bytes[at + i] as number; // the marker behind it is there
+      const byte = bytes[at + i] as number; // in bounds, because the marker after it exists
       if (i < count) key[length++] = byte;
       else if (byte !== 0) throw new BytesError("a memcomparable key has padding that is not zero");
     }

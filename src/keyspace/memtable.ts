@@ -5,7 +5,7 @@
  * O1. A row in a newer memtable hides the same row in an older memtable and in the engine. Versions do not hide each
  *     other: each counts, by its timestamp.
  * O2. No version below a memtable, in an older one or in the engine, is later than its `newestBelow`. So a read that
- *     has found a version from `newestBelow` or later need not look further down.
+ *     has found a version from `newestBelow` or later can skip the lower layers.
  */
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { Slab } from "../base/slab.ts";
@@ -26,7 +26,7 @@ export interface RowEntry {
   readonly bytes: Uint8Array | undefined;
 }
 
-/** What a reader needs of a memtable. What `Memtable.view()` returns does not change any more. */
+/** The read interface of a memtable. The result of `Memtable.view()` is immutable. */
 export interface MemtableView {
   readonly versions: SortedLayer<VersionEntry>;
   readonly intents: SortedLayer<RowEntry>;
@@ -34,7 +34,7 @@ export interface MemtableView {
   readonly refusals: SortedLayer<RowEntry>;
   readonly newest: Timestamp;
   readonly newestBelow: Timestamp;
-  /** Rises with each write, so that an open scan notices that the memtable has changed. */
+  /** Incremented by each write, so that an open scan notices that the memtable has changed. */
   readonly changes: number;
 }
 
@@ -45,7 +45,7 @@ export class Memtable implements MemtableView {
   readonly refusals: SortedLayer<RowEntry> = new SortedLayer<RowEntry>();
   readonly newestBelow: Timestamp;
   /**
-   * Writes to other rows of the engine that belong into the same checkpoint: heads and rows of tablets that were split
+   * Writes to other rows of the engine that belong in the same checkpoint: heads and rows of tablets that were split
    * off, and tombstones.
    */
   readonly extras: EngineWrite[] = [];
@@ -91,7 +91,7 @@ export class Memtable implements MemtableView {
     this.#changes++;
   }
 
-  /** The present content. Later writes do not change it. */
+  /** Returns an immutable view of the current content. */
   view(): MemtableView {
     return {
       versions: this.versions.view(),

@@ -2,9 +2,9 @@
  * One storage engine for all tablets of a node: which rows belong to which tablet, the queue of writes, and the
  * deletion of rows that no tablet needs any more.
  *
- * E1. Batches take effect in the order in which they were given. Batches that wait together become one write of the
- *     engine, with one sync. Each batch is written completely or not at all.
- * E2. Every storage id in use is recorded in the head of a tablet or in a range tombstone. So no id is given out twice,
+ * E1. Batches take effect in submission order. Queued batches are combined into one engine write, with one sync. Each
+ *     batch is atomic.
+ * E2. Every storage id in use is recorded in the head of a tablet or in a range tombstone. So no id is allocated twice,
  *     whatever a crash leaves behind.
  * E3. A range tombstone names ranges of the engine that no tablet reads any more. They are deleted in bounded steps,
  *     and the tombstone last.
@@ -14,8 +14,8 @@
  *   1. one small batch deletes the head of tablet 1000 and writes tombstone 3, which names the ranges under id 7;
  *   2. each call of `gcStep` deletes about 1,000 rows of these ranges;
  *   3. when no row is left, the tombstone is deleted.
- * After a crash in between, the next start finds tombstone 3 and goes on. Without the tombstone nobody would know of
- * the rows: they would stay for ever, and a later tablet that got id 7 would read them.
+ * After a crash in between, the next start finds tombstone 3 and resumes. Without the tombstone the rows would be
+ * orphaned: they would stay permanently, and a later tablet that got id 7 would read them.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter, compareBytes } from "../base/bytes.ts";
@@ -48,7 +48,7 @@ interface Waiting {
 }
 
 /**
- * A range tombstone that is written or about to be. Its `writes` belong into the batch that takes the ranges from their
+ * A range tombstone that is written or about to be. Its `writes` belong in the batch that takes the ranges from their
  * tablet.
  */
 export interface RangeTombstone {
@@ -58,7 +58,7 @@ export interface RangeTombstone {
 
 export class SharedEngine implements EngineReader {
   readonly #engine: Engine;
-  /** Called once, for the first damage (DATA_CORRUPT) that a read or a write has met. */
+  /** Called once, for the first corruption (DATA_CORRUPT) that a read or a write encounters. */
   readonly #damaged: (error: AlthingError) => void;
   #damage: AlthingError | undefined;
   readonly #queue: Waiting[] = [];
@@ -68,9 +68,9 @@ export class SharedEngine implements EngineReader {
   /** The durable tombstones, by their numbers. */
   readonly #tombstones = new Map<number, readonly EngineSpan[]>();
   #isCollecting = false;
-  /** Whether so many bytes may be written for rows that were deleted. */
+  /** Whether there is enough free space to write this many bytes for deleted rows. */
   readonly #hasRoomForDeleted: (bytes: number) => boolean;
-  /** Such bytes in the batches that are being written. */
+  /** Bytes for deleted rows in the batches that are being written. */
   #keptBytes = 0;
 
   /** The caller closes the engine. Nothing else may write to it. Throws DATA_CORRUPT, DATA_NEWER. */
@@ -180,7 +180,7 @@ export class SharedEngine implements EngineReader {
 
   async #drain(): Promise<void> {
     this.#isWriting = true;
-    await Promise.resolve(); // batches that are given in this turn go into the first write
+    await Promise.resolve(); // batches submitted in the current synchronous run join the first write
     for (let batch = this.#take(); batch.length > 0; batch = this.#take()) {
       const first = batch[0];
       const writes =
@@ -208,8 +208,8 @@ export class SharedEngine implements EngineReader {
   }
 
   /**
-   * Writes a checkpoint, unless its copies of deleted rows would use up the disk: then it fails with DISK_FULL before it
-   * writes anything. It needs no copies once the horizon has passed the deletions.
+   * Writes a checkpoint, unless its copies of deleted rows would use up the disk: then it fails with DISK_FULL before
+   * it writes anything. It needs no copies once the horizon has passed the deletions.
    */
   async writeCheckpoint({ writes, keptBytes }: CheckpointBatch): Promise<void> {
     if (keptBytes > 0 && !this.#hasRoomForDeleted(this.#keptBytes + keptBytes)) {
@@ -229,7 +229,7 @@ export class SharedEngine implements EngineReader {
   // Ranges that no tablet needs any more
 
   /**
-   * A tombstone for ranges that a tablet gives up. Once its writes are durable, the caller passes it to
+   * A tombstone for ranges that a tablet releases. Once its writes are durable, the caller passes it to
    * `scheduleDeletion`.
    */
   createTombstone(spans: readonly EngineSpan[]): RangeTombstone {
@@ -239,8 +239,8 @@ export class SharedEngine implements EngineReader {
 
   /**
    * A tombstone for everything under a new storage id, written before a snapshot is installed under it. If the
-   * installation does not succeed, the rows are deleted as garbage. If it does, `tombstoneRemoval` takes the tombstone
-   * away.
+   * installation does not succeed, the rows are deleted as garbage. If it does, `tombstoneRemoval` removes the
+   * tombstone.
    */
   createStorageTombstone(storageId: number): RangeTombstone {
     return this.createTombstone([storageSpan(storageId)]);
@@ -257,7 +257,7 @@ export class SharedEngine implements EngineReader {
     this.#tombstones.set(number, decodeTombstone(write.value));
   }
 
-  /** Room inside the engine's file, which all tablets share. */
+  /** Free space inside the engine's file, which all tablets share. */
   reusableBytes(): number {
     return this.#engine.reusableBytes();
   }

@@ -8,8 +8,8 @@
  *   1. A range tombstone for the new storage id 9 is written, then the rows of the snapshot under id 9.
  *   2. The next checkpoint writes the tablet's head with id 9, removes the tombstone of id 9, and writes one for the
  *      old rows under id 7.
- * After a crash before step 2, the head still names id 7 with all old rows, and the tombstone has the rows under id 9
- * deleted. If the snapshot were written over the old rows, such a crash would leave a mixture of both states.
+ * After a crash before step 2, the head still names id 7 with all old rows, and the tombstone causes the rows under id
+ * 9 to be deleted. If the snapshot were written over the old rows, such a crash would leave a mixture of both states.
  */
 import { compareBytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { putTimestamp, TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";

@@ -15,11 +15,11 @@ export interface Named {
 
 interface Chunk<E> {
   readonly entries: E[];
-  /** The era in which the chunk was made. Chunks of earlier eras are shared with a view and must not be changed. */
+  /** The era in which the chunk was created. Chunks of earlier eras are shared with a view and must not be changed. */
   readonly era: number;
 }
 
-/** Walks over a part of the map. `current` is undefined at the end. */
+/** Iterates over a part of the map. `current` is undefined at the end. */
 export interface Cursor<E> {
   readonly current: E | undefined;
   advance(): void;
@@ -27,11 +27,16 @@ export interface Cursor<E> {
 
 export class SortedLayer<E extends Named> {
   readonly #chunks: Chunk<E>[];
-  /** The first name of each chunk but the first. A search meets far less memory here than by way of the chunks. */
+  /**
+   * The first name of each chunk except the first. A search here touches far less memory than one through the chunks.
+   */
   readonly #starts: string[];
   #era = 0;
   #count: number;
-  /** What `get` has found lately. A transaction looks at each of its keys five times, and a search meets memory that no cache of the processor has. */
+  /**
+   * Cache of recent `get` results. A transaction looks up each of its keys five times, and a search causes CPU cache
+   * misses.
+   */
   #recent: Map<string, E | undefined> | undefined;
 
   constructor(chunks: Chunk<E>[] = [], starts: string[] = [], count = 0) {
@@ -46,7 +51,7 @@ export class SortedLayer<E extends Named> {
 
   get(name: string): E | undefined {
     const last = this.#chunks.at(-1)?.entries.at(-1);
-    if (last === undefined || last.name < name) return undefined; // a load writes one key behind the other
+    if (last === undefined || last.name < name) return undefined; // a bulk load writes keys in ascending order
     if (this.#count <= CHUNK_MAX) return this.#search(name);
     const recent = (this.#recent ??= new Map<string, E | undefined>());
     const known = recent.get(name);
@@ -89,15 +94,15 @@ export class SortedLayer<E extends Named> {
     this.#starts.splice(index, 0, (upper[0] as E).name); // both parts have entries
   }
 
-  /** The present content as a map of its own. Later puts into this map do not change it; nobody puts into the view. */
+  /** Returns a read-only view of the current content. Later puts into this map do not change it. */
   view(): SortedLayer<E> {
     this.#era++;
     return new SortedLayer(this.#chunks.slice(), this.#starts.slice(), this.#count);
   }
 
   /**
-   * Walks over the entries in [from, to), backwards with `reverse`. `to` undefined: to the end. The map must not change
-   * meanwhile.
+   * Iterates over the entries in [from, to), backwards with `reverse`. `to` undefined: to the end. The map must not
+   * change meanwhile.
    */
   cursor(from: string, to: string | undefined, reverse = false): Cursor<E> {
     return reverse
@@ -120,7 +125,7 @@ export class SortedLayer<E extends Named> {
     while (low < high) {
       const middle = (low + high) >> 1;
       if ((starts[middle] as string) <= name)
-        low = middle + 1; // by the bounds
+        low = middle + 1; // in bounds
       else high = middle;
     }
     return low;

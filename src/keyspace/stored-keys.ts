@@ -8,13 +8,13 @@
  *     0         (6) · 1 · tablet (6)                   heads of tablets   `tablet-head.ts`
  *     0         (6) · 2 · number (6)                   range tombstones   `shared-engine.ts`
  *
- * A storage id means something on this node only. Tablets that were split from one another share a storage id, and each
+ * A storage id is local to this node. Tablets that were split from one another share a storage id, and each
  * holds its own key range under it. Records and refusals are not sorted by the tablet's keys, so they carry the
  * tablet's id.
  *
- * The newest version of a key is stored apart from the older ones, because almost every read wants it: a read of one
- * key is one lookup, and a scan does not pass over old versions. A newest version that is a deletion is stored a second
- * time, among the older ones, so that GC finds it there and need not look at all live keys (`gc-pass.ts`).
+ * The newest version of a key is stored apart from the older ones, because almost every read wants it: a point read is
+ * one lookup, and a scan does not have to skip old versions. A newest version that is a deletion is stored a second
+ * time, among the older ones, so that GC finds it there and need not scan all live keys (`gc-pass.ts`).
  *
  * Example, under storage id 7: "a" was put at 10 and at 20; "b" was put at 10 and deleted at 30.
  *     7 · 1 · a         20 · value
@@ -38,7 +38,7 @@ const OLDER = 2;
 const INTENT = 3;
 const RECORD = 4;
 const REFUSAL = 5;
-/** The engine takes keys of up to 1,900 bytes. The longest key here is that of an older version. */
+/** The engine accepts keys of up to 1,900 bytes. The longest key here is that of an older version. */
 export const STORED_KEY_BYTES_MAX = 1_024;
 export const STORED_NAME_BYTES_MAX = 1_152;
 
@@ -114,7 +114,7 @@ export class TabletKeys {
     return [...this.keyedSpans(range), this.rowSpan("record", EVERY_KEY), this.rowSpan("refusal", EVERY_KEY)];
   }
 
-  /** The part of it that is sorted by the tablet's keys. */
+  /** The subset of `spans` that is sorted by the tablet's keys. */
   keyedSpans(range: KeyRange): readonly EngineSpan[] {
     return [this.newestSpan(range), this.olderSpan(range), this.rowSpan("intent", range)];
   }

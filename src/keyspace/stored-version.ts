@@ -9,7 +9,7 @@ import type { Version } from "./tablet-state.ts";
 
 const DELETED = 0;
 const VALUE = 1;
-/** Of the long form. */
+/** Header size of the long form. */
 const HEADER_BYTES = TIMESTAMP_BYTES + 1;
 
 /** Encodes the long form into new memory. */

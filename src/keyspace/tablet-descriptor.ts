@@ -1,6 +1,6 @@
 /**
- * The directory's record of a tablet: its key range, the nodes that are to hold replicas, and the split or merge that
- * is under way.
+ * The tablet directory's record of a tablet: its key range, the nodes that are to hold replicas, and the split or merge
+ * that is in progress.
  * Source  the rows of a METADATA table: Chang et al. 2006 (Bigtable), section 5.1.
  *
  * Example: tablet 1000 has all keys and is split at "m". `declareSplit` changes its descriptor; when the tablet's log
@@ -21,7 +21,7 @@ export interface TabletDescriptor {
   readonly tablet: GroupId;
   readonly range: KeyRange;
   /**
-   * Rises with each split and each merge of the tablet, also with a merge that was cancelled. The tablet's own state
+   * Incremented by each split and each merge of the tablet, also by a merge that was cancelled. The tablet's own state
    * has it too.
    */
   readonly epoch: number;
@@ -30,7 +30,7 @@ export interface TabletDescriptor {
    * members to match.
    */
   readonly replicas: readonly NodeId[];
-  /** An operator has placed it: it stays where it is when the slot table changes. */
+  /** An operator has placed the tablet, so it does not move when the slot table changes. */
   readonly pinned: boolean;
   /**
    * An operator has split it from its right neighbour: the two are not merged automatically. CockroachDB calls this the
@@ -47,7 +47,7 @@ export interface TabletDescriptor {
 }
 
 /**
- * A split or a merge that was declared and is not complete. The tablet's leader carries it out, whichever node that is.
+ * A split or a merge that was declared and is not complete. The tablet's leader executes it, whichever node that is.
  */
 export type TabletChange =
   | { readonly type: "split"; readonly at: Uint8Array; readonly child: GroupId; readonly isSticky: boolean }
@@ -96,7 +96,7 @@ export function encodeDescriptor({
   }
 }
 
-/** Reads what `encodeDescriptor` wrote, as a copy. Throws `BytesError`. */
+/** Decodes the output of `encodeDescriptor` into a copy. Throws `BytesError`. */
 export function decodeDescriptor(bytes: Uint8Array): TabletDescriptor {
   const input = new ByteReader(bytes);
   if (input.u8() !== VERSION) throw new BytesError("a tablet's descriptor of another version");

@@ -1,5 +1,5 @@
 /**
- * Garbage collection in one replica of a tablet: one pass of `gc-pass.ts` after the other over its pieces, up to the
+ * Garbage collection in one replica of a tablet: successive passes of `gc-pass.ts` over its pieces, up to the
  * horizon of the last checkpoint.
  */
 import { assert } from "../base/assert.ts";
@@ -17,7 +17,7 @@ export interface GcStep {
 export class TabletGc {
   readonly #engine: SharedEngine;
   readonly #latin1: (bytes: Uint8Array) => string;
-  /** The pass under way, and the index of its piece. */
+  /** The pass in progress, and the index of its piece. */
   #progress: { readonly horizon: Timestamp; readonly piece: number; readonly pass: GcPass } | undefined;
   /** Garbage was removed up to this horizon. */
   #reached: Timestamp = TIMESTAMP_ZERO;
@@ -28,12 +28,12 @@ export class TabletGc {
     this.#latin1 = latin1;
   }
 
-  /** The tablet was split: what the pass knows may be about keys of the child. */
+  /** Called after a split, because the pass's state may refer to keys of the child. */
   restart(): void {
     this.#progress = undefined;
   }
 
-  /** The tablet has another state now, from a snapshot. */
+  /** Called after a snapshot has replaced the tablet's state. */
   reset(): void {
     this.#progress = undefined;
     this.#reached = TIMESTAMP_ZERO;

@@ -16,7 +16,7 @@ export interface PieceHead {
 
 export interface TabletHead {
   readonly tablet: GroupId;
-  /** Of the first piece. */
+  /** The storage id of the first piece. */
   readonly storageId: number;
   /** The pieces that came with merges, in key order. */
   readonly more: readonly PieceHead[];
@@ -26,7 +26,7 @@ export interface TabletHead {
   readonly newest: Timestamp;
   /** An estimate. */
   readonly sizeBytes: number;
-  /** Belongs to the group: it says after which log entry the tablet had exactly this state. */
+  /** Metadata owned by the group: it identifies the log entry after which the tablet had exactly this state. */
   readonly meta: Uint8Array;
 }
 

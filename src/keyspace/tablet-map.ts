@@ -1,18 +1,20 @@
 /**
- * Which tablet holds which keys, and the updates of the directory that create, split, merge and place tablets.
- * Owns    that the tablets in the directory always cover all keys. Pure functions: records in, answers and updates out.
- * Leaves  storing the records, and applying an update completely or not at all, to the directory (`coordination/`);
- *         carrying changes out to the tablets' leaders.
- * Source  Chang et al. 2006 (Bigtable), section 5.1. A change is declared first and carried out afterwards: ADR 15.
+ * Which tablet holds which keys, and the updates of the tablet directory that create, split, merge and place tablets.
+ * Owns    the invariant that the directory's tablets cover all keys. Pure functions: records in, results and updates
+ *         out.
+ * Leaves  storing the records, and applying an update atomically, to the directory (`coordination/`);
+ *         executing changes to the tablets' leaders.
+ * Source  Chang et al. 2006 (Bigtable), section 5.1. A change is declared first and executed afterwards: ADR 15.
  *
  * M1. The ranges of all descriptors tile the keys: each key is in exactly one range. So an update that moves a boundary
  *     writes the descriptors on both sides of it.
  * M2. A declaration moves no keys. The child of a split has no descriptor until the split is complete. A tablet that is
  *     being merged into its left neighbour keeps its descriptor, with its whole range, until the merge is complete.
- * M3. An update names the version of every record that it was made from, and is applied only if they are all unchanged.
+ * M3. An update names the version of every record that it was built from, and is applied only if they are all
+ *     unchanged.
  *     So of two conflicting updates one is rejected, and an update that arrives twice is applied once. After a
- *     rejection the caller makes a new update from the present records.
- * M4. No tablet id is used twice: the update that first writes an id down also takes it from the counter.
+ *     rejection the caller builds a new update from the current records.
+ * M4. No tablet id is used twice: the update that first records an id also allocates it from the counter.
  *
  * Example for M3: nodes A and B both see tablet 1000 in version 7 of its record. A declares a split at "f", B a split
  * at "q". A's update arrives first, and the record gets version 8. B's update expects version 7 and is rejected.
@@ -54,7 +56,7 @@ export interface DescribedPlace {
 
 export const TABLET_PREFIX = "tablet/";
 const NEXT_NAME = "next-tablet";
-/** Smaller ids are for groups that the program itself opens. */
+/** Smaller ids are reserved for groups that Althing itself opens. */
 export const FIRST_TABLET: GroupId = groupId(1_000);
 const ID_DIGITS = 16;
 const FIRST_EPOCH = 1;
@@ -70,7 +72,7 @@ interface Row {
   readonly place: DescribedPlace;
 }
 
-/** The answer before the keyspace was created: one tablet for all keys, on no node. */
+/** The lookup result before the keyspace is created: one tablet for all keys, on no node. */
 const NOWHERE: DescribedPlace = placeOf({
   tablet: FIRST_TABLET,
   range: EVERY_KEY,
@@ -82,14 +84,14 @@ const NOWHERE: DescribedPlace = placeOf({
   change: undefined,
 });
 
-/** A map never changes: `refreshed` makes the next one, and decodes only the records that have changed. */
+/** A map is immutable. `refreshed` builds the next one, and decodes only the records that have changed. */
 export class TabletMap {
   /** The map before any record was read. */
   static readonly empty: TabletMap = new TabletMap(0, [], [], { changed: [], splitting: [] });
 
-  /** The version of the directory that the map was made from. */
+  /** The version of the directory that the map was built from. */
   readonly version: number;
-  /** The tablets whose descriptors differ from those of the map that this one was made from: new ones and removed ones too. */
+  /** The tablets whose descriptors differ from the previous map, including added and removed ones. */
   readonly changed: readonly GroupId[];
   /** The tablets that have declared a split. */
   readonly #splitting: readonly DescribedPlace[];
@@ -112,12 +114,12 @@ export class TabletMap {
     this.#places = places;
   }
 
-  /** Throws `BytesError` for a record that this version of the program cannot read. */
+  /** Throws `BytesError` for a record that this version of Althing cannot read. */
   static from(records: TabletRecords): TabletMap {
     return TabletMap.empty.refreshed(records);
   }
 
-  /** False: no tablet was created yet. The map then answers with one that is on no node. */
+  /** False: no tablet was created yet. Lookups then return a tablet that is on no node. */
   get isBootstrapped(): boolean {
     return this.#places.length > 0;
   }
@@ -157,7 +159,7 @@ export class TabletMap {
     return places[index] ?? NOWHERE;
   }
 
-  /** The map of the present records. Returns this one if nothing has changed. */
+  /** Returns the map of the current records, or this map if nothing has changed. */
   refreshed(records: TabletRecords): TabletMap {
     if (records.version === this.version) return this;
     const gone = new Set<DescribedPlace>();
@@ -276,8 +278,8 @@ export function bootstrapUpdate(
 }
 
 /**
- * Declares that the tablet is to be split; `at` becomes the first key of the new one. Not while another change of it is
- * under way. `isSticky`: the halves are not merged automatically.
+ * Declares that the tablet is to be split; `at` becomes the first key of the new one. Not allowed while another change
+ * of it is in progress. `isSticky`: the halves are not merged automatically.
  */
 export function declareSplit(
   records: TabletRecords,
@@ -296,7 +298,7 @@ export interface WantedSplit {
 }
 
 /**
- * Many `declareSplit` in one update. As updates of their own they would reject each other, because each takes an id from the
+ * Batches many `declareSplit` calls into one update. Separate updates would conflict, because each takes an id from the
  * counter. `children`: the new tablet of each split; undefined if the update does not declare that one.
  */
 export function declareSplits(
@@ -322,8 +324,8 @@ export function declareSplits(
 
 /**
  * The tablet's log has cut the range: both halves get the next epoch, and the new tablet gets the replicas of the old
- * one. `order`: the nodes that the new tablet should have. If they are the same ones, it gets them in this order, which saves
- * an update.
+ * one. `order`: the nodes that the new tablet should have. If they are the same ones, it gets them in this order, which
+ * saves an update.
  */
 export function completeSplit(
   records: TabletRecords,
@@ -342,8 +344,8 @@ export function completeSplit(
 }
 
 /**
- * Declares that `right`, which begins where `left` ends, is to be merged into `left`. Not while another change of one
- * of them is under way.
+ * Declares that `right`, which begins where `left` ends, is to be merged into `left`. Not allowed while another change
+ * of one of them is in progress.
  */
 export function declareMerge(records: TabletRecords, left: GroupId, right: GroupId): TabletUpdate | undefined {
   const draft = new Draft(records);
@@ -369,8 +371,8 @@ export function completeMerge(records: TabletRecords, left: GroupId): TabletUpda
 }
 
 /**
- * Cancels a merge. Both tablets stay as they were, but the left one gets the next epoch: by it, the tablets' logs tell
- * this declaration from a later one.
+ * Cancels a merge. Both tablets stay as they were, but the left one gets the next epoch: the tablets' logs use it to
+ * distinguish this declaration from a later one.
  */
 export function cancelMerge(records: TabletRecords, left: GroupId): TabletUpdate | undefined {
   const draft = new Draft(records);

@@ -38,7 +38,7 @@ export class TabletPiece {
     return this.#live;
   }
 
-  /** What a checkpoint is writing at the moment. */
+  /** The memtable that a checkpoint is currently writing. */
   get frozen(): Memtable | undefined {
     return this.#frozen;
   }
@@ -59,8 +59,8 @@ export class TabletPiece {
   }
 
   /**
-   * Gives the keys from `at` on to another tablet. Their changes since the last checkpoint stay here and are written
-   * with the next one, to the storage id that both tablets share.
+   * Transfers the keys from `at` on to another tablet. Their changes since the last checkpoint stay here and are
+   * written with the next one, to the storage id that both tablets share.
    */
   cutAt(at: Uint8Array): void {
     this.#range = { from: this.#range.from, to: at };

@@ -14,10 +14,10 @@ import type { PieceHead, TabletHead } from "./tablet-head.ts";
 import { TabletPiece } from "./tablet-piece.ts";
 import { type ContentView, TabletView } from "./tablet-view.ts";
 
-/** What a split takes from a piece: keys that now belong to the child. */
+/** The part of a piece that belongs to the child after a split. */
 type CutPiece = Pick<TabletPiece, "keys" | "range" | "newest">;
 
-/** What a head says of the pieces. */
+/** The fields of a head that describe the pieces. */
 type PiecesHead = Pick<TabletHead, "storageId" | "more" | "newest">;
 
 export interface PiecesViewOptions {
@@ -69,7 +69,7 @@ export class TabletPieces {
     return leaving;
   }
 
-  /** The checkpoint has failed: the next one writes them. */
+  /** Called after a failed checkpoint, so that the next one writes these pieces. */
   putBackLeaving(leaving: readonly TabletPiece[]): void {
     this.#leaving = [...leaving, ...this.#leaving];
   }

@@ -1,15 +1,15 @@
 /**
- * What one tablet holds, as the layers above see it: versions of keys, and three kinds of rows that belong to
- * transactions. `tablet-store.ts` keeps it on disk; `testing/naive-tablet.ts` is a simple implementation to compare
+ * The state of one tablet, as the layers above see it: versions of keys, and three kinds of rows that belong to
+ * transactions. `tablet-store.ts` stores it on disk; `testing/naive-tablet.ts` is a simple implementation to compare
  * with.
  * Source  multiversion storage: Bernstein & Goodman 1983; versions ordered by commit timestamp as in Percolator (Peng &
  *         Dabek 2010).
  *
  * K1. Reads depend on what was written and on the GC horizon. They do not depend on what garbage collection has
  *     removed, on what a checkpoint has saved, or on where rows are stored.
- * K2. Nothing is read below the horizon, and nothing is put at or below it: the callers refuse such requests before.
+ * K2. Nothing is read below the horizon, and nothing is put at or below it: the callers reject such requests first.
  *     Only a merge with a neighbour that has the same horizon brings such versions, and then all versions of each key
- *     at once.
+ *     together.
  * K3. A key outside the tablet's range is neither read nor written. Of a range, the part inside the tablet's range is
  *     read.
  */
@@ -17,7 +17,7 @@
 import { TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "./key-range.ts";
 
-/** One version of a key. The bytes are shared; nobody changes them. */
+/** One version of a key. The bytes are shared and must not be modified. */
 export interface Version {
   readonly timestamp: Timestamp;
   /** undefined: the key was deleted at that timestamp. */
@@ -25,21 +25,23 @@ export interface Version {
 }
 
 /**
- * The kinds of rows beside the versions. `intent` rows have keys of the tablet as names; the other two have names that
- * their users choose.
+ * The kinds of rows stored alongside the versions. `intent` rows have keys of the tablet as names; the other two have
+ * names that their users choose.
  */
 export type RowSpace = "intent" | "record" | "refusal";
 
 export interface ScanOptions {
   readonly at: Timestamp;
   readonly reverse?: boolean;
-  /** The greatest number of keys. */
+  /** Maximum number of keys. */
   readonly limit?: number;
-  /** Also keys without a value at `at`. So the caller sees how far the scan is, where much was deleted. */
+  /**
+   * Also returns keys without a value at `at`, so the caller can track the scan's progress through many deleted keys.
+   */
   readonly withDeleted?: boolean;
 }
 
-/** What a scan `withDeleted` has for a key without a version. */
+/** The version that a scan `withDeleted` returns for a key without a version. */
 export const NO_VERSION: Version = { timestamp: TIMESTAMP_ZERO, value: undefined };
 
 export interface VersionReader {
@@ -48,11 +50,11 @@ export interface VersionReader {
    * no version. `at` is not below the horizon.
    */
   get(key: Uint8Array, at: Timestamp): Version | undefined;
-  /** The newest version of all. `from`: the caller wants it only if it is that new; an older one may count as none. */
+  /** The newest version. With `from`, a version older than `from` may be reported as undefined. */
   latest(key: Uint8Array, from?: Timestamp): Version | undefined;
   /**
-   * The keys of `range` with their versions at `at`, in key order or against it, and without deleted ones if it is not said otherwise. The caller reads
-   * the result to its end before it writes anything.
+   * The keys of `range` with their versions at `at`, in ascending or descending order. Deleted keys are omitted by
+   * default. The caller consumes the whole result before it writes anything.
    */
   scan(range: KeyRange, options: ScanOptions): Iterable<readonly [key: Uint8Array, version: Version]>;
   /**
@@ -75,20 +77,23 @@ export interface TabletState extends VersionReader {
   row(space: RowSpace, key: Uint8Array): Uint8Array | undefined;
   /** `undefined` removes the row. The bytes are copied. */
   setRow(space: RowSpace, key: Uint8Array, bytes: Uint8Array | undefined): void;
-  /** In key order; without `range` all. The caller reads the result to its end before it writes anything. */
+  /**
+   * The rows in key order; all of them if `range` is omitted. The caller consumes the whole result before it writes
+   * anything.
+   */
   rows(space: RowSpace, range?: KeyRange): Iterable<readonly [key: Uint8Array, bytes: Uint8Array]>;
   /**
-   * Raises the GC horizon: from now on nobody reads below it. A lower value than the present one changes nothing. The
-   * caller sees to it that every intent, and every version that is put later, has a timestamp above it.
+   * Raises the GC horizon: from now on no read is below it. A value below the current one has no effect. The caller
+   * ensures that every intent, and every version that is put later, has a timestamp above it.
    */
   raiseHorizon(horizon: Timestamp): void;
 }
 
-/** What a merge needs: the right tablet packs its content, the left one adds it to its own. */
+/** The operations of a merge: the right tablet packs its content, and the left one adds it to its own. */
 export interface MergeableTablet extends TabletState {
   /**
-   * Size of everything that the tablet holds: keys, visible versions and rows. Each row counts some bytes more, for the
-   * time that it takes. Counting stops once the sum is above `bytesMax`. Equal for equal states (K1).
+   * Size of everything that the tablet holds: keys, visible versions and rows. Each row adds a fixed overhead for its
+   * processing time. Counting stops once the sum is above `bytesMax`. Equal for equal states (K1).
    */
   contentBytes(bytesMax: number): number;
   /** The whole content, for `mergeRight`. Equal for equal states (K1). */
@@ -96,7 +101,7 @@ export interface MergeableTablet extends TabletState {
   /**
    * Adds the packed content of the right neighbour, whose keys begin where this tablet's end. From now on these keys
    * are this tablet's, with their versions and intents. The neighbour's records and refusals are returned: the caller
-   * decides what becomes of them. undefined: the content is damaged, begins elsewhere, or has another horizon; then
+   * decides what becomes of them. undefined: the content is corrupt, begins elsewhere, or has another horizon; then
    * nothing was changed.
    */
   mergeRight(packed: Uint8Array): readonly MergedRow[] | undefined;

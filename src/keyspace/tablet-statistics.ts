@@ -6,7 +6,7 @@ import type { KeyRange } from "./key-range.ts";
 import { encodeRow, stateRows } from "./tablet-stream.ts";
 import type { ContentView } from "./tablet-view.ts";
 
-/** Bytes and rows between two pauses. */
+/** Bytes and rows between two yields to the event loop. */
 const PIECE_BYTES = 256 * 1024;
 const PIECE_ROWS = 1_024;
 /** The middle is exact to about one part in 256. */

@@ -3,13 +3,13 @@
  * storage engine that all tablets of the node share. A commit writes nothing here, because the group's log has it:
  * checkpoints write in large batches.
  * Owns    the state, its checkpoints and snapshots; splitting it, merging a neighbour into it, and destroying it.
- * Leaves  when to do any of it to the group and to the tablet's state machine; the pieces to `tablet-pieces.ts`, GC to
- *         `tablet-gc.ts`.
+ * Leaves  the timing of these operations to the group and to the tablet's state machine; the pieces to
+ *         `tablet-pieces.ts`, GC to `tablet-gc.ts`.
  * Source  a split without a copy follows Bigtable (Chang et al. 2006, section 5.3), where both halves share their
  *         parent's files. The layout of versions is our own (`stored-keys.ts`).
  *
- * T1. No read sees a part of a write: a memtable is dropped only after the engine shows what it contained, and a write
- *     in slices is shown after the last of them.
+ * T1. No read sees a partial write: a memtable is dropped only after the engine shows what it contained, and a
+ *     time-sliced write becomes visible after its last slice.
  * T2. A checkpoint contains exactly the state at its call, with the group's metadata, in one atomic write.
  * T3. Tablets that share a storage id have disjoint key ranges, on disk too. The batch that takes the keys of a child
  *     from its parent also writes the child's head, and the child is not opened before this batch is durable.
@@ -20,11 +20,11 @@
  *
  * Example of a split (T3). Tablet 1000 has a checkpoint at log index 50. Entry 60 splits off the keys from "m" on as
  * tablet 1001.
- *   1. From entry 60 on, tablet 1000 refuses "m" and later keys. No row is copied.
+ *   1. From entry 60 on, tablet 1000 rejects "m" and later keys. No row is copied.
  *   2. The next checkpoint of 1000 writes its head with the range ["", "m"), and the head of 1001 with ["m", end) and
  *      the same storage id.
  *   3. Now 1001 may be opened and written to.
- * If 1001 were opened after step 1 and the node crashed, tablet 1000 would apply its log again from index 50, while the
+ * If 1001 were opened after step 1 and the node crashed, tablet 1000 would replay its log from index 50, while the
  * keys from "m" on are still its own, and would overwrite what 1001 has written since.
  */
 import { assert } from "../base/assert.ts";
@@ -55,7 +55,7 @@ import type { ContentView } from "./tablet-view.ts";
 
 export interface TabletStoreOptions {
   readonly tablet: GroupId;
-  /** The range of a tablet of which the node has nothing yet. Otherwise the range on disk counts. */
+  /** The initial range, if the node has no data of the tablet yet. Otherwise the range on disk is used. */
   readonly range: KeyRange;
   readonly sharedEngine: SharedEngine;
   readonly kernels: Kernels;
@@ -67,13 +67,13 @@ export interface TabletSplit {
   readonly tablet: GroupId;
   /** Its first key: in the parent's range, and not the parent's first key. */
   readonly at: Uint8Array;
-  /** What its group will find as the metadata of its last checkpoint. */
+  /** The metadata of the child group's first checkpoint. */
   readonly meta: Uint8Array;
-  /** Says to which of the two a record or a refusal of the parent belongs from now on. */
+  /** Decides which of the two tablets gets a record or a refusal of the parent. */
   readonly side: (space: "record" | "refusal", key: Uint8Array, bytes: Uint8Array) => "parent" | "child" | "both";
   /**
    * This node already has a replica of the child, or has destroyed one: it came by snapshot while this replica of the
-   * parent lagged behind. Then the parent's rows of these keys are deleted, and no child is made of them.
+   * parent lagged behind. Then the parent's rows of these keys are deleted, and no child is created from them.
    */
   readonly isKnown: boolean;
   /**
@@ -83,7 +83,7 @@ export interface TabletSplit {
   readonly onDurable: () => void;
 }
 
-/** It can be read and written while it is `ready`. */
+/** The store can be read and written only while it is `ready`. */
 type Phase = "ready" | "installing" | "destroyed";
 
 /** A snapshot that no checkpoint contains yet. */
@@ -115,7 +115,7 @@ export class TabletStore implements MergeableTablet {
   #horizon: Timestamp;
   #pieces: TabletPieces;
   #view: ContentView;
-  /** Between the slices of a write: the state before it. */
+  /** The state before a time-sliced write; set between its slices. */
   #before: { readonly view: ContentView; readonly layersOf: LayersOf } | undefined;
   /** The names of the first key and of the end. */
   #from = "";
@@ -123,7 +123,7 @@ export class TabletStore implements MergeableTablet {
   #sizeBytes: number;
   /** The last checkpoint; `spans` undefined: there is none. */
   #saved: { readonly horizon: Timestamp; readonly spans: readonly EngineSpan[] | undefined };
-  /** The metadata of the last checkpoint, until the group has asked for it. */
+  /** The metadata of the last checkpoint, until the group has loaded it. */
   #meta: Uint8Array | undefined;
   #installed: Installed | undefined;
   #splits: PendingSplit[] = [];
@@ -171,7 +171,7 @@ export class TabletStore implements MergeableTablet {
     return this.#pieces.head().newest;
   }
 
-  /** The last checkpoint has found no room. */
+  /** True if the last checkpoint failed because the disk is full. */
   get lacksRoom(): boolean {
     return this.#lacksRoom;
   }
@@ -227,8 +227,8 @@ export class TabletStore implements MergeableTablet {
   }
 
   /**
-   * Does `steps`, which read and write versions and rows. They see their own writes; between them all others see the state
-   * before the first (T1). No checkpoint may begin meanwhile, and only `restore` may end them early.
+   * Runs `steps`, which read and write versions and rows. They see their own writes; between them other readers see the
+   * state before the first (T1). No checkpoint may begin meanwhile, and only `restore` may end them early.
    */
   *asOneWrite<T>(steps: Steps<T>): Steps<T> {
     const layersOf = this.#frozenLayers();
@@ -242,7 +242,7 @@ export class TabletStore implements MergeableTablet {
     }
   }
 
-  /** The memtables as they are now, whatever is written later. */
+  /** Returns immutable views of the current memtables. */
   #frozenLayers(): LayersOf {
     const views = new Map(this.#pieces.all.map((piece) => [piece, piece.layers.map((layer) => layer.view())]));
     return (piece) => views.get(piece) ?? [];
@@ -267,7 +267,7 @@ export class TabletStore implements MergeableTablet {
     return view;
   }
 
-  /** The present state, for reads that take several turns of the event loop. */
+  /** A frozen view of the current state, for reads that span several event-loop iterations. */
   #freeze(): { readonly view: ContentView; readonly close: () => void } {
     this.#requireReady();
     const [horizon, latin1, engine] = [this.#horizon, this.#latin1, this.#engine.snapshot()];
@@ -276,11 +276,12 @@ export class TabletStore implements MergeableTablet {
   }
 
   /**
-   * For a reader thread. undefined: this replica cannot serve the range at that timestamp. It may get a part of a write in
-   * slices, but never one that it would see: the leader lets no read pass a write in flight at or below its timestamp.
+   * Packs a range for a reader thread. undefined: this replica cannot serve the range at that timestamp. The range may
+   * include part of a time-sliced write, but never a visible one: the leader blocks a read behind any write in flight
+   * at or below its timestamp.
    */
   handOver(what: HandOver): HandedRange | undefined {
-    const pieces = this.#pieces; // a snapshot brings others
+    const pieces = this.#pieces; // a snapshot replaces the pieces
     const isStillValid = (): boolean =>
       this.isReady && this.#pieces === pieces && what.at >= this.#horizon && containsRange(this.range, what.range);
     if (!isStillValid()) return undefined;
@@ -296,7 +297,7 @@ export class TabletStore implements MergeableTablet {
       return meta;
     },
     checkpoint: (meta) => this.#checkpoint(meta),
-    // A child waits for the next checkpoint (T3), so one is due at once.
+    // A child waits for the next checkpoint (T3), so one is due immediately.
     dirtyBytes: () =>
       this.#splits.length > 0 ? Number.MAX_SAFE_INTEGER : this.#pieces.all.reduce((sum, { bytes }) => sum + bytes, 0),
     reusableBytes: () => this.#engine.reusableBytes(),
@@ -345,7 +346,7 @@ export class TabletStore implements MergeableTablet {
       this.#view = this.#newView();
       throw error;
     }
-    // T1: the engine shows the batch before the memtables go.
+    // T1: the batch is visible in the engine before the memtables are dropped.
     for (const piece of pieces) piece.thaw({ isSaved: true });
     this.#view = this.#newView();
     this.#saved = saved;
@@ -375,7 +376,8 @@ export class TabletStore implements MergeableTablet {
     assert(this.#phase !== "destroyed" && !this.#isSaving, "a snapshot is not installed during a checkpoint");
     this.#phase = "installing";
     const engine = this.#engine;
-    if (this.#installed !== undefined) engine.scheduleDeletion(this.#installed.tombstone); // no checkpoint contains it, and this one replaces it
+    // No checkpoint contains it, and this one replaces it
+    if (this.#installed !== undefined) engine.scheduleDeletion(this.#installed.tombstone);
     const keys = new TabletKeys(engine.newStorageId(), this.tablet);
     const tombstone = engine.createStorageTombstone(keys.storageId);
     await engine.write(tombstone.writes);
@@ -401,7 +403,7 @@ export class TabletStore implements MergeableTablet {
     this.#phase = "ready";
   }
 
-  // Splits, merges, and the end
+  // Split, merge and destroy
 
   /** A child was split off here and is not durable yet: it would be lost with this replica. */
   get hasPendingSplits(): boolean {
@@ -441,7 +443,7 @@ export class TabletStore implements MergeableTablet {
       extras.push({ type: "put", key: headKey(tablet), value });
     }
     this.#sizeBytes = half;
-    this.#gc.restart(); // a write of the present step comes before all writes of the child
+    this.#gc.restart(); // a write of the current step precedes all writes of the child
     this.#splits.push({ tablet, tombstone, onDurable: isKnown ? undefined : onDurable });
     if (!isKnown) this.#pendingChildren.add(tablet);
     this.#view = this.#newView();
@@ -522,7 +524,7 @@ export class TabletStore implements MergeableTablet {
   }
 
   /**
-   * Removes a bounded part of the versions that nobody can read any more. Returns true if there is more to do now. One
+   * Removes a bounded part of the versions that no read can see any more. Returns true if there is more to do now. One
    * call at a time.
    */
   async gcStep(): Promise<boolean> {
@@ -553,7 +555,8 @@ export class TabletStore implements MergeableTablet {
    */
   async measure(): Promise<Measure> {
     const { view, close } = this.#freeze();
-    const before = this.#before === undefined ? this.#sizeBytes : undefined; // the view lacks a write in slices
+    // The view omits the time-sliced write in progress
+    const before = this.#before === undefined ? this.#sizeBytes : undefined;
     try {
       const measure = await measureOf(view, this.#pause);
       if (this.#sizeBytes === before && this.#phase === "ready") this.#sizeBytes = measure.bytes;

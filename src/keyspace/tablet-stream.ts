@@ -7,7 +7,7 @@
  *     body of a version: bytes key, u53 timestamp, flag · value; of another row: bytes name, the row
  *
  * Versions come first, in key order, and for each key the newest first. Then come intents, records and refusals, by
- * name. Versions that only reads below the horizon could see are left out. So equal states give equal bytes, whatever
+ * name. Versions that only reads below the horizon could see are omitted. So equal states give equal bytes, whatever
  * is in memory, on disk or not yet collected.
  */
 import { ByteReader, BytesError, ByteWriter, compareBytes } from "../base/bytes.ts";
@@ -22,7 +22,7 @@ import type { ContentView, VersionRow } from "./tablet-view.ts";
 
 const MAGIC = 0x3130_4241_5454_4c41n; // "ALTTAB01", little-endian
 const CHUNK_BYTES = 256 * 1024;
-/** The limit of a value bounds a version too. A greater length is damage. */
+/** The size limit of a value also bounds a version. A greater length indicates corruption. */
 const BODY_BYTES_MAX = 256 * 1024 * 1024;
 const END = 0;
 const VERSION = 1;
@@ -43,7 +43,7 @@ export function* stateRows(view: ContentView, range?: KeyRange): Generator<State
   }
 }
 
-/** What each row adds to the size, because the time for a row is at least some microseconds, however short it is. */
+/** Size overhead per row, because processing even the shortest row takes some microseconds. */
 const ROW_BYTES = 64;
 
 /** The size of all rows, `ROW_BYTES` each in addition to their content. Stops once it is above `bytesMax`. */
@@ -74,7 +74,7 @@ export async function* encodeTablet(view: ContentView, kernels: Crc32): AsyncGen
   yield* chunksOf(view, kernels);
 }
 
-/** The same stream as one array and in one step: for tablets that are known to be small. */
+/** The stream as one array, built in one step. For tablets that are known to be small. */
 export function packTablet(view: ContentView, kernels: Crc32): Uint8Array {
   const out = new ByteWriter(CHUNK_BYTES);
   for (const chunk of chunksOf(view, kernels)) out.raw(chunk);
@@ -112,7 +112,9 @@ export interface TabletContent {
   readonly rows: readonly StateRow[];
 }
 
-/** Reads what `packTablet` made. The rows are views of the input. undefined: the input is damaged or not complete. */
+/**
+ * Decodes the output of `packTablet`. The rows are views of the input. undefined: the input is corrupt or incomplete.
+ */
 export function unpackTablet(bytes: Uint8Array, kernels: Crc32): TabletContent | undefined {
   try {
     const input = new ByteReader(bytes);
@@ -146,7 +148,7 @@ export interface TabletSink {
 }
 
 /**
- * Reads a stream and gives its content to `sink`. Fails with DATA_CORRUPT if the stream is damaged, ends early, or is
+ * Reads a stream and passes its content to `sink`. Fails with DATA_CORRUPT if the stream is corrupt, ends early, or is
  * not in order.
  */
 export async function decodeTablet(
@@ -222,13 +224,16 @@ function isBefore(a: StateRow, b: StateRow): boolean {
 
 const rank = ({ type }: StateRow): number => (type === "version" ? -1 : spaces.indexOf(type));
 
-/** Reads exact numbers of bytes from chunks of any size, and computes a running checksum. What it returns is a copy. */
+/**
+ * Reads exact numbers of bytes from chunks of any size, and computes a running checksum. It returns copies of the input
+ * bytes.
+ */
 class ChunkReader {
   readonly #chunks: AsyncIterator<Uint8Array>;
   readonly #kernels: Kernels;
   #chunk: Uint8Array = new Uint8Array(0);
   #at = 0;
-  /** The checksum of what was read, up to `#summed` of the present chunk. */
+  /** The checksum of what was read, up to `#summed` of the current chunk. */
   #crc = 0;
   #summed = 0;
 
@@ -242,7 +247,7 @@ class ChunkReader {
     return this.#crc;
   }
 
-  /** The next bytes, if the present chunk has them all. */
+  /** The next bytes, if the current chunk has them all. */
   takeNow(length: number): Uint8Array | undefined {
     if (length > this.#chunk.length - this.#at) return undefined;
     const taken = this.#chunk.subarray(this.#at, this.#at + length);
@@ -253,7 +258,7 @@ class ChunkReader {
   async take(length: number): Promise<Uint8Array> {
     const now = this.takeNow(length);
     if (now !== undefined) return now;
-    // A damaged length must not reserve memory before the bytes are there.
+    // A corrupt length must not allocate memory before the bytes have arrived.
     const parts: Uint8Array[] = [];
     let left = length;
     while (left > 0) {

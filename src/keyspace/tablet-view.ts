@@ -1,13 +1,15 @@
 /**
- * Reads a piece of a tablet: the memtables, the newest first, and then the engine. A view shows the present state or a
+ * Reads a piece of a tablet: the memtables, the newest first, and then the engine. A view shows the current state or a
  * frozen one. Every read is one synchronous step.
  *
  * V1. A key that has older versions in the engine has a newest version there too.
  * V2. A version in a newer memtable replaces one with the same timestamp in an older memtable or in the engine.
- * V3. If the engine has no intents when a view first looks, it has none for this view: what a checkpoint writes later is in the view's memtables, and there
- *     is a new view before these go. So a tablet without stored intents, as most are, needs no lookup for them. The same holds for records and refusals.
- * V4. What the engine had as the newest version of a key counts for the whole view, for the same reason. A transaction looks at a key when it reads it, when
- *     it locks it, when its commit is judged and when it is applied; only the first time is a lookup in the engine.
+ * V3. If the engine has no intents when a view first checks, it has none for this view: what a checkpoint writes later
+ *     is in the view's memtables, and there is a new view before these are dropped. So a tablet without stored intents,
+ *     as most are, needs no lookup for them. The same holds for records and refusals.
+ * V4. A key's newest version in the engine can be cached for the lifetime of the view, for the same reason. A
+ *     transaction accesses a key when it reads it, when it locks it, when its commit is validated and when it is
+ *     applied; only the first time is a lookup in the engine.
  *
  * Example: the engine has a@10, the frozen memtable a@20, the live memtable a@30. A read at 25 finds nothing in the
  * live one that is old enough and then a@20 in the frozen one. The engine has nothing later than 10 (O2 of
@@ -25,7 +27,7 @@ import { olderVersionOf, timestampOf, versionOf, withoutTimestamp } from "./stor
 import { NO_VERSION, type RowSpace, type ScanOptions, type Version, type VersionReader } from "./tablet-state.ts";
 import { type VersionEntry, versionAt } from "./version-chain.ts";
 
-/** V4: keys whose newest stored versions are kept, and the longest of these. */
+/** V4: the maximum number of cached newest versions, and the maximum size of each. */
 const LOOKUPS_MAX = 1_024;
 const LOOKUP_BYTES_MAX = 512;
 
@@ -42,20 +44,20 @@ export interface TabletViewOptions {
 /** A key and its versions in the layers and in the engine. Valid until the next one is read. */
 interface Group {
   key: Uint8Array;
-  /** Of each layer the key's newest version, in the order of the layers. */
+  /** The key's newest version in each layer, in the order of the layers. */
   readonly entries: (VersionEntry | undefined)[];
   /** The key's newest version in the engine. */
   stored: Uint8Array | undefined;
 }
 
-/** A version as a walk over all versions returns it. `stored` is flag and value, without the timestamp. */
+/** A version as `versions` returns it. `stored` is flag and value, without the timestamp. */
 export interface VersionRow {
   readonly key: Uint8Array;
   readonly timestamp: Timestamp;
   readonly stored: Uint8Array;
 }
 
-/** Everything that can be read of a tablet: for requests, statistics and snapshots. */
+/** The read interface of a tablet, for requests, statistics and snapshots. */
 export interface ContentView extends VersionReader {
   readonly range: KeyRange;
   readonly horizon: Timestamp;
@@ -79,13 +81,13 @@ export class TabletView implements ContentView {
   readonly #to: string | undefined;
   /** No version in the engine is later. */
   readonly #newestStored: Timestamp;
-  /** V3. Undefined: the view has not looked yet. */
+  /** V3. undefined: not checked yet. */
   readonly #isStored: Record<RowSpace, boolean | undefined> = {
     intent: undefined,
     record: undefined,
     refusal: undefined,
   };
-  /** V4. By the names of keys; undefined: there is none. */
+  /** V4. Cached newest versions by key name; undefined: the engine has none. */
   readonly #lookups = new Map<string, Uint8Array | undefined>();
 
   constructor({ range, horizon, layers, engine, keys, latin1 }: TabletViewOptions) {
@@ -197,7 +199,7 @@ export class TabletView implements ContentView {
     return this.#hasStored(space) ? this.#engine.get(this.#keys.row(space, key)) : undefined;
   }
 
-  /** Commits within one tablet leave none. */
+  /** True if the tablet is known to have no intents. Single-tablet commits leave none. */
   get #hasNoIntent(): boolean {
     for (const { intents } of this.#layers) if (intents.count > 0) return false;
     return this.#isStored.intent === false;
@@ -213,7 +215,7 @@ export class TabletView implements ContentView {
       for (const _ of this.#engine.range({ ...span, limit: 1 })) has = true;
     } catch (error) {
       if (!hasCode(error, "DATA_CORRUPT")) throw error;
-      has = true; // reads of other keys go on
+      has = true; // other keys remain readable
     }
     this.#isStored[space] = has;
     return has;
@@ -328,7 +330,7 @@ export class TabletView implements ContentView {
     return undefined;
   }
 
-  /** Walks over the keys of the layers and, with `isStored`, of the engine. It returns the same object for each key. */
+  /** Iterates over the keys of the layers and, with `isStored`, of the engine. It reuses one object for all keys. */
   *#walk(range: KeyRange, reverse: boolean, isStored: boolean): Generator<Group, void, undefined> {
     const bounds = this.#within(range);
     if (bounds === undefined) return;
@@ -379,7 +381,7 @@ export class TabletView implements ContentView {
     }
   }
 
-  /** Returns a check: it asserts that nothing was written since this call. */
+  /** Returns a function that asserts that nothing was written since this call. */
   #stillness(): () => void {
     const live = this.#layers[0];
     const changes = live?.changes;

@@ -6,7 +6,7 @@
  *         encoding of floating-point numbers. The type codes are our own.
  *
  * Elements of different types sort null < boolean < integer < float64 < text < bytes < tuple. An integer is a `number`
- * or a `bigint` with at most 64 bits beside its sign; equal values give equal keys. It is read as a `number` if that is
+ * or a `bigint` with at most 64 bits plus a sign; equal values give equal keys. It is read as a `number` if that is
  * exact. −0 is the integer 0. A floating-point number is marked as one, `float64(1.5)`, so that all measurements in a
  * column have the same type. Text sorts by code points.
  *
@@ -45,18 +45,19 @@ const TUPLE = 0x40;
 const DEPTH_MAX = 64;
 
 /**
- * Throws `RangeError` for what cannot be a key: numbers that are not exact integers, integers with more than 64 bits,
- * text with half a surrogate pair.
+ * Throws `RangeError` for elements that cannot be encoded: numbers that are not exact integers, integers with more than
+ * 64 bits, text with half a surrogate pair.
  */
 export function encodeTuple(tuple: Tuple): Uint8Array {
   const out = new ByteWriter(64);
   for (const element of tuple) encodeElement(out, element, 1);
-  const bytes = new Uint8Array(out.length); // a view of the writer's bytes would move them out of V8's heap, which costs more
+  // A view of the writer's bytes would move them out of V8's heap, which costs more
+  const bytes = new Uint8Array(out.length);
   out.copyTo(bytes, 0);
   return bytes;
 }
 
-/** Decodes what `encodeTuple` wrote. Throws `BytesError` for anything else. */
+/** Decodes the output of `encodeTuple`. Throws `BytesError` for anything else. */
 export function decodeTuple(bytes: Uint8Array): Tuple {
   const input = new TupleReader(bytes);
   const tuple: TupleElement[] = [];
@@ -65,21 +66,22 @@ export function decodeTuple(bytes: Uint8Array): Tuple {
 }
 
 /**
- * Decodes tuples that follow one another, such as the keys of a scan. Most of them begin as the one before, and these texts are not decoded again:
+ * Decodes a sequence of tuples, such as the keys of a scan. Most share a prefix with the previous tuple, and the
+ * strings in it are not decoded again:
  *
- *     ["fs", "n", "folder 7", "a"]    four texts
- *     ["fs", "n", "folder 7", "b"]    one text
+ *     ["fs", "n", "folder 7", "a"]    decodes four strings
+ *     ["fs", "n", "folder 7", "b"]    decodes one string
  */
 export class TupleSequence {
   #bytes: Uint8Array = EMPTY_BYTES;
   /**
-   * The texts at the beginning of the last tuple. Other elements may be objects, which tuples must not share. And the tuple itself belongs to the
-   * caller, who may change it.
+   * The leading strings of the last tuple. Other elements may be objects, which tuples must not share. The tuple itself
+   * belongs to the caller, who may modify it.
    */
   readonly #texts: string[] = [];
-  /** Where each of them ends. */
+  /** The end offset of each string in `#texts`. */
   readonly #ends: number[] = [];
-  /** So many of both are about the last tuple. */
+  /** Number of entries in `#texts` and `#ends` that belong to the last tuple. */
   #count = 0;
 
   /** As `decodeTuple`. */
@@ -90,11 +92,11 @@ export class TupleSequence {
     const texts = this.#texts;
     const ends = this.#ends;
     let count = 0;
-    // A zero byte that ends a text here may be a part of it there: the byte behind it tells.
+    // A zero byte that ends a string in one tuple may be part of the string in the other. The next byte decides.
     while (count < this.#count && (ends[count] ?? same) < same) count++;
     const tuple: TupleElement[] = texts.slice(0, count);
     const input = new TupleReader(bytes, count === 0 ? 0 : ends[count - 1]);
-    this.#count = 0; // if the bytes are no tuple
+    this.#count = 0; // in case decoding throws
     while (!input.isAtEnd) {
       const element = input.element(input.u8(), 1);
       if (typeof element === "string" && count === tuple.length) {
@@ -185,7 +187,7 @@ function encodeText(out: ByteWriter, text: string): void {
   for (; at < text.length; at++) {
     const code = text.charCodeAt(at);
     if (code === END || code >= 0x80) break;
-    out.u8(code); // most texts are ASCII, and need no bytes of their own
+    out.u8(code); // most strings are ASCII, and need no intermediate buffer
   }
   if (at === text.length) return void out.u8(END);
   if (!text.isWellFormed()) throw new RangeError("Cannot encode text: it holds half of a surrogate pair");
@@ -281,7 +283,7 @@ class TupleReader {
     }
   }
 
-  /** They may share the memory of the input. */
+  /** The result may be a view of the input. */
   #rawBytes(): Uint8Array {
     const end = this.#bytes.indexOf(END, this.#at);
     if (end >= 0 && this.#bytes[end + 1] !== ESCAPE) {

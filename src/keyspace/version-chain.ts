@@ -1,6 +1,7 @@
 /**
- * The versions of one key in memory, newest first. A counter that everybody updates has a hundred thousand of them between two checkpoints, and a backup
- * reads one that is far down. So each version also knows one that is further down, and a search takes O(log n) steps.
+ * The versions of one key in memory, newest first. A hot counter has a hundred thousand of them between two
+ * checkpoints, and a backup reads one that is deep in the chain. So each version also has a jump pointer to a deeper
+ * one, and a search takes O(log n) steps.
  * Source  Myers 1983, "An applicative random-access stack": where the second pointer leads.
  *
  * The pointers of eight versions, by their depth:
@@ -17,9 +18,9 @@ export interface VersionEntry {
   /** Timestamp, flag and value, as encoded by `stored-version.ts`. */
   readonly stored: Uint8Array;
   readonly older: VersionEntry | undefined;
-  /** Another one below; undefined only for the oldest. */
+  /** Jump pointer to an older version; undefined only for the oldest. */
   readonly jump: VersionEntry | undefined;
-  /** How many are below. */
+  /** Number of older versions. */
   readonly depth: number;
 }
 

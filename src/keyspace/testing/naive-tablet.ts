@@ -113,7 +113,7 @@ export class NaiveTablet implements MergeableTablet {
     if (horizon > this.horizon) this.horizon = horizon;
   }
 
-  /** What reads at or above the horizon can see, the newest version of a key first. */
+  /** The versions visible to reads at or above the horizon, newest first for each key. */
   *versions(range: KeyRange): Iterable<VersionRow> {
     const slab = new Slab();
     for (const key of this.#within(range)) {
@@ -150,7 +150,7 @@ export class NaiveTablet implements MergeableTablet {
     return others;
   }
 
-  /** The same content, which later changes of this tablet leave as it is. */
+  /** Returns a copy that later changes of this tablet do not affect. */
   copy(): NaiveTablet {
     const copy = new NaiveTablet(this.range);
     copy.horizon = this.horizon;

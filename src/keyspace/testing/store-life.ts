@@ -54,7 +54,7 @@ export class StoreLife {
   readonly node: TabletNode;
   readonly #prng: Prng;
   readonly #reopen: () => Promise<Engine>;
-  /** It mostly collects garbage and crashes meanwhile. */
+  /** True if the run mostly collects garbage and crashes during collection. */
   readonly #isTidy: boolean;
   #now = 100;
   #tablets = 1;
@@ -94,7 +94,9 @@ export class StoreLife {
     this.#handOver(replica);
   }
 
-  /** D1, D2 of `handed-range.ts`: whenever the thread reads, it finds what the tablet had, or its answer does not count. */
+  /**
+   * D1, D2 of `handed-range.ts`: whenever the thread reads, it finds what the tablet had, or its result is discarded.
+   */
   #handOver({ store, naive }: Replica): void {
     this.#handed = this.#handed.filter(({ handed }) => handed.isStillValid()).slice(-4);
     for (const { handed, rows, leftOut } of this.#handed) {
@@ -212,7 +214,7 @@ function assertSame(found: unknown, wanted: unknown): void {
   assert(a === b, "the store answers as its twin", { found: a, wanted: b });
 }
 
-/** A text that is equal for equal content, also where the array types differ. */
+/** Serializes a value so that equal content gives equal strings, even if the array types differ. */
 const asText = (value: unknown): string =>
   JSON.stringify(value, (_, inner: unknown) => {
     if (inner instanceof Uint8Array) return Buffer.from(inner).toString("latin1");
@@ -222,7 +224,7 @@ const asText = (value: unknown): string =>
 
 /** After everything was collected, the engine has nothing but what can be read. */
 export async function assertClean(node: TabletNode): Promise<void> {
-  // A deletion marker that was kept because a checkpoint wrote its key goes with the next horizon.
+  // A deletion marker that was kept because a checkpoint wrote its key is removed with the next horizon.
   for (const replica of node.replicas) {
     node.execute(replica, { type: "collect", horizon: timestamp(replica.naive.horizon + 5) });
   }

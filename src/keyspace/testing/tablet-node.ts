@@ -1,7 +1,7 @@
 /**
  * A node with several tablets on one engine, for tests. Each tablet has a log, a store that applies it, and a naive
- * twin that never removes anything. After a crash the stores open from the engine and apply their logs from their last
- * checkpoints on.
+ * twin that never removes anything. After a crash the stores open from the engine and replay their logs from their last
+ * checkpoints.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
@@ -22,7 +22,7 @@ export type Command =
   | { readonly type: "collect"; readonly horizon: Timestamp }
   | { readonly type: "split"; readonly at: Uint8Array; readonly child: GroupId }
   | { readonly type: "join"; readonly packed: Uint8Array }
-  /** A command whose result depends on the state. Each time that it is applied it must find the same. */
+  /** A command whose result depends on the state. Each time that it is applied it must get the same result. */
   | { readonly type: "read"; readonly key: Uint8Array; readonly at: Timestamp; readonly found: Timestamp | undefined };
 
 export interface Replica {
@@ -88,7 +88,7 @@ export class TabletNode {
     });
   }
 
-  /** Applies a committed command: to the twin at once, to the store if it is open. */
+  /** Applies a committed command: to the twin immediately, to the store if it is open. */
   execute(replica: Replica, command: Command): void {
     const { naive } = replica;
     if (command.type === "split") {
@@ -104,8 +104,8 @@ export class TabletNode {
   }
 
   /**
-   * Merges the right neighbour into `left`, however far this node's replica of it has come. That replica is destroyed
-   * later.
+   * Merges the right neighbour into `left`, regardless of how much this node's replica of it has applied. That replica
+   * is destroyed later.
    */
   join(left: Replica, right: Replica): void {
     this.execute(left, { type: "join", packed: right.naive.pack() });
@@ -168,7 +168,7 @@ export class TabletNode {
     this.#catchUp(replica);
   }
 
-  /** Begins a checkpoint, or returns the one under way. */
+  /** Begins a checkpoint, or returns the one in progress. */
   checkpoint(replica: Replica): Promise<void> {
     const { store, applied } = replica;
     if (store === undefined) return Promise.resolve();
@@ -182,7 +182,7 @@ export class TabletNode {
   }
 
   /**
-   * Installs the replica's own state from a snapshot, cut into other chunks. Then it makes a checkpoint, or crashes.
+   * Installs the replica's own state from a snapshot, cut into other chunks. Then it writes a checkpoint, or crashes.
    */
   async reinstall(replica: Replica, options: { readonly cut: number; readonly isSaved: boolean }): Promise<void> {
     const { store } = replica;
