@@ -1,7 +1,7 @@
 /**
- * Real PostgreSQL that knows the schema and has no rows. It answers questions about `pg_catalog` and `information_schema`, so nobody had to write
- * hundreds of imitations, and they are right in every column.
- * Contract only: `host/schema-mirror.ts` runs it in a process of its own, which starts with the first question.
+ * A real PostgreSQL instance that has the schema but no rows. It serves queries on `pg_catalog` and
+ * `information_schema`, so hundreds of catalog relations need no emulation and every column is correct.
+ * Contract only: `host/schema-mirror.ts` runs it in a child process that starts on the first query.
  */
 
 export interface MirrorColumn {
@@ -11,26 +11,29 @@ export interface MirrorColumn {
 
 export interface MirrorAnswer {
   readonly columns: readonly MirrorColumn[];
-  /** PostgreSQL's text of each value. */
+  /** Each value in PostgreSQL's text format. */
   readonly rows: readonly (readonly (string | null)[])[];
-  /** Tables and indexes whose sizes the query has needed, each as JSON of schema and name. If there are any, the rows are wrong: ask again with them. */
+  /**
+   * Tables and indexes whose sizes the query needed, each as JSON of schema and name. If this is not empty, the rows
+   * are invalid: repeat the request with these sizes.
+   */
   readonly wantedSizes: readonly string[];
 }
 
 export interface MirrorQuestion {
-  /** Which schema: the same text stands for the same one. */
+  /** Identifies the schema: equal strings mean the same schema. */
   readonly schema: string;
-  /** The statements that make it, asked for only if the mirror has another one. */
+  /** Returns the DDL that creates the schema. Called only if the mirror has a different schema loaded. */
   readonly statements: () => readonly string[];
   /** Names of all databases of the cluster. The first one has this schema. */
   readonly databases: readonly string[];
   /** Users of the cluster, and owners of objects. */
   readonly roles: readonly string[];
-  /** Bytes, by what `wantedSizes` has named. */
+  /** Sizes in bytes, keyed by the entries of `wantedSizes`. */
   readonly sizes: Readonly<Record<string, number>>;
   readonly searchPath: string;
   readonly text: string;
-  /** When it aborts, the question fails with 57014 at once, and no longer delays those of other sessions. */
+  /** On abort, the query fails immediately with 57014 and no longer delays the queries of other sessions. */
   readonly signal?: AbortSignal;
 }
 

@@ -1,4 +1,4 @@
-/** What SQL needs from its node. Types only. */
+/** The dependencies of the SQL layer on its node. Types only. */
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -18,35 +18,41 @@ export interface SqlServerOptions {
   readonly transactions: TransactionService;
   readonly clock: Clock;
   readonly random: Random;
-  /** For rows that do not fit into memory, in a folder of their own. Absent: such queries fail with 53200. */
+  /** For spilling rows that do not fit in memory, in a dedicated directory. If absent, such queries fail with 53200. */
   readonly disk?: Disk;
   readonly kernels: Kernels;
   readonly timeZones: TimeZones;
   readonly observer: Observer;
   readonly tasks?: TaskRegistry | undefined;
-  /** From 1. Part of the sessions' numbers, so that any node knows whose session it is. */
+  /** The node id, from 1. Encoded in session ids, so that any node can tell which node owns a session. */
   readonly node: number;
   /** Created at the first start of a cluster, together with `postgres`. */
   readonly firstDatabase: { readonly name: string; readonly owner: string };
-  /** Resolves when the next few milliseconds of work may begin. */
+  /** Yields to the event loop. Resolves when the next few milliseconds of work may begin. */
   readonly pause?: () => Promise<void>;
-  /** The memory of all statements. Absent: only `work_mem` limits them. */
+  /** The memory pool shared by all statements. If absent, only `work_mem` limits them. */
   readonly pool?: MemoryPool;
-  /** How long a statement may compute without a pause. Absent: calls of functions are not interrupted. */
+  /** Limits how long a statement may compute without yielding. If absent, function calls are not interrupted. */
   readonly steps?: StepLimits;
-  /** The tablets of a range of keys, with the nodes that hold them. For EXPLAIN, and for scans that ask several at once. */
+  /** Returns the tablets of a key range and the nodes that hold them. Used by EXPLAIN and by parallel scans. */
   readonly placement?: (
     range: KeyRange,
   ) => readonly { readonly tablet: number; readonly from: Uint8Array; readonly nodes: readonly number[] }[];
-  /** Answers questions about `pg_catalog`. Absent: they are refused. */
+  /** Serves queries on `pg_catalog`. If absent, they are rejected. */
   readonly mirror?: SchemaMirror;
   /** Names of the users of the cluster, for `pg_roles`. */
   readonly userNames?: () => readonly string[];
-  /** Parses large texts beside this thread. Absent: all are parsed here. */
+  /** Parses large SQL texts off the main thread. If absent, all parsing happens on this thread. */
   readonly parser?: StatementParser;
-  /** CREATE INDEX CONCURRENTLY fills an index for so many rows at once. Writers of these rows wait meanwhile. ALTER TABLE and CREATE INDEX do so many in one step, and catch up with so many changes at once. Default 500. */
+  /**
+   * Rows per backfill batch of CREATE INDEX CONCURRENTLY. Writers of these rows wait for the batch. ALTER TABLE and
+   * CREATE INDEX use the same batch size for copying rows and for catching up with changes. Default 500.
+   */
   readonly indexPortionRows?: number;
-  /** A scan reads so many rows as they are, before it asks tablets to filter and aggregate. At least 1. Default 640. */
+  /**
+   * A scan reads this many raw rows before it pushes filters and aggregates down to the tablets. At least 1. Default
+   * 640.
+   */
   readonly plainRows?: number;
   readonly batchSizes?: BatchSizes;
   /** Cancels a session of another node. */

@@ -1,14 +1,16 @@
 /**
- * The contract between SQL and what carries it: PostgreSQL's protocol, `althing sql`, and programs with a node of their own.
+ * The contract between the SQL layer and its callers: the PostgreSQL wire protocol, `althing sql`, and applications
+ * with an embedded node.
  * Types only. `sql-server.ts` implements it.
- * Source  the extended query protocol of PostgreSQL's documentation, section 55.2.3: statements are prepared, bound to parameters as portals, and
- *         portals are executed in portions.
+ * Source  the extended query protocol of PostgreSQL's documentation, section 55.2.3: statements are prepared, bound to
+ *         parameters as portals, and portals are executed in batches.
  *
- * Names of statements and portals belong to the session, because SQL sees them too: `EXECUTE s1` runs what the protocol prepared as s1, and
- * `FETCH 10 FROM c` reads a portal. The empty name is the unnamed one, which the next call replaces.
+ * Statement and portal names belong to the session, because SQL sees them too: `EXECUTE s1` runs what the protocol
+ * prepared as s1, and `FETCH 10 FROM c` reads a portal. The empty name denotes the unnamed statement or portal, which
+ * the next call replaces.
  *
- * Calls run one after the other, in the order in which they were made. All of them fail with `SqlError`. Where the result may be no promise, it is one only if
- * there is something to wait for: a client sends four messages for a statement, and most of them need nothing but what is here.
+ * Calls run sequentially, in call order. All of them fail with `SqlError`. A method whose promise is optional returns
+ * one only if it has to wait: a client sends four messages per statement, and most of them need only local state.
  */
 import type { SqlError } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -21,32 +23,33 @@ export interface SqlServer {
   databases(): Promise<readonly string[]>;
   /** Tables and views of a database. Fails with 3D000. */
   outline(database: string): Promise<readonly RelationOutline[]>;
-  /** Fails with 3D000 if there is no such database. Whoever calls has checked who the user is. */
+  /** Fails with 3D000 if the database does not exist. The caller must have authenticated the user. */
   open(options: SqlSessionOptions): Promise<SqlSession>;
   /**
-   * Cancels what a session does now, on whichever node it is. Does nothing if the key is wrong, and never says so: the caller may be anybody.
+   * Cancels a session's running call, on any node. Silently ignores a wrong key, because the caller is not
+   * authenticated.
    */
   cancel(processId: number, key: number): void;
-  /** Ends all sessions, and what runs in the background. */
+  /** Closes all sessions and stops the background tasks. */
   close(): Promise<void>;
 }
 
 export interface SqlSessionOptions {
   readonly user: string;
   readonly database: string;
-  /** Those of the start-up message: `application_name`, `search_path`, … Unknown ones fail with 42704. */
+  /** The settings of the startup message: `application_name`, `search_path`, … Unknown ones fail with 42704. */
   readonly settings: ReadonlyMap<string, string>;
   readonly listener: SqlListener;
 }
 
-/** What a session tells its client beside results. */
+/** Receives the messages that a session sends to its client in addition to results. */
 export interface SqlListener {
   notice(notice: SqlNotice): void;
-  /** NOTIFY. Comes between transactions only. */
+  /** A NOTIFY message. Delivered only between transactions. */
   notification(notification: SqlNotification): void;
-  /** A setting that clients are told about has another value: `TimeZone`, `client_encoding`, … Called for each of them when the session begins. */
+  /** A reported setting has changed: `TimeZone`, `client_encoding`, … Also called for each of them at session start. */
   setting(name: string, value: string): void;
-  /** The session has ended itself, because it has lost an advisory lock. Later calls fail with this error too. */
+  /** The session has terminated because it lost an advisory lock. Later calls fail with the same error. */
   terminated?(error: SqlError): void;
 }
 
@@ -57,29 +60,32 @@ export interface SqlNotification {
 }
 
 export interface SqlSession {
-  /** Both are 32 bits, as in BackendKeyData. The id names the node, so that a cancel request finds its way. */
+  /** Both are 32 bits, as in BackendKeyData. The id encodes the node, so that a cancel request can be routed. */
   readonly processId: number;
   readonly cancelKey: number;
-  /** `failed`: everything but the end of the transaction is refused with 25P02. */
+  /** `failed`: every statement that does not end the transaction is rejected with 25P02. */
   readonly transaction: "none" | "open" | "failed";
-  /** For the text and the bytes of values, with the settings as they are now. */
+  /** For the text and binary formats of values, under the current settings. */
   readonly environment: SqlEnvironment;
 
   /**
-   * A simple query: statements behind one another, in one transaction unless they begin one. The caller reads each result to its end before it asks
-   * for the next one. After an error the rest is not run. Leaving early closes what is open.
+   * Runs a simple query: a sequence of statements, in one transaction unless they begin their own. The caller must
+   * consume each result before it requests the next. After an error the remaining statements are skipped. Ending the
+   * iteration early closes whatever is open.
    */
   query(text: string): AsyncIterable<SqlResult>;
 
   /**
-   * What `bind`, `execute` and `sync` give for a prepared query, if there is nothing to wait for: it reads rows by their keys, this node leads their tablets,
-   * and no transaction is open. undefined: nothing has happened, and the usual calls say what is wrong, if anything is. `parametersOf` may throw.
+   * Synchronous fast path for `bind`, `execute` and `sync` of a prepared query. It applies if the query reads rows by
+   * key, this node leads their tablets, and no transaction is open. Otherwise it returns undefined without any effect,
+   * and the regular calls report any error. `parametersOf` may throw.
    */
   answerNow(statement: string, parametersOf: ParameterReader): DirectAnswer | undefined;
 
   /**
-   * One statement, or none (`""`). Types that are 0 or missing follow from the statement. 42P05 if the name is taken. `isGuess`: by the catalog that this
-   * node knows. If a newer one gives other types, `execute` fails before it has done anything, with the routine `RevalidateCachedQuery`.
+   * Prepares one statement, or none (`""`). Parameter types that are 0 or missing are inferred. Fails with 42P05 if the
+   * name is taken. `isGuess`: use this node's cached catalog. If a newer catalog yields different types, `execute`
+   * fails before it has any effect, with the routine `RevalidateCachedQuery`.
    */
   prepare(
     name: string,
@@ -87,9 +93,12 @@ export interface SqlSession {
     parameterTypes: readonly number[],
     isGuess?: boolean,
   ): Promise<StatementDescription>;
-  /** 26000 if there is none. */
+  /** Fails with 26000 if the statement does not exist. */
   describeStatement(name: string): StatementDescription;
-  /** Gives the description the labels and fields that the types of its parameters have now. For a value that the old ones cannot read. */
+  /**
+   * Updates the description with the current labels and fields of its parameter types. Used when a value cannot be
+   * decoded with the old ones.
+   */
   refreshParameters(name: string): Promise<void>;
   /** Plans the statement with these parameters; 34000 or 42P03 for the name of a portal. */
   bind(
@@ -100,28 +109,33 @@ export interface SqlSession {
   ): Promise<void> | undefined;
   /** The result formats that the portal was bound with. */
   formatsOf(portal: string): readonly number[];
-  /** 34000 if there is none. undefined: it returns no rows. */
+  /** Fails with 34000 if the portal does not exist. Returns undefined if it produces no rows. */
   describePortal(name: string): readonly ResultColumn[] | undefined;
   /**
-   * Runs the portal, or goes on with it. At most `rowsMax` rows; 0: all. A result that ended because of `rowsMax` is `suspended`, and the next call
-   * continues. `endsHere`: the client's next message is Sync, which it has sent already. Then the statement may commit at once, and runs again by itself
-   * after a conflict.
+   * Starts or resumes the portal. Returns at most `rowsMax` rows (0: all). A result cut off by `rowsMax` is
+   * `suspended`, and the next call continues it. `endsHere`: the client's next message is Sync and has already been
+   * sent, so the statement may commit immediately and is retried automatically after a conflict.
    */
   execute(portal: string, rowsMax: number, endsHere?: boolean): Promise<SqlResult>;
-  /** Both do nothing if there is none. */
+  /** Both are no-ops if the name does not exist. */
   closeStatement(name: string): Promise<void>;
   closePortal(name: string): Promise<void>;
-  /** The end of a sequence of extended calls: commits what no BEGIN holds open; after an error rolls it back. */
+  /** Ends a sequence of extended-protocol calls: commits the implicit transaction, or rolls it back after an error. */
   sync(): Promise<void> | undefined;
 
-  /** Something that the client has sent made no sense, before a call came of it: the transaction fails, as after any other error. */
+  /**
+   * Reports a client message that was invalid before it led to a call. The transaction fails, as after any other error.
+   */
   fail(): void;
-  /** How long the client may say nothing now, in milliseconds; 0: for ever. Whoever listens to it ends the session then. */
+  /** The current idle timeout in milliseconds (0: none). The protocol layer closes the session when it expires. */
   readonly idleLimitMs: number;
 
-  /** The running call fails with 57014. Nothing happens if there is none. */
+  /** Fails the running call with 57014. No-op if no call is running. */
   cancel(): void;
-  /** The client has gone: rolls back, and frees locks, portals and temporary things. Never fails. */
+  /**
+   * Call when the client has disconnected. Rolls back, and releases locks, portals and temporary resources. Never
+   * fails.
+   */
   close(): Promise<void>;
 }
 
@@ -143,9 +157,9 @@ export interface StatementDescription {
 
 export type SqlResult =
   | RowsResult
-  /** `tag` is that of CommandComplete: `INSERT 0 5`, `CREATE TABLE`. */
+  /** `tag` is the CommandComplete tag: `INSERT 0 5`, `CREATE TABLE`. */
   | { readonly type: "done"; readonly tag: string }
-  /** A text without a statement. */
+  /** An empty query string. */
   | { readonly type: "empty" }
   | CopyOutResult
   | CopyInResult;
@@ -153,9 +167,9 @@ export type SqlResult =
 export interface RowsResult {
   readonly type: "rows";
   readonly columns: readonly ResultColumn[];
-  /** The next rows, not empty; undefined at the end. Not called again after that, nor after a failure. */
+  /** Returns the next non-empty batch, or undefined at the end. Must not be called after the end or after a failure. */
   next(): Promise<readonly SqlRow[] | undefined>;
-  /** After the end: `SELECT 5`, or `suspended` if `rowsMax` ended it. */
+  /** Set after the last batch: `SELECT 5`, or `suspended` if `rowsMax` was reached. */
   readonly end: { readonly type: "done"; readonly tag: string } | { readonly type: "suspended" } | undefined;
 }
 
@@ -165,19 +179,22 @@ export interface CopyOutResult {
   readonly columnCount: number;
   /** The next rows, each with its line ending; undefined at the end. */
   next(): Promise<readonly string[] | undefined>;
-  /** After the end: `COPY 5`. */
+  /** The command tag, set after the last row: `COPY 5`. */
   readonly tag: string;
 }
 
-/** The client sends data. One of `finish` and `fail` ends it. */
+/** Receives data from the client. Ends with either `finish` or `fail`. */
 export interface CopyInResult {
   readonly type: "copy-in";
   readonly isBinary: boolean;
   readonly columnCount: number;
-  /** Any piece, lines may be cut. Resolves when there is room for the next one. The bytes must not change afterwards. */
+  /**
+   * Accepts a chunk, which may end mid-line. Resolves when the next chunk may be written (backpressure). The caller
+   * must not modify the bytes afterwards.
+   */
   write(bytes: Uint8Array): Promise<void>;
-  /** The tag: `COPY 5`. */
+  /** Returns the command tag: `COPY 5`. */
   finish(): Promise<string>;
-  /** The client gave up, for this reason: 57014. */
+  /** The client aborted the COPY with this message. Fails with 57014. */
   fail(message: string): Promise<never>;
 }

@@ -1,6 +1,7 @@
 /**
- * Names of objects as values: `'users'::regclass`, `'lower(text)'::regprocedure`, and their texts. The schema mirror is not needed for them.
- * Source  regclassin(), regclassout() and their like in src/backend/utils/adt/regproc.c of PostgreSQL 15.
+ * Object identifier types: `'users'::regclass`, `'lower(text)'::regprocedure`, and their text output. They do not need
+ * the schema mirror.
+ * Source  regclassin(), regclassout() and related functions in src/backend/utils/adt/regproc.c of PostgreSQL 15.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
@@ -87,7 +88,7 @@ export class SessionNames implements CatalogNames {
     return this.#catalog?.relation(name, where)?.oid ?? this.#catalog?.index(name, where)?.index.oid;
   }
 
-  /** The grammar reads the name, so `character varying(3)[]` is one too. */
+  /** Uses the SQL parser, so names such as `character varying(3)[]` work too. */
   #typeOid(text: string): number | undefined {
     const [statement, other] = parseStatements(`PREPARE p (${text}) AS SELECT`);
     const [first, second] = as(statement?.node, "PrepareStmt")?.argtypes ?? [];
@@ -120,7 +121,7 @@ export class SessionNames implements CatalogNames {
     return this.#builtinsNamed(kind, name, schema).find(({ detail }) => detail === types.join(" "))?.oid;
   }
 
-  /** Of what users have made. */
+  /** The text output for a user-defined object. */
   #ownText(kind: NamedKind, oid: number): string | undefined {
     const catalog = this.#catalog;
     const object = catalog?.objectOf(oid);
@@ -162,11 +163,11 @@ function qualified(text: string): { readonly name: string; readonly schema: stri
   return { name, schema };
 }
 
-/** As in PostgreSQL, where the first user has the number 10. */
+/** As in PostgreSQL, where the first user has OID 10. */
 const fixedRoles: ReadonlyMap<string, number> = new Map([
   ["althing", 10],
   ["pg_database_owner", 6_171],
 ]);
 
-/** Users of the cluster have no numbers, so a hash of the name is one: from 2^30 on, the same on every node. */
+/** Cluster users have no OIDs, so the OID is a hash of the name: at least 2^30, and the same on every node. */
 const oidOfRole = (name: string): number => fixedRoles.get(name) ?? 2 ** 30 + (hashBytes(utf8(name)) >>> 2);

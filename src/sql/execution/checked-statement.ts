@@ -1,10 +1,12 @@
 /**
- * A statement that makes sure, with its first read, that the catalog it was planned with is that of its snapshot (L2 of `catalog/catalog-store.ts`), and
- * before its first write to a table, that nobody changes the table meanwhile (L5 of `catalog/catalog-change.ts`).
+ * A statement wrapper with two checks. The first read verifies that the plan's catalog version is the one at the
+ * statement's snapshot (L2 of `catalog/catalog-store.ts`). The first write to a table locks it against concurrent
+ * schema changes (L5 of `catalog/catalog-change.ts`).
  *
- * A statement that reads only rows that it locks, or none, does both with a locked read (`txn/gateway/locked-read.ts`), whose guard is the row with the
- * catalog's version. That is enough for writes, which count only if the transaction commits. `check` takes a snapshot even then: it comes before
- * what a rollback does not take back, such as an error or the next value of a sequence.
+ * A statement that reads only rows that it locks, or no rows, does both with a locked read
+ * (`txn/gateway/locked-read.ts`) guarded by the catalog version row. That suffices for writes, which take effect only
+ * if the transaction commits. `check` takes a snapshot even then, because it precedes effects that a rollback cannot
+ * undo, such as reporting an error or advancing a sequence.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
@@ -18,12 +20,12 @@ import { storagePrefix } from "../storage/row-keys.ts";
 import type { LockedReadWish, SqlStatement } from "../storage/sql-statement.ts";
 import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "../storage/statement-reads.ts";
 
-/** The statement has done nothing yet, and runs again with the newest catalog. */
+/** The statement has had no effect yet, and is retried with the newest catalog. */
 export class CatalogOutdated extends Error {
   override readonly name = "CatalogOutdated";
 }
 
-/** The row that has the version of a database's catalog. Each statement reads it, and it hardly ever changes. */
+/** The row that stores a database's catalog version. Every statement reads it, and it rarely changes. */
 export class CatalogHeaderRow {
   readonly key: Uint8Array;
   #bytes: Uint8Array | undefined;
@@ -41,7 +43,7 @@ export class CatalogHeaderRow {
     return this.#version;
   }
 
-  /** The row as it is at this version. undefined: the session has not read that. */
+  /** Returns the row's value at this version, or undefined if the session has not read that version. */
   guardFor(version: number | undefined): Guard | undefined {
     return this.#bytes === undefined || version !== this.#version ? undefined : { key: this.key, value: this.#bytes };
   }
@@ -59,7 +61,7 @@ export class CheckedStatement implements StatementWrites {
   readonly #version: number | undefined;
   #check: Soon<void> | undefined;
   #isChecked: boolean;
-  /** What its locked read would be. undefined: it makes none, or no further one. */
+  /** The parameters of the statement's locked read. undefined: it makes no (further) locked read. */
   #wish: (LockedReadWish & { readonly isByKey: boolean }) | undefined;
   /** A locked read has succeeded. */
   #isGuarded = false;
@@ -71,23 +73,26 @@ export class CheckedStatement implements StatementWrites {
     this.#isChecked = version === undefined;
   }
 
-  /** The catalog is known to be right. */
+  /** True once the catalog version has been verified. */
   get isChecked(): boolean {
     return this.#isChecked;
   }
 
-  /** The catalog is right, or the transaction cannot commit. */
+  /** True if the catalog version is verified, or a mismatch would prevent the commit. */
   get mayWrite(): boolean {
     return this.#isChecked || this.#isGuarded;
   }
 
-  /** It changes rows. `byKey`: it begins with a `get`, and changes each row that it finds. `isShown`: the client gets rows before the commit. */
+  /**
+   * Declares that the statement changes rows. `byKey`: it begins with a `get` and changes each row that it finds.
+   * `isShown`: the client receives rows before the commit.
+   */
   willChange(byKey: RowsByKey | undefined, isShown: boolean): void {
     const lock = byKey && { shared: storagePrefix(byKey.table.rows.storage), strength: byKey.strength };
     this.#wish = { lock, isShown, isByKey: lock !== undefined };
   }
 
-  /** It is a query that makes one `get`, perhaps of rows that its transaction has written. */
+  /** Declares a query that makes one `get`, possibly of rows that its transaction has written. */
   willReadByKey(): void {
     this.#wish = { lock: undefined, isShown: true, isByKey: true };
   }
@@ -108,12 +113,12 @@ export class CheckedStatement implements StatementWrites {
     });
   }
 
-  /** Without a snapshot it has read no other rows than those of its locked read. */
+  /** Without a snapshot, the statement has read only the rows of its locked read. */
   get #hasLockedAll(): boolean {
     return this.#isGuarded && !this.#inner.hasSnapshot;
   }
 
-  /** One call for the rows and the version. */
+  /** Reads the rows and the catalog version in one call. */
   #firstGet(keys: readonly Uint8Array[]): Soon<StoredValues> {
     return follow(this.#inner.get([...keys, this.#header.key]), (values) => {
       this.#compare(values.at(-1));
@@ -177,12 +182,12 @@ export class CheckedStatement implements StatementWrites {
     this.#isChecked = true;
   }
 
-  /** L5. Once for each table in a transaction. */
+  /** L5. Locks each table once per transaction. */
   lockForWrites(table: Table): Soon<void> {
     return follow(this.guard(table), (isLocked) => (isLocked ? undefined : this.#lockTable(table)));
   }
 
-  /** A locked read of no rows, if the statement may make one. True: the table is locked, and the statement may write. */
+  /** Makes a locked read of no rows, if allowed. Returns true if the table is locked and the statement may write. */
   guard({ rows }: Table): Soon<boolean> {
     if (this.#wish?.isByKey !== false) return false;
     const lock = { shared: storagePrefix(rows.storage), strength: "update" } as const;
@@ -192,20 +197,23 @@ export class CheckedStatement implements StatementWrites {
   #lockTable({ rows }: Table): Soon<void> {
     const inner = this.#inner;
     const key = storagePrefix(rows.storage);
-    // A lock compares with the snapshot, so there has to be one.
+    // Locking checks for changes since the snapshot, so a snapshot must exist.
     const read = follow(this.check(), () => (inner.hasSnapshot ? undefined : inner.get([key])));
     const locked = follow(read, () => inner.lock([key], "key-share", "wait"));
     return follow(locked, (states) => void withoutTable(states));
   }
 
-  /** The same, and the first rows in one call. The statement has read them, so the catalog was right at its snapshot. */
+  /**
+   * Locks the table and the first rows in one call. The statement has read these rows, so the catalog was valid at its
+   * snapshot.
+   */
   lockFirstRows({ rows }: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]> {
     if (this.#hasLockedAll) return keys.map(() => "locked");
     return follow(this.#inner.lock(keys, strength, "wait", storagePrefix(rows.storage)), withoutTable);
   }
 }
 
-/** The last state is that of the table's key. */
+/** Checks and removes the last state, which belongs to the table's key. */
 function withoutTable(states: readonly RowLockState[]): readonly RowLockState[] {
   if (states.at(-1) !== "locked") throw new CatalogOutdated("the table has been changed");
   return states.slice(0, -1);

@@ -1,4 +1,4 @@
-/** Which foreign keys lead to a table. */
+/** Finds the foreign keys that reference a table. */
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { Reference } from "../dml/change-work.ts";
@@ -10,7 +10,7 @@ export interface ChildReference {
 
 const knownReferences = new WeakMap<Catalog, Map<number, readonly ChildReference[]>>();
 
-/** Looked up for each row, and found once for each version of the catalog. */
+/** Called for each row, so the result is cached per catalog version. */
 export function referencesTo(catalog: Catalog, table: Table): readonly ChildReference[] {
   let known = knownReferences.get(catalog);
   if (known === undefined) knownReferences.set(catalog, (known = new Map<number, readonly ChildReference[]>()));

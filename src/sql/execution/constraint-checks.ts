@@ -1,6 +1,6 @@
 /**
- * When foreign keys and deferrable keys are checked: after their statement, at SET CONSTRAINTS, or at the commit.
- * Leaves  the checks to `change/references.ts` and `change/deferrable-keys.ts`.
+ * Schedules the checks of foreign keys and deferrable keys: after their statement, at SET CONSTRAINTS, or at commit.
+ * Leaves  the checks themselves to `dml/references.ts` and `dml/deferrable-keys.ts`.
  * Source  PostgreSQL's documentation: SET CONSTRAINTS.
  */
 import type { RangeVar } from "@pgsql/types";
@@ -14,19 +14,19 @@ import { CatalogOutdated, type CheckedStatement } from "./checked-statement.ts";
 import { afterWrites, type StatementSetup } from "./statement-setup.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
-/** In `constraintModes`. No constraint has this number. */
+/** The key for ALL in `constraintModes`. No constraint has this OID. */
 const ALL = 0;
 
 export class ConstraintChecks {
   readonly #setup: StatementSetup;
-  /** While checks run: those of their statement, and then those of each action of a foreign key. */
+  /** Set while checks run: the statement's checks, followed by the checks of each referential action. */
   #queue: (readonly ConstraintCheck[])[] | undefined;
 
   constructor(setup: StatementSetup) {
     this.#setup = setup;
   }
 
-  /** What a statement has left to check. Its rows are written. */
+  /** Runs or defers a statement's pending checks, after its rows are written. */
   async afterStatement(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
     const isLater = (check: ConstraintCheck): boolean =>
       (check.type === "key" ? check.isNew !== true : canWait(check)) && isDeferred(constraintOf(check), block);
@@ -43,7 +43,7 @@ export class ConstraintChecks {
     );
   }
 
-  /** The actions of foreign keys never wait, so these checks leave no new ones. */
+  /** Referential actions are never deferred, so these checks add no new deferred ones. */
   async beforeCommit(block: TransactionBlock): Promise<void> {
     const { deferredChecks } = block.state;
     block.state = { ...block.state, deferredChecks: [] };
@@ -74,7 +74,7 @@ export class ConstraintChecks {
     );
   }
 
-  /** All with this name in the first schema that has one. */
+  /** Returns all constraints with this name in the first schema that has one. */
   #named({ schemaname, relname = "" }: RangeVar, catalog: CatalogVersion): readonly Constraint[] {
     if (schemaname !== undefined && catalog.schema(schemaname) === undefined)
       throw new SqlError("3F000", `schema "${schemaname}" does not exist`);
@@ -89,8 +89,9 @@ export class ConstraintChecks {
   }
 
   /**
-   * What an action leaves to check waits for the other actions, as in PostgreSQL. A shop goes, and with it its goods and its sales. Sales also name
-   * goods, with NO ACTION: that is looked at when both are gone.
+   * As in PostgreSQL, the checks caused by a referential action run after the other actions. Example: deleting a shop
+   * cascades to its goods and its sales. Sales also reference goods with NO ACTION, which is checked after both
+   * cascades.
    */
   async #check(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
     if (checks.length === 0) return;
@@ -106,7 +107,7 @@ export class ConstraintChecks {
     }
   }
 
-  /** The rows are written, so this never makes their statement run again (R1 of `statement-runner.ts`). */
+  /** The rows are already written, so this never causes a statement retry (R1 of `statement-runner.ts`). */
   async #checkNow(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
     const keys = checks.filter((check) => check.type === "key");
     const references = checks.filter((check) => check.type !== "key");
@@ -124,7 +125,7 @@ export class ConstraintChecks {
     }
   }
 
-  /** The transaction has written the tables, so nobody else changes their shape, and any catalog will do. */
+  /** The transaction has written the tables, so no other transaction can alter them, and any catalog version works. */
   #keyContext(block: TransactionBlock, catalog: CatalogVersion): KeyContext {
     const { work, check, pause, session } = this.#setup.execution(block, catalog, []);
     return {

@@ -1,18 +1,21 @@
-/**
- * Plans of all sessions of a node. Planning a statement takes longer than running most of them.
- * The least recently used go first.
- */
+/** An LRU cache of plans, shared by all sessions of a node. Most statements take longer to plan than to run. */
 
 /** Plans are a few kilobytes each. */
 const PLANS_MAX = 2_000;
 /** Longer statements are seldom repeated, and their trees are large. */
 const TEXT_MAX = 20_000;
-/** Of all texts together. A plan takes some hundred times the memory of its text: `id IN (…)` with a thousand numbers, each time other ones. */
+/**
+ * Limits the total length of the cached SQL texts. A plan takes a few hundred times the memory of its text. Example:
+ * `id IN (…)` with a thousand numbers that differ each time.
+ */
 const TEXTS_MAX = 1024 * 1024;
 
 export type Plans = Pick<PlanCache, "mayKeep" | "get">;
 
-/** The plan of a statement that is too large for the cache, from Parse until it runs: clients send both, and it would be planned twice. One for a session. */
+/**
+ * Holds the plan of a statement that is too large for the cache from Parse until Execute, so that it is not planned
+ * twice. One per session.
+ */
 export class DescribedPlan {
   #kept: { readonly key: string; readonly plan: object } | undefined;
 
@@ -37,21 +40,21 @@ export class DescribedPlan {
 
 export class PlanCache {
   readonly #plans = new Map<string, unknown>();
-  /** Also those that had to go: somebody may still use them. */
+  /** Includes evicted plans, which sessions may still use. */
   readonly #kept = new WeakSet<object>();
   #length = 0;
 
-  /** Whether it is worth asking: a key of some megabytes takes a while to compare. */
+  /** Whether a lookup is worthwhile: comparing a key of several megabytes is slow. */
   mayKeep(text: string): boolean {
     return text.length <= TEXT_MAX;
   }
 
-  /** The plan depends on nothing but its key, so it may be used again. */
+  /** Whether the plan was cached. Such a plan depends only on its key, so it is reusable. */
   hasKept(plan: object): boolean {
     return this.#kept.has(plan);
   }
 
-  /** `make` also says whether the plan may be used again. */
+  /** `make` also reports whether the plan is reusable. */
   get<T extends object>(key: string, make: () => { readonly plan: T; readonly isReusable: boolean }): T {
     const known = this.#plans.get(key);
     if (known !== undefined) {

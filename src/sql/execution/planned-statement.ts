@@ -1,4 +1,4 @@
-/** A statement of any kind, planned: what a session prepares, describes and runs. */
+/** A planned statement of any kind. Sessions prepare, describe and run these. */
 import type { IntoClause, Node, SelectStmt } from "@pgsql/types";
 import { changesInWith, isChange, planChange, type StatementChange } from "../dml/plan-change.ts";
 import { planQuery } from "../query/plan-query.ts";
@@ -12,7 +12,7 @@ import type { Plans } from "./plan-cache.ts";
 export type PlannedStatement =
   | { readonly type: "query"; readonly plan: QueryPlan }
   | { readonly type: "change"; readonly plan: StatementChange }
-  /** Looked at when it runs: DDL, SET, BEGIN, … */
+  /** Analyzed at execution time: DDL, SET, BEGIN, … */
   | { readonly type: "other" };
 
 export interface PlanShape {
@@ -26,14 +26,17 @@ export const shapeOf = (planned: PlannedStatement): PlanShape =>
 export const isPlannable = (node: Node): boolean =>
   "SelectStmt" in node ? intoOf(node.SelectStmt) === undefined : isChange(node);
 
-/** In a UNION it belongs to the first SELECT. */
+/** Returns the INTO clause. In a UNION it belongs to the first SELECT. */
 export function intoOf(select: SelectStmt): IntoClause | undefined {
   let first = select;
   while (first.larg !== undefined) first = first.larg;
   return first.intoClause;
 }
 
-/** Plans are shared by all sessions, as long as the catalog and what names mean are the same. `place`: which statement of its text it is. */
+/**
+ * Sessions share a plan if the catalog version and name resolution are the same. `place`: the statement's index in its
+ * SQL text.
+ */
 export function planStatement(
   statement: ParsedStatement,
   place: number,
@@ -53,7 +56,7 @@ export function planStatement(
     const plan = planChange(statement, context);
     return { plan: { type: "change", plan }, isReusable: reuse.isPossible };
   };
-  // Below 0 are the changes of one transaction, whose numbers others use too.
+  // Negative versions denote one transaction's uncommitted changes, and are not unique across transactions.
   if (catalog.version < 0 || !cache.mayKeep(text)) return make().plan;
   const where = [
     catalog.version,
@@ -66,7 +69,7 @@ export function planStatement(
   return cache.get(`${where}\u0000${statement.inner ?? place}\u0000${text}`, make);
 }
 
-/** As far as a client depends on it that has asked for a description once. */
+/** Compares the column properties that a client relies on after a Describe. */
 export function hasSameColumns(
   a: readonly ResultColumn[] | undefined,
   b: readonly ResultColumn[] | undefined,

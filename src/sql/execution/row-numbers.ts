@@ -1,15 +1,19 @@
-/** Keys of rows in tables without a primary key. */
+/** Generates row keys for tables without a primary key. */
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import { wallMicros } from "./wall-micros.ts";
 
 const BITS = 12;
-/** The clock is asked once for so many numbers: a process that starts again needs more time than that to overtake its old ones. */
+/**
+ * The clock is read once per this many numbers. A process restart takes longer than the clock needs to pass the numbers
+ * already issued.
+ */
 const NUMBERS_AT_ONCE = 256;
 
 /**
- * Gives each number once in this process, and rising: microseconds, and some bits that the process drew, because others number rows of the same tables. Two
- * processes with the same bits may meet, though hardly ever: then the second commit fails (`isNew` of `txn/transaction-service.ts`).
+ * Issues increasing numbers that are unique within this process: microseconds plus random per-process bits, because
+ * other processes number rows of the same tables. Two processes with the same bits can collide, though rarely. The
+ * second commit then fails (`isNew` of `txn/transaction-service.ts`).
  */
 export class RowNumbers {
   readonly #clock: Clock;

@@ -1,6 +1,4 @@
-/**
- * What the parts of a session have of each other. Types only: `session.ts` and `statement-runner.ts` implement them.
- */
+/** The interfaces between the parts of a session. Types only: `session.ts` and `statement-runner.ts` implement them. */
 import type { RangeVar } from "@pgsql/types";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { Budget } from "../budget/budget.ts";
@@ -35,7 +33,7 @@ import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlListener, StatementDescription } from "../contract/sql-session.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
-/** What all sessions of a node share. */
+/** The components shared by all sessions of a node. */
 export interface SharedParts extends SqlServerOptions {
   readonly store: CatalogStore;
   readonly plans: PlanCache;
@@ -56,39 +54,39 @@ export interface SessionContext {
   readonly runner: StatementServices;
   readonly environment: SqlEnvironment;
   readonly budget: Budget;
-  /** Setting them tells the client. Inside of a transaction they go back with it. */
+  /** Assigning notifies the client. Inside a transaction, changes roll back with it. */
   settings: SessionSettings;
   readonly advisoryLocks: AdvisoryLocks;
-  /** LISTEN. */
+  /** The channels subscribed with LISTEN. */
   readonly channels: Set<string>;
   readonly cursors: Map<string, Cursor>;
   readonly portals: Map<string, Portal>;
   readonly prepared: Map<string, Prepared>;
-  /** currval, by sequence; and which one lastval means. */
+  /** The currval of each sequence, and the sequence that lastval refers to. */
   readonly sequenceValues: Map<number, bigint>;
   lastSequence: number;
 
   readonly block: TransactionBlock | undefined;
   /** After BEGIN, or in a simple query with several statements. The messages before a Sync are not a block. */
   readonly isInBlock: boolean;
-  /** The open transaction, or a new one around the next statements. */
+  /** Returns the open transaction, or starts one for the next statements. */
   begin(isExplicit?: boolean): TransactionBlock;
-  /** Ends the transaction. Fails with what the commit failed with; the transaction is over then too. */
+  /** Ends the transaction. Rethrows a commit error; the transaction has ended in that case too. */
   commit(): Promise<"committed" | "rolled-back">;
   rollBack(): void;
   /** SET TRANSACTION ISOLATION LEVEL before the first query. */
   restartBlock(level: IsolationLevel): void;
-  /** The running call waits for this one too. */
+  /** Registers another transaction that the running call waits for, so that a cancel reaches it too. */
   alsoCancel(transaction: SqlTransaction): void;
-  /** Closes the portals and cursors that were made after so many. */
+  /** Closes the portals and cursors created after the portal count was `since`. */
   closePortals(since: number): void;
-  /** Tells the client about settings that have changed. */
+  /** Reports changed settings to the client. */
   report(): void;
 
   preparedStatement(name: string): Prepared;
   /** 25P02 if the transaction has failed and the statement does not end it. */
   checkNotFailed(statement: ParsedStatement): void;
-  /** Throws 57014 if somebody wants that. Called between parts of long work. */
+  /** Throws 57014 after a cancel request or a timeout. Called periodically during long work. */
   check(): void;
   /** Waits for another process. The signal aborts at a cancel request, at the timeout, and when the session closes. */
   abortable<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T>;
@@ -102,22 +100,24 @@ export interface SessionContext {
 }
 
 export interface RunOptions {
-  /** Which statement of its text it is. */
+  /** The statement's index in its SQL text. */
   readonly place: number;
   readonly parameters: readonly SqlValue[];
   readonly parameterTypes: readonly number[];
-  /** Nothing comes after it in an implicit transaction, so it may commit at once, and run again after a conflict. */
+  /**
+   * The statement is the last of an implicit transaction, so it may commit immediately and be retried after a conflict.
+   */
   readonly mayCommit: boolean;
-  /** What the client was told about the result. If that has changed, the statement fails with 0A000. */
+  /** The description that was sent to the client. If it no longer matches, the statement fails with 0A000. */
   readonly described?: StatementDescription;
   /** How many rows of a query the client requests now: 0 for DECLARE. Default: all. */
   readonly rowsWanted?: number | undefined;
 }
 
-/** What a statement hands on to the query inside of it. */
+/** The parameters that a statement passes to its nested query. */
 export type GivenParameters = Pick<RunOptions, "parameters" | "parameterTypes">;
 
-/** Running statements, for statements that contain others. */
+/** Statement execution, for statements that contain other statements. */
 export interface StatementServices {
   run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;
   describe(
@@ -125,17 +125,23 @@ export interface StatementServices {
     parameterTypes: readonly number[],
     isGuess?: boolean,
   ): Promise<StatementDescription>;
-  /** A query without parameters, inside of the statement that runs. */
+  /** Runs a query without parameters inside the current statement. */
   select(sql: string): Promise<readonly SqlRow[]>;
-  /** For types and expressions outside of a query, by the current catalog. `text` is what their positions refer to. */
+  /**
+   * Returns a binding for types and expressions outside a query, using the current catalog. Their positions refer to
+   * `text`.
+   */
   binding(text: string): Promise<Binding>;
-  /** Whether the open transaction has made this table. */
+  /** Whether the open transaction created this table. */
   hasMade(range: RangeVar): boolean;
-  /** Changes rows in a transaction of its own at READ COMMITTED, whatever the session does. `work` runs again after a conflict. */
+  /**
+   * Changes rows in a separate READ COMMITTED transaction, independent of the session's. `work` is retried after a
+   * conflict.
+   */
   changeApart<T>(work: (execution: SessionExecution, context: PlanContext) => Promise<T>): Promise<T>;
-  /** The same for DDL. `statement` is what positions in errors refer to. */
+  /** Like `changeApart`, for DDL. Error positions refer to `statement`. */
   defineApart<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T>;
-  /** Runs INSERT, UPDATE or DELETE to its end. `rows` are those of RETURNING. */
+  /** Runs INSERT, UPDATE or DELETE to completion. `rows` is the RETURNING output. */
   change(
     planned: { readonly plan: PlannedChange },
     execution: SessionExecution,
@@ -143,7 +149,7 @@ export interface StatementServices {
   /** Sends the statement's buffered writes, then checks its immediate constraints. */
   finish(execution: SessionExecution): Soon<void>;
   readonly setup: {
-    /** Microseconds of the wall clock. */
+    /** Wall-clock time in microseconds. */
     now(): bigint;
     /** The transaction's catalog version, or the newest one that this node has cached. */
     knownCatalog(block: TransactionBlock): CatalogVersion | undefined;
@@ -154,9 +160,9 @@ export interface StatementServices {
     /** Resolves a name on the search path. */
     relation(catalog: Catalog, range: RangeVar | undefined): ReturnType<Catalog["relation"]>;
     execution(block: TransactionBlock, catalog: CatalogVersion, parameters: readonly SqlValue[]): SessionExecution;
-    /** For planning by this catalog. */
+    /** Returns the context for planning with this catalog. */
     context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext;
-    /** One beside that of the session, with its timeouts. */
+    /** Starts a transaction separate from the session's, with the session's timeouts. */
     transaction(level: IsolationLevel): SqlTransaction;
   };
   readonly constraints: {
@@ -169,14 +175,14 @@ export interface StatementServices {
   };
 }
 
-/** An execution that functions of the session see too. */
+/** An execution with the session state that session functions need. */
 export interface SessionExecution extends ChangeExecution {
   readonly statement: SqlStatement;
-  /** The same one, with its catalog. */
+  /** `statement`, wrapped with the catalog check. */
   readonly checked: CheckedStatement;
   readonly owner: SessionContext;
   readonly block: TransactionBlock;
   readonly catalog: Catalog;
-  /** Absent: those of the node. */
+  /** Defaults to the node's sequences. */
   readonly sequences?: Sequences;
 }

@@ -1,5 +1,5 @@
 /**
- * Functions that know the session: sequences, settings, locks, and what clients ask a server about itself.
+ * Functions that depend on the session: sequences, settings, locks and system information.
  * Source  chapter 9 of PostgreSQL's documentation: sections 9.17, 9.26 and 9.27.
  */
 import { sleep } from "../../ports/clock.ts";
@@ -17,7 +17,7 @@ import type { SessionExecution } from "./session-context.ts";
 import { noteNotification, warn } from "./tell.ts";
 import { changeSetting, resetSetting, shownSetting } from "./transaction-settings.ts";
 
-/** The session has made every execution. */
+/** The cast is safe: the session creates every execution. */
 const own = (execution: Execution): SessionExecution => execution as SessionExecution;
 
 function type(name: string): SqlType {
@@ -26,7 +26,7 @@ function type(name: string): SqlType {
   return found;
 }
 
-/** Of an argument whose type is text, a name or a number. */
+/** Converts a text, name or numeric argument to a string. */
 const textOf = (value: SqlValue | undefined): string =>
   typeof value === "string" || typeof value === "number" ? String(value) : "";
 
@@ -66,7 +66,8 @@ function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promi
     owner.lastSequence = sequence.oid;
     return value;
   };
-  // Another node may have given the sequence a new storage with RESTART. In the old one the values would begin again some day (V1).
+  // Another node may have given the sequence a new storage with RESTART. Values from the old storage would eventually
+  // repeat (V1).
   const next = follow(execution.checked.check(), () => sequencesOf(execution).next(sequence));
   return follow(next, note);
 }
@@ -120,13 +121,13 @@ function setSetting({ owner }: SessionExecution, name: SqlValue, value: SqlValue
   return shownSetting(owner, textOf(name));
 }
 
-/** Of the schemas of the search path those that exist. */
+/** Returns the schemas of the search path that exist. */
 function schemas({ owner, catalog }: SessionExecution, hasSystem: boolean): readonly string[] {
   const found = owner.settings.path.filter((name) => name === "pg_catalog" || catalog.schema(name) !== undefined);
   return hasSystem && !found.includes("pg_catalog") ? ["pg_catalog", ...found] : found;
 }
 
-/** `pg_advisory_lock`, `pg_try_advisory_xact_lock_shared`, …: for one 64-bit number, and for two of 32 bits. */
+/** `pg_advisory_lock`, `pg_try_advisory_xact_lock_shared`, …: each for one 64-bit key and for two 32-bit keys. */
 function advisoryFunctions(): readonly SessionFunction[] {
   const found: SessionFunction[] = [];
   const keyOf = (args: readonly SqlValue[]): string => args.map(String).join(",");

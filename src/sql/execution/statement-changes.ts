@@ -1,4 +1,7 @@
-/** What a running statement needs from its session to change rows. Every statement has one, also those that only read, so making it costs next to nothing. */
+/**
+ * The session services that a running statement needs to change rows. Every statement has an instance, even a read-only
+ * one, so construction is very cheap.
+ */
 import { assert } from "../../base/assert.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState, TransactionService } from "../../txn/transaction-service.ts";
@@ -13,12 +16,15 @@ import type { CheckedStatement } from "./checked-statement.ts";
 import type { SessionContext, SharedParts } from "./session-context.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
-/** A pause takes a whole turn, and the node grants one a turn. So it comes only after about a millisecond of work. */
+/**
+ * Yielding costs an event-loop iteration, and the node resumes one waiter per iteration. So a statement yields only
+ * after about a millisecond of work.
+ */
 const PAUSE_ROWS = 128;
-/** A batch costs as much as so many rows, beside its rows. */
+/** The fixed overhead of a batch, in rows. */
 const BATCH_ROWS = 8;
 
-/** Runs statements that belong to another one. */
+/** Runs statements nested in another statement. */
 export interface InnerStatements {
   runInside(
     sql: string,
@@ -74,10 +80,10 @@ export class StatementChanges implements ChangeSession {
   lockForWrites(table: Table): Soon<void> {
     const { checked } = this.#place;
     if (this.#needsLock(table)) return follow(checked.lockForWrites(table), () => this.#locked(table));
-    return follow(checked.guard(table), () => undefined); // it saves the snapshot for checking the catalog
+    return follow(checked.guard(table), () => undefined); // avoids taking a snapshot for the catalog check
   }
 
-  /** Counted for the transaction, because many small statements may follow each other without waiting for anything. */
+  /** Counts work per transaction, because many small statements may run back to back without ever waiting. */
   spend(rows: number): Promise<void> | undefined {
     const { block } = this.#place;
     block.rowsSincePause += BATCH_ROWS + rows;
@@ -121,7 +127,8 @@ export class StatementChanges implements ChangeSession {
     const { block, catalog } = this.#place;
     if (block.level !== "repeatable-read") return undefined;
     return async (table, sql, parameters, types) => {
-      await this.lockForWrites(table); // so the table is what it was at the snapshot, and its catalog is right for both
+      // The lock ensures that the table is unchanged since the snapshot, so the catalog is valid for both reads.
+      await this.lockForWrites(table);
       return await this.#inner.runInside(sql, parameters, types, block, catalog, true);
     };
   }

@@ -1,5 +1,6 @@
 /**
- * What the statements of a session begin with: a transaction, the catalog at their snapshot, an environment for values, and from all of these an execution.
+ * Sets up the statements of a session: the transaction, the catalog at their snapshot, the value environment, and the
+ * execution that combines them.
  * Leaves  running them to `statement-runner.ts`.
  */
 import type { RangeVar } from "@pgsql/types";
@@ -29,25 +30,25 @@ import { type InnerStatements, StatementChanges } from "./statement-changes.ts";
 import { TransactionBlock } from "../state/transaction-block.ts";
 import { wallMicros } from "./wall-micros.ts";
 
-/** What stays the same from one statement to the next. */
+/** The parts of the environment that do not change between statements. */
 interface FixedEnvironment extends Pick<SqlEnvironment, "clock" | "types" | "names"> {
   readonly of: SessionSettings;
   readonly catalog: CatalogVersion | undefined;
 }
 
-/** So often a statement runs again before it gives up, not counting the attempts that `Attempts` exempts. */
+/** The maximum number of attempts of a statement, not counting those that `Attempts` exempts. */
 export const ATTEMPTS_MAX = 50;
 const PLANNED_ROWS_BYTES = 1_024;
 
 /**
- * Counts the attempts of a statement. An attempt is free if another transaction has committed a change of a row or of
- * the catalog: only `statement_timeout` and a cancel limit these, as they limit a wait for a lock.
+ * Counts the attempts of a statement. A retry is exempt if another transaction committed a change to a row or to the
+ * catalog. Like lock waits, such retries are limited only by `statement_timeout` and cancellation.
  */
 export class Attempts {
   #count = 0;
   #version: number | undefined;
 
-  /** `catalog`: the newest one that this node knows. */
+  /** `catalog`: the newest version that this node has cached. */
   allowsAnother(error: unknown, catalog: CatalogVersion | undefined): boolean {
     if (error instanceof RowChanged) return true;
     const isNewer = error instanceof CatalogOutdated && catalog?.version !== this.#version;
@@ -142,7 +143,7 @@ export class StatementSetup {
     };
   }
 
-  /** Schemas for names: `pg_catalog` first unless the setting says where. */
+  /** The search path. `pg_catalog` comes first unless the setting lists it. */
   path(_catalog: CatalogVersion | undefined): readonly string[] {
     return this.#session.settings.path;
   }
@@ -171,21 +172,21 @@ export class StatementSetup {
     };
   }
 
-  /** Whether there is a newer catalog than this one. */
+  /** Reloads the catalog and returns whether its version differs from the given one. */
   async reload(block: TransactionBlock, catalog: CatalogVersion): Promise<boolean> {
     return (await this.current(block)).version !== catalog.version;
   }
 
-  /** The catalog as it is now, also if another node has changed it a moment ago. */
+  /** Loads the current catalog, including changes that another node has just committed. */
   async current(block: TransactionBlock): Promise<CatalogVersion> {
     const { parts, database } = this.#session;
     if (block.state.draft !== undefined) return block.state.draft.catalog;
     const found = await parts.store.load(database.oid, block.transaction.statement());
-    if (block.level !== "read-committed") block.catalog = found; // its snapshot stays, whatever others load
+    if (block.level !== "read-committed") block.catalog = found; // fixed by the snapshot, whatever other sessions load
     return found;
   }
 
-  /** For statements that are not planned: `work` begins again if the catalog changes before its first read. */
+  /** For statements without a plan: retries `work` if the catalog changes before its first read. */
   async withCurrent<T>(block: TransactionBlock, work: (catalog: CatalogVersion) => Promise<T>): Promise<T> {
     for (const attempts = new Attempts(); ; ) {
       try {
@@ -203,8 +204,8 @@ export class StatementSetup {
   }
 
   /**
-   * The snapshot of a transaction at the higher levels may be older than the lock of the table. So the rows are read beside it, which would not show
-   * its own changes.
+   * Above READ COMMITTED, the transaction's snapshot may predate the table lock. So the rows are read in a separate
+   * transaction, which cannot see this transaction's own writes.
    */
   newReads(table: Table, block: TransactionBlock): StatementReads {
     if (block.level === "read-committed") return block.transaction.statement();
@@ -247,7 +248,7 @@ export class StatementSetup {
     };
   }
 
-  /** Fails with 57014 when the client has cancelled, or the statement has run for too long. */
+  /** Returns a check that throws 57014 after a cancel request or the statement timeout. */
   watch(): () => void {
     const session = this.#session;
     const limitMs = session.settings.number("statement_timeout");
@@ -261,13 +262,18 @@ export class StatementSetup {
   }
 }
 
-/** R1: what would make a statement run again if it had not written yet. Now only its transaction can. */
+/**
+ * R1: once a statement has written, only the whole transaction can be retried. Converts a statement-retry error to
+ * 40001.
+ */
 export function afterWrites(error: unknown): unknown {
   if (!(error instanceof RowChanged) && !(error instanceof CatalogOutdated)) return error;
   return new SqlError("40001", "could not serialize access due to concurrent update", { cause: error });
 }
 
-/** Whether a statement that failed with this error can be retried. `isAlone`: it is its transaction's only statement. */
+/**
+ * Whether a statement that failed with this error can be retried. `isAlone`: it is its transaction's only statement.
+ */
 export function isRetryable(error: unknown, block: TransactionBlock, isAlone: boolean): boolean {
   if (error instanceof CatalogOutdated) return true;
   if (error instanceof RowChanged) return block.level === "read-committed";

@@ -1,4 +1,4 @@
-/** What statements tell clients beside their results. */
+/** Notices and notifications that statements send to clients in addition to results. */
 import { utf8 } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
 import type { ResultColumn, SqlNotice } from "../values/sql-row.ts";
@@ -14,7 +14,7 @@ export function warn(
   tell(session, { severity, sqlState, message });
 }
 
-/** Unless `client_min_messages` says that the client does not want it. */
+/** Sends a notice unless `client_min_messages` suppresses it. */
 export function tell({ listener, settings }: SessionContext, notice: SqlNotice): void {
   const least = settings.get("client_min_messages");
   if (least !== "error" && (least !== "warning" || notice.severity === "WARNING")) listener.notice(notice);
@@ -30,20 +30,20 @@ export function internalError({ parts }: SessionContext, error: unknown): SqlErr
   });
 }
 
-/** A column of a result that is no query. */
+/** A text column for the result of a utility statement. */
 export function textColumn(name: string): ResultColumn {
   const type = builtinTypes.byName("text");
   if (type === undefined) throw new TypeError("text is a type");
   return { name, type, typmod: -1, tableOid: 0, columnNumber: 0 };
 }
 
-/** PostgreSQL's limits: both are a byte less. */
+/** Exclusive limits, as in PostgreSQL: the maximum lengths are one byte less. */
 const PAYLOAD_BYTES = 8_000;
 const CHANNEL_BYTES = 64;
 /** The approximate memory of a notification, without its two copies of the strings. */
 const NOTIFICATION_BYTES = 150;
 
-/** Sent after the commit, each channel and payload once. */
+/** Queues a notification for the commit, deduplicated by channel and payload. */
 export function noteNotification(session: SessionContext, channel: string, payload: string): void {
   if (channel === "") throw new SqlError("22023", "channel name cannot be empty");
   if (utf8(channel).length >= CHANNEL_BYTES) throw new SqlError("22023", "channel name too long");

@@ -1,11 +1,11 @@
-/** The settings that belong to the open transaction: its level, and whether it may write. */
+/** The settings of the open transaction: its isolation level and access mode. */
 import { SqlError } from "../sql-error.ts";
 import type { SessionContext } from "./session-context.ts";
 import { isolationLevel } from "../state/settings.ts";
 
 const ofTransaction = /^transaction_(isolation|read_only|deferrable)$/i;
 
-/** As SHOW and `current_setting` give it. 42704 for a name that does not exist. */
+/** Returns the value as SHOW and `current_setting` format it. Fails with 42704 for an unknown name. */
 export function shownSetting({ block, settings }: SessionContext, name: string): string {
   switch (name.toLowerCase()) {
     case "transaction_isolation":
@@ -20,7 +20,7 @@ export function shownSetting({ block, settings }: SessionContext, name: string):
   }
 }
 
-/** undefined for a name that does not exist. */
+/** Returns undefined for an unknown name. */
 export function knownSetting(session: SessionContext, name: string): string | undefined {
   try {
     return shownSetting(session, name);
@@ -30,7 +30,7 @@ export function knownSetting(session: SessionContext, name: string): string | un
   }
 }
 
-/** SET and `set_config`. Without a transaction nothing is left of a local setting, but its value is checked. */
+/** SET and `set_config`. Outside a transaction a local setting has no effect, but its value is validated. */
 export function changeSetting(session: SessionContext, name: string, value: string, isLocal: boolean): void {
   const key = name.toLowerCase();
   const isOfTransaction = ofTransaction.test(key);

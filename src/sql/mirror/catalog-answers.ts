@@ -1,4 +1,4 @@
-/** Queries over the catalog: what the schema mirror is asked, and its answers as results of statements. */
+/** Catalog queries: builds the requests to the schema mirror, and converts its responses to statement results. */
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
@@ -19,7 +19,7 @@ import type { StatementSetup } from "../execution/statement-setup.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { knownSetting } from "../execution/transaction-settings.ts";
 
-/** Types that only catalogs have (`oidvector`, `aclitem[]`, …) are sent as the text that PostgreSQL has written. */
+/** Catalog-only types (`oidvector`, `aclitem[]`, …) are passed through as PostgreSQL's text output. */
 function typeOf(oid: number, types: SqlTypes): SqlType {
   const found = types.byOid(oid);
   if (found !== undefined) return found;
@@ -60,7 +60,10 @@ export class CatalogAnswers {
     return this.#session.abortable((signal) => this.#mirror.describe({ ...question, signal }));
   }
 
-  /** About the catalog as it is now: programs look there whether another one has made their tables already. undefined: the statement is about tables. */
+  /**
+   * Builds the request from the current catalog, because applications query it to see whether another client has
+   * already created their tables. Returns undefined for a statement on user tables.
+   */
   async question(
     { node }: ParsedStatement,
     block: TransactionBlock,
@@ -113,7 +116,7 @@ export class CatalogAnswers {
         value === null ? null : typeOf(parameterTypes[i] ?? 0, environment.types).textOf(value, environment),
       );
     }
-    // Measuring reads a whole table, so it is done only for those that the query turns out to need.
+    // Measuring reads a whole table, so it is done only for the tables that the query turns out to need.
     const sizes: Record<string, number> = {};
     for (;;) {
       const answer = await this.#session.abortable((signal) =>
@@ -124,7 +127,10 @@ export class CatalogAnswers {
     }
   }
 
-  /** Bytes of the keys and values that the transaction sees. A primary key has none of its own if it is the rows. */
+  /**
+   * The bytes of the keys and values that the transaction sees. A primary key that stores the rows has no size of its
+   * own.
+   */
   async #sizeOf(wanted: string, catalog: CatalogVersion, block: TransactionBlock): Promise<number> {
     const [schema = "", name = ""] = JSON.parse(wanted) as readonly string[];
     const relation = catalog.relation(name, [schema]);
@@ -144,7 +150,7 @@ export class CatalogAnswers {
 
 function resultOf(answer: MirrorAnswer, environment: SqlEnvironment): StatementRun {
   const columns = answer.columns.map((column) => columnOf(column, environment.types));
-  // Names such as `users` of type regclass are the mirror's to know, so they stay text.
+  // Only the mirror can resolve names such as the regclass value `users`, so they stay text.
   const shown = columns.map((column) =>
     column.type.name.startsWith("reg")
       ? { ...column, type: { ...typeOf(0, environment.types), oid: column.type.oid } }

@@ -1,6 +1,7 @@
 /**
- * Which queries are about the catalog, and how they are put to the mirror.
- * A query over tables and the catalog at once has no answer yet: the mirror has no rows, and we have no catalog.
+ * Recognizes catalog queries and rewrites them for the mirror.
+ * A query that uses both user tables and the catalog is not supported yet: the mirror has no rows, and Althing has no
+ * catalog tables.
  */
 import type { Node, RangeVar, SelectStmt, TypeCast } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
@@ -14,10 +15,13 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 const catalogFunctions =
   /^(pg_get_(?!serial_sequence)\w+|obj_description|col_description|shobj_description|has_\w+_privilege|pg_\w+_is_visible|pg_(total_)?relation_size|pg_table_size|pg_indexes_size|pg_database_size|pg_encoding_to_char|pg_tablespace_location|pg_show_all_settings|pg_options_to_table|_pg_\w+|pg_relation_is_publishable)$/;
 
-/** We have these too. Without a table the mirror answers, because the numbers may be for the next query over the catalog. */
+/**
+ * Althing implements these too. In a query without a table the mirror evaluates them, because the OIDs may be used in
+ * the next catalog query.
+ */
 const nameFunctions = /^(format_type|to_reg\w+)$/;
 
-/** The mirror would answer with its own sessions and locks, as if nobody else were there. */
+/** The mirror would return its own sessions and locks, as if no other session existed. */
 const liveViews: ReadonlySet<string> = new Set([
   "pg_stat_activity",
   "pg_locks",
@@ -31,7 +35,7 @@ export interface SessionFacts {
   setting(name: string): string | undefined;
 }
 
-/** undefined: the query is about tables, and ours to answer. */
+/** Returns the SQL text for the mirror, or undefined if the query is on user tables and runs here. */
 export function catalogQuestion(
   node: Node,
   {
@@ -53,13 +57,16 @@ export function catalogQuestion(
   if (live !== undefined) throw notSupported(`the view ${live.relname ?? ""}`);
   if (table !== undefined)
     throw notSupported(`a query over the catalog and the table "${table.relname ?? ""}" at once`);
-  const copy = parseStatements(textOfNode(node))[0]?.node; // others may use this tree again
+  const copy = parseStatements(textOfNode(node))[0]?.node; // the original tree may be reused
   if (copy === undefined) return undefined;
   visit(copy, (each) => putFacts(each, facts));
   return textOfNode(copy);
 }
 
-/** `SELECT 'v'::pg_catalog.regclass::pg_catalog.oid`, as in psql's `\sv`. The number is for the next query over the catalog, so it has to be the mirror's. */
+/**
+ * Matches `SELECT 'v'::pg_catalog.regclass::pg_catalog.oid`, as in psql's `\sv`. The OID is used in the next catalog
+ * query, so it has to be the mirror's.
+ */
 function asksForNumber({ targetList = [], fromClause, whereClause }: SelectStmt): boolean {
   if (targetList.length !== 1 || fromClause !== undefined || whereClause !== undefined) return false;
   const typeOf = (cast: TypeCast | undefined): string => namesOf(cast?.typeName?.names).join(".");
@@ -76,7 +83,7 @@ interface Mentions {
   readonly ctes: ReadonlySet<string>;
 }
 
-/** A prepared statement is asked about each time that it runs. */
+/** Cached, because a prepared statement is classified on every execution. */
 const knownMentions = new WeakMap<Node, Mentions>();
 
 function mentionsOf(statement: Node): Mentions {
@@ -110,10 +117,10 @@ const laterNames: ReadonlyMap<string, string> = new Map([
   ["colliculocale", "colllocale"],
 ]);
 
-/** The mirror has functions of these names that know our sizes (`host/schema-mirror-facts.ts`). */
+/** The mirror overrides these functions to return Althing's sizes (`host/schema-mirror-facts.ts`). */
 const sizeFunctions = /^pg_(relation|total_relation|table|indexes|database)_size$/;
 
-/** The mirror runs all queries as one user, and has no rows. */
+/** Substitutes session values into the query, because the mirror runs all queries as one user and has no rows. */
 function putFacts(node: Node, facts: SessionFacts): void {
   const lastName = (of: Node | undefined): { sval?: string } | undefined =>
     as(as(of, "ColumnRef")?.fields?.at(-1), "String");
@@ -154,6 +161,6 @@ function replace(node: Node, value: string, type: string): void {
 
 function visit(value: unknown, work: (node: Node) => void): void {
   if (typeof value !== "object" || value === null) return;
-  if (!Array.isArray(value)) work(value as Node); // what is no node has no tag, and nothing happens
+  if (!Array.isArray(value)) work(value as Node); // a non-node has no tag, so `work` ignores it
   for (const inner of Object.values(value)) visit(inner, work);
 }

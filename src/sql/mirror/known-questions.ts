@@ -1,6 +1,7 @@
 /**
- * Questions that clients ask whenever they connect. They are answered here, so that an ordinary connection does not start the mirror. And the numbers of
- * types are then those of row descriptions, by which postgres.js finds the parser for an array of an enum.
+ * Catalog queries that clients send on every connect. They are served here, so that an ordinary connection does not
+ * start the mirror. The type OIDs then also match those in row descriptions, which postgres.js uses to find the parser
+ * for an array of an enum.
  */
 import type { Catalog } from "../catalog/catalog.ts";
 import { textOfNode } from "../syntax/deparse.ts";
@@ -13,7 +14,7 @@ const types = { bool: 16, char: 18, name: 19, int8: 20, int4: 23, oid: 26 } as c
 interface Asked {
   readonly catalog: Catalog;
   readonly path: readonly string[];
-  /** Of `IN (…)` at the end of the question. */
+  /** The names in the query's trailing `IN (…)`. */
   readonly names: readonly string[];
 }
 
@@ -73,7 +74,7 @@ const questions: readonly KnownQuestion[] = [
   },
 ];
 
-/** Enums, composite types, and the rows of tables. */
+/** Enums, composite types, and the row types of tables. */
 function ownTypes(catalog: Catalog): readonly { readonly oid: number; readonly arrayOid: number }[] {
   return [...catalog.objects()].flatMap((object) => {
     if (object.kind === "table") return { oid: object.rowType, arrayOid: object.rowArrayType };
@@ -82,10 +83,10 @@ function ownTypes(catalog: Catalog): readonly { readonly oid: number; readonly a
 }
 
 const lastList = / IN \(('[^']*'(?:, '[^']*')*)\)$/;
-/** Made when the parser is there. */
+/** Built lazily, once the parser is loaded. */
 let byText: ReadonlyMap<string, KnownQuestion> | undefined;
 
-/** `text`: as `textOfNode` writes the query. undefined: the mirror has to answer. */
+/** `text`: the query as `textOfNode` prints it. Returns undefined if the query has to go to the mirror. */
 export function knownAnswer(text: string, catalog: Catalog, path: readonly string[]): MirrorAnswer | undefined {
   byText ??= new Map(
     questions.flatMap((one) =>

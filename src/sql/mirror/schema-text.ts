@@ -1,6 +1,6 @@
 /**
- * A catalog as the statements that make it, in an order in which each finds what it needs:
- * schemas, types, sequences, tables, keys and checks, indexes, references, views, comments, owners.
+ * Prints a catalog as DDL statements, in dependency order: schemas, types, sequences, tables, keys and checks, indexes,
+ * foreign keys, views, comments, owners.
  */
 import type { Catalog } from "../catalog/catalog.ts";
 import type {
@@ -19,13 +19,13 @@ import type {
 export const quotedName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
-/** Of a table in PostgreSQL, those that were dropped included. */
+/** PostgreSQL's limit per table, including dropped columns. */
 const COLUMNS_MAX = 1_600;
 
 /**
- * Gives a new type and its array type Althing's OIDs. Drivers look these up in `pg_type`, and then use them in Parse and
- * to decode results. It must run before anything refers to the type. The detour over two unused OIDs avoids a collision
- * between the old pair and the new one.
+ * Gives a new type and its array type Althing's OIDs. Drivers look these up in `pg_type`, and then use them in Parse
+ * and to decode results. It must run before anything refers to the type. The detour over two unused OIDs avoids a
+ * collision between the old pair and the new one.
  */
 function renumbered(name: string, { oid, arrayOid }: Pick<UserType, "oid" | "arrayOid">): string {
   return `DO ${literal(`DECLARE a oid[]; b oid[]; wanted oid[] := '{${oid},${arrayOid}}'; BEGIN
@@ -80,7 +80,10 @@ export class SchemaText {
     ];
   }
 
-  /** Sequences of columns go with their table. A name that PostgreSQL refuses is no role, and the object stays the mirror's own. */
+  /**
+   * Owned sequences follow their table. A name that PostgreSQL rejects cannot be a role, so the mirror's user remains
+   * the owner.
+   */
   #user(object: CatalogObject): readonly string[] {
     const { kind, name, owner } = object;
     const isFixed = kind === "schema" ? name === "public" : kind === "sequence" && object.ownedBy !== undefined;
@@ -127,7 +130,7 @@ export class SchemaText {
     ];
   }
 
-  /** Those of identity columns are made with their table. */
+  /** Sequences of identity columns are created with their table. */
   #sequence(sequence: Sequence, tables: readonly Table[]): readonly string[] {
     if (identityOf(sequence, tables) !== undefined) return [];
     const name = this.#nameOf(sequence);
@@ -152,7 +155,7 @@ export class SchemaText {
 
   #table(table: Table): readonly string[] {
     const name = this.#nameOf(table);
-    // Columns that were dropped keep their numbers, as in PostgreSQL.
+    // Dropped columns keep their numbers, as in PostgreSQL.
     const last = table.columns.at(-1)?.number ?? 0;
     const byNumber = new Map(table.columns.map((column) => [column.number, this.#column(column)]));
     const numbers = last > COLUMNS_MAX ? [...byNumber.keys()] : Array.from({ length: last }, (_, i) => i + 1);
@@ -262,7 +265,7 @@ export class SchemaText {
     return [text, ...commentOn("INDEX", `${schema}.${quotedName(index.name)}`, index.comment)];
   }
 
-  /** The column may have got another type, which has no use for them. */
+  /** Omits the collation and operator class if they do not apply, because the column's type may have changed. */
   #comparison({ type, collation, operatorClass }: IndexPart): string {
     const name = this.#catalog.types.byOid(type)?.name ?? "";
     const isText = name === "text" || name === "varchar";

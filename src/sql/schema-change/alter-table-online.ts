@@ -1,13 +1,16 @@
 /**
- * An ALTER TABLE that only adds checks or one unique key, and is alone in its transaction: others write the table while its rows are checked (ADR 43).
- * Source  the states of a changing schema: Rae et al. 2013, section 3.
+ * Online ALTER TABLE for a statement that is alone in its transaction and only adds checks or one unique key. Other
+ * transactions can write the table while its rows are validated (ADR 43).
+ * Source  the intermediate states of a schema change: Rae et al. 2013, section 3.
  *
- * 1. The checks are announced, in a transaction of its own under the lock of the table: from then on each writer keeps them.
- * 2. The session's transaction checks the rows of a later snapshot, without that lock, and publishes the checks.
+ * 1. The checks are announced in a separate transaction, under the table lock. From then on every writer enforces them.
+ * 2. The session's transaction validates the rows of a later snapshot, without that lock, and publishes the checks.
  *
- * O2. When a check is published, each row keeps it: a row was written after step 1, or step 2 has seen it.
+ * O2. When a check is published, every row satisfies it: the row was either written after step 1 or validated in step
+ *     2.
  *
- * ADD UNIQUE announces its index instead, which is filled as in `create-index-online.ts` and then published together with its constraint.
+ * ADD UNIQUE announces its index instead, which is backfilled as in `create-index-online.ts` and then published
+ * together with its constraint.
  */
 import type { AlterTableStmt } from "@pgsql/types";
 import { impatientTransaction, takeClaim, tryWithdrawing } from "../catalog/announced-checks.ts";
@@ -19,13 +22,13 @@ import { fillOnline, PORTION_ROWS } from "./create-index-online.ts";
 import type { StatementRun } from "../state/portal.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 
-/** What a statement of DDL does. `announced`: the id of the checks that it has announced before. */
+/** The work of a DDL statement. `announced`: the id of the checks that it announced earlier. */
 export interface Definition {
   readonly work: (ddl: DdlContext) => Promise<string>;
   readonly announced?: number;
 }
 
-/** A reference with CASCADE or SET is none: it would change rows, although its statement may still fail. */
+/** A foreign key with CASCADE or SET does not qualify: it would change rows while its statement can still fail. */
 function addsOnlyChecks({ cmds = [] }: AlterTableStmt): boolean {
   return cmds.every((node) => {
     const { subtype, def } = as(node, "AlterTableCmd") ?? {};
@@ -41,7 +44,10 @@ function addsOnlyChecks({ cmds = [] }: AlterTableStmt): boolean {
   });
 }
 
-/** The entries of a deferrable key are counted at the commit of whoever writes them, which portions cannot do. */
+/**
+ * Excludes deferrable keys. Their entries are counted when the writing transaction commits, which backfill batches
+ * cannot do.
+ */
 function addsOneKey({ cmds = [] }: AlterTableStmt): boolean {
   const { subtype, def } = as(cmds[0], "AlterTableCmd") ?? {};
   const { contype, deferrable, indexname } = as(def, "Constraint") ?? {};
@@ -59,14 +65,15 @@ async function addKeyOnline(
 ): Promise<string> {
   const { runner, parts, database } = session;
   const { indexPortionRows: fewRows = PORTION_ROWS, transactions, store } = parts;
-  await tryWithdrawing(transactions, store, database.oid); // the same statement may have died a moment ago, and left its name
+  // An earlier run of this statement may have just crashed and left its name in use
+  await tryWithdrawing(transactions, store, database.oid);
   const holder = impatientTransaction(transactions);
   try {
     const online = { fewRows, claim: () => takeClaim(holder, store) };
     const { tag, index } = await runner.defineApart(statement, (ddl) => alterTable(ddl, node, online));
     if (index === undefined) return tag;
     await fillOnline(session, statement, index);
-    // If the index is gone, it is done in one step after all, or fails as that does.
+    // If the index is gone, fall back to the single-step ALTER TABLE, with its errors.
     return await runner.defineApart(statement, async (ddl) =>
       (await publishKey(ddl, index)) ? tag : (await alterTable(ddl, node)).tag,
     );
@@ -88,12 +95,12 @@ export async function alterTableOnline(
     if (addsOneKey(node)) return { type: "done", tag: await addKeyOnline(session, statement, node) };
     const { tag, announced } = await runner.defineApart(statement, (ddl) => alterTable(ddl, node, { fewRows }));
     if (announced === undefined) return { type: "done", tag };
-    // If another statement of DDL has come between, and has withdrawn them, it is done in one step after all.
+    // If another DDL statement has withdrawn the checks meanwhile, fall back to the single-step ALTER TABLE.
     const work = async (ddl: DdlContext): Promise<string> =>
       (await publishChecks(ddl, announced)) ? tag : (await alterTable(ddl, node)).tag;
     return await define({ work, announced });
   } catch (error) {
-    session.rollBack(); // it has the lock of the catalog
+    session.rollBack(); // it holds the catalog lock
     await tryWithdrawing(parts.transactions, parts.store, database.oid);
     throw error;
   }

@@ -1,18 +1,19 @@
 /**
- * Brings what DDL has made of a table at one snapshot up to date, in rounds over the table's change log, and takes the table's lock for the last one (ADR 49).
- * Owns    the order of rounds, the pace of writers, and the locks at the end.
- * Leaves  what is made of a row to its `Follower`; the log to `change-log.ts`.
+ * The catch-up phase of an online schema change. It updates what DDL built from one snapshot of a table by replaying
+ * the table's change log in rounds, and takes the table lock for the last round (ADR 49).
+ * Owns    the order of rounds, throttling writers, and the final locks.
+ * Leaves  what is derived from a row to its `Follower`; the log to `change-log.ts`.
  *
- * G3. After a round, each follower has exactly what belongs to the rows of the round's snapshot. First all that belonged to changed rows goes, and only then
- *     the new entries come. So a duplicate is one that the table had at that snapshot.
- * G4. The last round has a snapshot that is newer than the lock of the table.
- * G5. Rounds get shorter. While writers are more than half as fast as a round, it holds the table's lock until it is ahead again. Then they wait for about twice
- *     the work that they have just caused, whatever the size of the table.
- * G6. Each snapshot has the catalog that the statement began with. The lock of the catalog can be lost with a leader; then rows may have a newer shape, and the
- *     log may have been withdrawn.
+ * G3. After a round, each follower reflects exactly the rows of the round's snapshot. All old entries of changed rows
+ *     are removed before any new entry is added. So any duplicate existed in the table at that snapshot.
+ * G4. The last round's snapshot is newer than the table lock.
+ * G5. Rounds get shorter. While writers are more than half as fast as a round, it holds the table lock until it is
+ *     ahead again. Writers then wait for about twice the work that they have just caused, regardless of table size.
+ * G6. Every snapshot has the catalog that the statement started with. The catalog lock can be lost in a leader change;
+ *     rows may then have a newer schema, and the log may have been withdrawn.
  *
- * Why G3: rows 1 and 2 swap the values a and b of a unique column, and are in different portions. If row 1 got b before row 2 had lost it, the statement would
- * fail for a duplicate that never was.
+ * Without G3: rows 1 and 2 swap the values a and b of a unique column, and are in different batches. If row 1 got b
+ * before row 2 lost it, the statement would fail on a duplicate that never existed.
  */
 import { FURTHER_LOCK_MS, LOCK_ATTEMPTS_MAX } from "../catalog/ddl-locks.ts";
 import { SqlError } from "../sql-error.ts";
@@ -22,30 +23,30 @@ import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
 import { type LoggedChanges, LogReader } from "../dml/change-log.ts";
 
 export interface RoundReads {
-  /** The snapshot of the round before. */
+  /** The snapshot of the previous round. */
   readonly before: StatementReads;
-  /** That of this round. It also shows the followers' storages as the round before has left them. */
+  /** The snapshot of this round. It also shows the followers' storages as the previous round left them. */
   readonly now: StatementReads;
 }
 
-/** A copy of the table, a new index, or a check of its rows. Both methods may get the same row several times in a round. */
+/** A table copy, a new index, or a row validation. Both methods may receive the same row several times in a round. */
 export interface Follower {
   /** Removes what was written for the rows with these keys. */
   remove(keys: readonly Uint8Array[], reads: RoundReads): Promise<void>;
-  /** Checks these rows, and writes what belongs to them. */
+  /** Validates these rows and writes their entries. */
   add(rows: readonly StoredRow[], reads: RoundReads): Promise<void>;
 }
 
 export interface CatchUpOptions {
-  /** That of the statement, at READ COMMITTED. */
+  /** The statement's transaction, at READ COMMITTED. */
   readonly transaction: SqlTransaction;
-  /** The storages of the table's rows, and of its log. */
+  /** The storage ids of the table's rows and of its change log. */
   readonly rows: number;
   readonly log: number;
   readonly portionRows: number;
   /** G6. Fails with 40001. */
   readonly checkCatalog: (reads: StatementReads) => Promise<void>;
-  /** Between parts of long work. Fails if the client has cancelled. */
+  /** Yields during long work. Fails if the client has cancelled. */
   readonly pause: () => Promise<void>;
 }
 
@@ -54,9 +55,9 @@ export class CatchUp {
   readonly #log: LogReader;
   readonly #followers: Follower[] = [];
   #reads: StatementReads;
-  /** G5: entries that have come during this round, less half of those that it has done. */
+  /** G5: the entries that arrived during this round, minus half of those that it has processed. */
   #debt = 0;
-  /** G5: the savepoint before the lock, while writers are held back. */
+  /** G5: the savepoint before the table lock, set while writers are blocked. */
   #brake: number | undefined;
 
   private constructor(options: CatchUpOptions) {
@@ -65,26 +66,29 @@ export class CatchUp {
     this.#reads = options.transaction.statement();
   }
 
-  /** Takes the first snapshot. The log was announced before. */
+  /** Takes the first snapshot. The log must already be announced. */
   static async begin(options: CatchUpOptions): Promise<CatchUp> {
     const catchUp = new CatchUp(options);
     await options.checkCatalog(catchUp.#reads);
     await catchUp.#log.look(catchUp.#reads, options.pause);
-    catchUp.#log.take(); // the snapshot has these changes
+    catchUp.#log.take(); // the snapshot already includes these changes
     return catchUp;
   }
 
-  /** The snapshot that the followers have. */
+  /** The snapshot that the followers reflect. */
   get reads(): StatementReads {
     return this.#reads;
   }
 
-  /** It has all rows of `reads`. */
+  /** Adds a follower, which must reflect all rows of `reads`. */
   follow(follower: Follower): void {
     this.#followers.push(follower);
   }
 
-  /** Ends with the locks of the table and of `others`, which are storages of rows too, and with followers that have all changes. */
+  /**
+   * On return, the followers have all changes, and the transaction holds the locks of the table and of `others` (the
+   * row storages of other tables).
+   */
   async finish(others: readonly number[]): Promise<void> {
     const { transaction, rows, portionRows } = this.#options;
     let order = [rows, ...others];
@@ -95,17 +99,17 @@ export class CatchUp {
       const busy = await this.#lock(order, isLast ? undefined : FURTHER_LOCK_MS);
       if (busy === undefined) {
         const now = await this.#look(); // G4
-        // While it waited for another table, the writers of this one went on.
+        // Writers of this table continued while we waited for another table.
         if (isLast || order[0] === rows || this.#log.backlog <= portionRows) return await this.#round(now, false);
       }
       await transaction.rollBackTo(savepoint);
-      // Writers take these locks in any order. Whoever was in the way may be waiting for one that this has got.
+      // Writers take these locks in any order, so the blocking writer may be waiting for a lock that we held.
       const first = busy ?? rows;
       order = [first, ...order.filter((storage) => storage !== first)];
     }
   }
 
-  /** Returns the storage whose lock did not come in time. */
+  /** Returns the storage whose lock timed out, if any. */
   async #lock(storages: readonly number[], furtherMs: number | undefined): Promise<number | undefined> {
     for (const [i, storage] of storages.entries()) {
       const waitMs = i === 0 ? undefined : furtherMs;
@@ -119,7 +123,10 @@ export class CatchUp {
     return undefined;
   }
 
-  /** Until one portion is left, or only what writers commit at once: by G5 anything more would have been halved. */
+  /**
+   * Runs rounds until the backlog is one batch, or only what writers commit in one go: by G5 any more would have been
+   * halved.
+   */
   async #comeClose(): Promise<void> {
     for (let last = Number.POSITIVE_INFINITY; ; ) {
       const now = await this.#look();
@@ -130,7 +137,10 @@ export class CatchUp {
     }
   }
 
-  /** A new snapshot, up to which the log is read. A long look is followed by another, or what came meanwhile would count as debt. */
+  /**
+   * Takes a new snapshot and reads the log up to it. A long read is followed by another, or the entries that arrived
+   * meanwhile would count as debt.
+   */
   async #look(): Promise<StatementReads> {
     const { transaction, portionRows, pause } = this.#options;
     for (let last = Number.POSITIVE_INFINITY; ; ) {
@@ -141,7 +151,7 @@ export class CatchUp {
     }
   }
 
-  /** G3. The log was read up to `now`, and no further. */
+  /** G3. The log must have been read exactly up to `now`. */
   async #round(now: StatementReads, hasWriters: boolean): Promise<void> {
     await this.#options.checkCatalog(now);
     const reads = { before: this.#reads, now };
@@ -171,7 +181,7 @@ export class CatchUp {
       await step(keys);
       await pause();
       if (!hasWriters) continue;
-      // G5. A pass is half of the work. Being ahead is not saved up, or writers would wait for it later.
+      // G5. A pass is half of the work. A lead is not carried over as credit, or writers would wait for it later.
       const done = portionRows / 2;
       this.#debt = Math.max(0, this.#debt + (await this.#log.look(transaction.statement(), pause)) - done / 2);
       if (this.#debt === 0) await this.#releaseBrake();

@@ -1,12 +1,22 @@
 /**
- * An ALTER TABLE or CREATE INDEX that is alone in its transaction, and has to read a large table: others write the table meanwhile (ADR 49).
- * Source  a snapshot, then a log of changes, then a short lock: Mohan & Narang 1992, section 3 (the side-file).
+ * Online schema change for an ALTER TABLE or CREATE INDEX that is alone in its transaction and has to read a large
+ * table. Other transactions can write the table meanwhile (ADR 49).
+ * Source  a snapshot, then a change log, then a short lock: Mohan & Narang 1992, section 3 (the side-file).
  *
- * 1. The statement runs as always. If it comes to the rows of a large table without a change log, it is rolled back.
- * 2. The log is announced, in a transaction of its own under the lock of the table.
- * 3. The statement runs again. It holds the lock of the catalog, works at one snapshot, and catches up (`change/catch-up.ts`). Its commit removes the log.
+ * 1. The statement runs normally. If it needs the rows of a large table that has no change log, it is rolled back.
+ * 2. The log is announced in a separate transaction, under the table lock.
+ * 3. The statement runs again. It holds the catalog lock, works at one snapshot, and catches up (`catch-up.ts`). Its
+ *    commit removes the log.
  *
- * Step 3 is the statement's own transaction, so it happens as a whole or not at all, and runs again after a change of leaders as any other does.
+ * Step 3 is the statement's own transaction, so it is atomic, and is retried after a leader change like any other.
+ *
+ * Example: `CREATE INDEX ON t (email)`, where row 7 has the email 'a'. Without the log, the index would keep 'a'.
+ *
+ *     ts 10   Step 2 commits. From now on, writers of t log the key of each row that they change.
+ *     ts 20   Step 3 takes its snapshot and backfills the index, including the entry ('a', 7).
+ *     ts 25   A writer sets the email of row 7 to 'b', logs key 7, and commits without waiting for the backfill.
+ *     ts 30   A catch-up round finds key 7, removes ('a', 7) and adds ('b', 7).
+ *     ts 35   The backlog is small. The statement locks t, runs the last round, and commits the index.
  */
 import type { Node } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
@@ -49,16 +59,16 @@ export async function changeBesideWriters(
 ): Promise<StatementRun> {
   const { runner, parts, database } = session;
   let announcements = 0;
-  /** The storages that each run has filled. */
+  /** The storages that each attempt has filled. */
   const runs: number[][] = [];
   const work = (ddl: DdlContext): Promise<string> => {
-    if (announcements > 0) ddl.mute(); // step 1 has told them
+    if (announcements > 0) ddl.mute(); // step 1 has already sent the notices
     const filled: number[] = [];
     runs.push(filled);
     return runOnce(session, ddl, statement.node, filled);
   };
   try {
-    // Another statement may come between steps 2 and 3, and withdraw the log.
+    // Another statement may withdraw the log between steps 2 and 3.
     while (announcements < ATTEMPTS_MAX) {
       try {
         const run = await define({ work });
@@ -74,7 +84,7 @@ export async function changeBesideWriters(
     throw new SqlError("40001", "could not serialize access due to concurrent update");
   } catch (error) {
     if (announcements === 0) throw error;
-    session.rollBack(); // it has the lock of the catalog
+    session.rollBack(); // it holds the catalog lock
     await tryWithdrawing(parts.transactions, parts.store, database.oid);
     throw error;
   } finally {
@@ -87,12 +97,15 @@ export async function changeBesideWriters(
 const hasState = (error: unknown, sqlState: string): boolean =>
   error instanceof SqlError && error.sqlState === sqlState;
 
-/** The next run finds out. */
+/** Ignores an unknown commit outcome: the next attempt sees whether the log exists. */
 function ignoreUnknown(error: unknown): void {
   if (!hasState(error, "40003")) throw error;
 }
 
-/** G1 of `change/change-log.ts`: the lock waits for writers that do not know the log. Readers change nothing in a log, so one that is there will do. */
+/**
+ * G1 of `dml/change-log.ts`: the lock waits for writers that are unaware of the log. Reading does not modify a log, so
+ * an existing one can be reused.
+ */
 async function announceLog({ change }: DdlContext, oid: Oid): Promise<void> {
   const table = change.catalog.relationOf(oid);
   if (table?.kind !== "table" || table.changeLog !== undefined) return;
@@ -117,7 +130,7 @@ async function runOnce(session: SessionContext, ddl: DdlContext, node: Node, fil
     return (await alterTable(ddl, node.AlterTableStmt, undefined, beside)).tag;
   } catch (error) {
     if (!state.isBeside) throw error;
-    // That was a part of a storage that no table names. The statement itself has not committed.
+    // The unknown commit was a batch for a storage that no table references. The statement itself has not committed.
     if (hasState(error, "40003"))
       throw new SqlError("40001", "could not serialize access due to concurrent update", { cause: error });
     if (hasState(error, "23505")) await proveLocks(session);
@@ -126,8 +139,9 @@ async function runOnce(session: SessionContext, ddl: DdlContext, node: Node, fil
 }
 
 /**
- * If the statement has lost its locks with a leader, others may have begun to clean its log and its storages. Then entries of changed rows stay, and look like
- * duplicates. A commit fails with 40001 after such a loss. It changes nothing: the writes of a statement wait for its end.
+ * Verifies that the statement still holds its locks. If it lost them in a leader change, cleanup of its log and
+ * storages may have begun. Stale entries of changed rows then remain and look like duplicates. After such a loss a
+ * commit fails with 40001. The commit writes nothing, because a statement's writes are buffered until it ends.
  */
 async function proveLocks(session: SessionContext): Promise<void> {
   const { transaction } = session.begin();
@@ -150,7 +164,8 @@ async function rowsInUse(
     await execution.pause?.();
     execution.check?.();
   };
-  // At the end of the statement, writers would wait for it. Its locks are of no use later, so it has its own transaction.
+  // Runs early, because at the end of the statement writers would wait for it. Its locks are not needed later, so it
+  // uses a separate transaction.
   const checkDeferrable = async (): Promise<void> => {
     const checks = execution.work.takeChecks().filter((check) => check.type === "key");
     if (checks.length === 0) return;

@@ -1,17 +1,20 @@
 /**
- * CREATE INDEX CONCURRENTLY: others read and write the table while the index is filled.
- * Source  the states of a changing schema: Rae et al. 2013, section 3.2; PostgreSQL's documentation, CREATE INDEX, "Building Indexes Concurrently".
+ * CREATE INDEX CONCURRENTLY: other transactions read and write the table while the index is backfilled.
+ * Source  the intermediate states of a schema change: Rae et al. 2013, section 3.2; PostgreSQL's documentation, CREATE
+ *         INDEX, "Building Indexes Concurrently".
  *
- * 1. The index is announced: from then on each writer keeps it for the rows that it changes.
- * 2. The rows that were there get their entries, some at a time, each portion in a transaction of its own.
+ * 1. The index is announced. From then on every writer maintains it for the rows that it changes.
+ * 2. The existing rows are backfilled in batches, each in its own transaction.
  * 3. The index is published, and queries use it.
  *
- * I1. When the index is published, each row has its entry. Example: row 7 is read for its entry, and changed by somebody else before the entry is written. The
- *     portion has locked the row, so the change waits, and then replaces the entry.
- * I2. If it cannot be filled, because two rows have the same key, it is gone. After a cancel, or the death of the node, it stays as it was: it is kept and not
- *     used, and DROP INDEX removes it. PostgreSQL leaves an invalid index then, too.
- * I3. A portion never waits while it holds a lock of a row or an entry, so it cannot deadlock with a writer. It ends
- *     before the first busy key, and the next portion begins by waiting for that key.
+ * I1. When the index is published, every row has its entry. Example: the backfill reads row 7, and another transaction
+ *     updates it before the entry is written. The batch has locked the row, so the update waits and then replaces the
+ *     entry.
+ * I2. If the backfill fails on a duplicate key, the index is dropped. After a cancel or a node crash it remains:
+ *     writers maintain it, queries do not use it, and DROP INDEX removes it. PostgreSQL leaves an invalid index in that
+ *     case too.
+ * I3. A batch never waits while it holds a row or entry lock, so it cannot deadlock with a writer. It ends before the
+ *     first busy key, and the next batch begins by waiting for that key.
  */
 import type { IndexStmt } from "@pgsql/types";
 import { equalBytes } from "../../base/bytes.ts";
@@ -29,7 +32,7 @@ import type { SessionContext, SessionExecution } from "../execution/session-cont
 
 export const PORTION_ROWS = 500;
 
-/** Where the next portion begins. A rewritten table has another storage, and is begun again. */
+/** Where the next batch begins. A rewritten table has a new storage, so its backfill restarts. */
 interface Place {
   readonly storage: number;
   readonly after: Uint8Array | undefined;
@@ -51,7 +54,7 @@ export async function createIndexOnline(
   return "CREATE INDEX";
 }
 
-/** Step 2. It also ends if the index is dropped. */
+/** Step 2. Also returns if the index is dropped. */
 export async function fillOnline(
   session: SessionContext,
   statement: ParsedStatement,
@@ -74,7 +77,7 @@ export async function fillOnline(
   }
 }
 
-/** I1. undefined: there are no more rows. */
+/** I1. Backfills one batch. Returns undefined if there are no more rows. */
 async function fill(
   { table: tableOid, index: indexOid }: AnnouncedIndex,
   place: Place,

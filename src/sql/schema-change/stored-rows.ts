@@ -1,4 +1,4 @@
-/** What DDL has done with rows that exist: filling a new index, checking, copying into another shape. */
+/** The operations of DDL on existing rows: backfilling an index, validating constraints, rewriting a table. */
 import { equalBytes } from "../../base/bytes.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { encodeCatalogValue, garbageKey, storagesOf } from "../catalog/catalog-store.ts";
@@ -22,33 +22,35 @@ import { keepsKeys, TableCopy } from "./table-copy.ts";
 import { type Entry, TableWriter } from "../dml/table-writer.ts";
 
 interface EntrySink {
-  /** An entry whose key exists already. A promise only now and then. */
+  /** Returns an entry whose key already exists, if any. Usually synchronous. */
   add(entry: Entry): Promise<Entry | undefined> | Entry | undefined;
   finish(): Promise<Entry | undefined>;
 }
 
 export interface StoredRowsOptions {
-  /** With the catalog as it is now. */
+  /** Returns a planning context with the current catalog. */
   readonly context: () => PlanContext;
   readonly execution: ChangeExecution;
-  /** A snapshot that is newer than the lock of the table, so that it has the rows of all who held it before. */
+  /** Returns a snapshot newer than the table lock, so that it includes the writes of all earlier lock holders. */
   readonly newReads: (table: Table) => StatementReads;
   readonly service: TransactionService;
-  /** Entries that others commit at once are visible to the transaction's next statements: READ COMMITTED. */
+  /** True at READ COMMITTED, where the transaction's next statements see entries committed by separate transactions. */
   readonly isBulk: boolean;
-  /** Writers go on. `newReads` has one snapshot then, and what is made of it follows their changes. */
+  /**
+   * Set for an online change. `newReads` then returns one fixed snapshot, and followers apply the concurrent changes.
+   */
   readonly following?: Following;
 }
 
 export interface Following {
   follow(follower: Follower): void;
-  /** A new snapshot. */
+  /** Returns a new snapshot. */
   latest(): StatementReads;
-  /** Checks the deferrable keys that were noted so far. */
+  /** Checks the deferrable keys recorded so far. */
   checkDeferrable(): Promise<void>;
-  /** A number that no table will name. */
+  /** Allocates a storage id that no table will reference. */
   scratchStorage(): Promise<number>;
-  /** Before these storages get their first entries. */
+  /** Called before the first entries are written to these storages. */
   willFill(storages: readonly number[]): void;
 }
 
@@ -103,7 +105,7 @@ export class StoredRows implements RowChanges {
       for (const [key, stored] of page) {
         const values = reader.open(stored).values();
         const entry = await writer.entryFor(index, values, key, execution);
-        if (entry === undefined) continue; // the condition of the index leaves it out
+        if (entry === undefined) continue; // excluded by the index predicate
         const added = sink.add(entry);
         refuse(added instanceof Promise ? await added : added);
       }
@@ -113,7 +115,7 @@ export class StoredRows implements RowChanges {
     this.#followWithIndex(index, writer);
   }
 
-  /** An entry follows from its row alone. So the row at the snapshot before tells which one has to go. */
+  /** An entry depends only on its row, so the row at the previous snapshot determines which entry to remove. */
   #followWithIndex(index: Index, writer: TableWriter): void {
     const { execution, service, following } = this.#options;
     const reader = writer.reader();
@@ -157,7 +159,7 @@ export class StoredRows implements RowChanges {
     this.#options.following?.follow({ remove: () => Promise.resolve(), add });
   }
 
-  /** For the first row that does not fit: 23502, 23514 or 23503. */
+  /** Returns a validator that throws 23502, 23514 or 23503 for the first violating row. */
   #checksOf(
     table: Table,
     { notNull, constraints }: RowChecks,
@@ -223,7 +225,8 @@ export class StoredRows implements RowChanges {
       return await copy.entries(page, rows);
     };
     const sink = await this.#sink([...storagesOf(to), ...(map === undefined ? [] : [map])], copy.writer);
-    if (map !== undefined) execution.writes.update(garbageKey(map), encodeCatalogValue({})); // also after a commit
+    // Garbage even if the statement commits
+    if (map !== undefined) execution.writes.update(garbageKey(map), encodeCatalogValue({}));
     const refuse = this.#refuser(copy.writer);
     for await (const page of this.#pages(from)) {
       for (const entry of await entriesOf(page)) {
@@ -245,7 +248,7 @@ export class StoredRows implements RowChanges {
     });
   }
 
-  /** Entries of rows that writers have changed. */
+  /** Adds the entries of concurrently changed rows. */
   async #addLater(entries: readonly Entry[], writer: TableWriter): Promise<void> {
     const { execution, service, following } = this.#options;
     const sink = new BulkWriter<Entry>(service, { partEntries: this.#sizes.bulkEntries });
@@ -261,7 +264,10 @@ export class StoredRows implements RowChanges {
     await following?.checkDeferrable();
   }
 
-  /** New storages are written at once and in parts; a transaction with a fixed snapshot would not see that, so it writes them itself. */
+  /**
+   * New storages are bulk-written in separately committed batches. A transaction with a fixed snapshot would not see
+   * those, so it writes the entries itself.
+   */
   async #sink(storages: readonly number[], writer: TableWriter): Promise<EntrySink> {
     const { execution, service, isBulk, following } = this.#options;
     if (isBulk) {
@@ -280,7 +286,7 @@ export class StoredRows implements RowChanges {
     };
   }
 
-  /** Fails for an entry whose key exists already. */
+  /** Returns a function that throws for a duplicate entry. */
   #refuser(writer: TableWriter): (duplicate: Entry | undefined) => void {
     return (duplicate) => {
       if (duplicate === undefined) return;
@@ -289,7 +295,7 @@ export class StoredRows implements RowChanges {
   }
 }
 
-/** 23505 for an index that cannot be made. */
+/** 23505 for an index that cannot be created. */
 export function duplicateInIndex(entry: Entry, writer: TableWriter, { work }: ChangeExecution): SqlError {
   return couldNotCreate(entry.index, work.duplicate({ ...entry, table: writer.table, writer }));
 }

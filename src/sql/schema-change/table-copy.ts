@@ -1,9 +1,11 @@
 /**
- * The rows of a table in another shape: their new values, their entries in the new storages, and the way from an old row to its copy.
- * Leaves  reading, checking and writing them to `stored-rows.ts`.
+ * A table rewrite: the new values of the rows, their entries in the new storages, and the mapping from an old row to
+ * its copy.
+ * Leaves  reading, validating and writing them to `stored-rows.ts`.
  *
- * A copy has the key of its row, behind another prefix. If the primary key changes, or there is none, nothing in the row may tell the key of its copy:
- * think of `ADD id serial PRIMARY KEY`. Then a copy that follows writers keeps a map from old keys to new ones, in a storage of its own.
+ * A copy has the key of its row, with another prefix. If the primary key changes, or there is none, the new key may not
+ * be derivable from the row, as with `ADD id serial PRIMARY KEY`. An online rewrite then keeps a map from old keys to
+ * new keys in a separate storage.
  */
 import type { Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
@@ -25,7 +27,7 @@ export interface CopyShape {
   readonly values: ReadonlyMap<number, string>;
 }
 
-/** Where a column of the copy gets its value. `place`: in the old row; -1 for a new column. */
+/** The source of a column of the copy. `place`: its index in the old row, or -1 for a new column. */
 interface Source {
   readonly place: number;
   readonly isGenerated: boolean;
@@ -43,12 +45,12 @@ export class TableCopy {
   readonly writer: TableWriter;
   readonly #oldReader: RowReader;
   readonly #sources: readonly Source[];
-  /** Rows with the same columns are copied as they are: only their keys are new. */
+  /** True if the columns are unchanged. Rows are then copied verbatim under new keys. */
   readonly #isSame: boolean;
   readonly #execution: ChangeExecution;
   readonly #map: number | undefined;
 
-  /** `map`: the storage for the map of keys, if there is to be one. */
+  /** `map`: the storage for the key map, if one is needed. */
   constructor(context: PlanContext, { from, to, values }: CopyShape, execution: ChangeExecution, map?: number) {
     this.writer = new TableWriter(context, to);
     this.#oldReader = new TableWriter(context, from).reader();
@@ -67,7 +69,10 @@ export class TableCopy {
     this.#map = map;
   }
 
-  /** The new values of rows. `earlier`: their last copies. A new column keeps what it got there, so a row that changes often uses up no sequence. */
+  /**
+   * Computes the new values of rows. `earlier`: their previous copies. A new column keeps its value from there, so a
+   * frequently updated row does not exhaust a sequence.
+   */
   async convert(page: readonly StoredRow[], earlier: readonly (StoredRow | undefined)[] = []): Promise<SqlRow[]> {
     const [execution, sources, reader] = [this.#execution, this.#sources, this.writer.reader()];
     const rows: SqlRow[] = [];
@@ -89,7 +94,7 @@ export class TableCopy {
           row.push(value instanceof Promise ? await value : value);
         }
       }
-      // They read the new values of the others.
+      // Generated columns read the new values of the other columns.
       for (const [i, { expression, isGenerated }] of sources.entries()) {
         if (isGenerated && expression !== undefined) row[i] = await expression.evaluate(row, execution);
       }
@@ -99,11 +104,12 @@ export class TableCopy {
     return rows;
   }
 
-  /** All that is written for the rows of `page`, whose new values are `rows`. */
+  /** Returns all entries to write for the rows of `page`, whose new values are `rows`. */
   async entries(page: readonly StoredRow[], rows: readonly SqlRow[]): Promise<readonly Entry[]> {
     const all: Entry[] = [];
     for (const [i, [key, stored]] of page.entries()) {
-      const made = this.writer.everything(rows[i] as SqlRow, this.#execution, this.#isSame ? stored : undefined); // one for each
+      // `rows` and `page` have the same length
+      const made = this.writer.everything(rows[i] as SqlRow, this.#execution, this.#isSame ? stored : undefined);
       const entries = made instanceof Promise ? await made : made;
       all.push(...entries);
       const [row] = entries;
@@ -114,7 +120,7 @@ export class TableCopy {
     return all;
   }
 
-  /** For each key of an old row its copy, if it has one. */
+  /** Returns the copy, if any, for each old row key. */
   async copiesOf(keys: readonly Uint8Array[], reads: StatementReads): Promise<readonly (StoredRow | undefined)[]> {
     const places = keys.map((key) => within(this.#map ?? this.writer.table.rows.storage, key));
     const newKeys = this.#map === undefined ? places : await reads.get(places);
@@ -126,7 +132,7 @@ export class TableCopy {
     });
   }
 
-  /** The keys of all that was written for these old rows. */
+  /** Returns the keys of all entries written for these old rows. */
   async writtenFor(keys: readonly Uint8Array[], reads: StatementReads): Promise<readonly Uint8Array[]> {
     const map = this.#map;
     const written = map === undefined ? [] : keys.map((key) => within(map, key));

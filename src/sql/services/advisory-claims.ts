@@ -1,14 +1,15 @@
 /**
- * Who has an advisory lock: one replicated row for each key, with a claim for each holder (ADR 42).
+ * Advisory lock ownership: one replicated row per key, with a claim for each holder (ADR 42).
  * Owns    these rows, and the keys of advisory locks.
- * Leaves  waiting, and who is gone, to `advisory-locks.ts`.
+ * Leaves  waiting and failure detection to `advisory-locks.ts`.
  * Source  a lock whose holder is checked by the store that it writes to: Burrows 2006, section 2.4 (sequencers).
  *
- * C1. A row never has an exclusive claim beside a claim of another session.
- * C2. A transaction commits only if all claims of its session are still there. It locks their rows, and whoever removes the claim of another session
- *     conflicts with that lock.
+ * C1. A row never has an exclusive claim together with a claim of another session.
+ * C2. A transaction commits only if all claims of its session still exist. It locks their rows, and a transaction that
+ *     removes another session's claim conflicts with that lock.
  *
- * Why C2: A has lock 7, and its node is paused. B removes A's claim and begins to migrate. A wakes up in the middle of its own migration, and commits.
+ * Without C2: A holds lock 7, and its node is paused. B removes A's claim and starts a migration. A resumes in the
+ * middle of its own migration, and commits.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { decodeCatalogValue, encodeCatalogValue, objectKey } from "../catalog/catalog-store.ts";
@@ -16,9 +17,9 @@ import type { Oid } from "../catalog/relation.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 
 export interface Claim {
-  /** Of one session, and never of another. */
+  /** Uniquely identifies a session. */
   readonly holder: string;
-  /** Counted by the holder, so that a late removal does not meet its next claim. */
+  /** A per-holder counter, so that a delayed removal does not remove the holder's next claim. */
   readonly number: number;
   readonly isShared: boolean;
 }
@@ -28,7 +29,7 @@ export interface PlacedClaim {
   readonly claim: Claim;
 }
 
-/** Where the catalog would have the database with this number: one below the queues of notifications. */
+/** A reserved database OID in the catalog's key space, one below that of the notification queues. */
 const ADVISORY = 0xff_ff_ff_fd;
 
 export function advisoryKey(database: Oid, name: string): Uint8Array {
@@ -40,7 +41,7 @@ export const idOf = ({ holder, number }: Claim): string => `${holder} ${number}`
 const claimsIn = (row: Uint8Array | undefined): readonly Claim[] =>
   row === undefined ? [] : decodeCatalogValue<readonly Claim[]>(row);
 
-/** C1. Commits the claim in place of those that are `gone`, or returns the claims that are in its way. It may be there already. */
+/** C1. Commits the claim, replacing those in `gone`, or returns the conflicting claims. The claim may already exist. */
 export async function addClaim(
   transaction: SqlTransaction,
   { row, claim }: PlacedClaim,
@@ -58,7 +59,10 @@ export async function addClaim(
   return [];
 }
 
-/** Writes the row also if the claim is not there: then a commit of it whose outcome is unknown cannot come later. */
+/**
+ * Writes the row even if the claim is absent, so that an insert of the claim with an unknown outcome cannot commit
+ * later.
+ */
 export async function removeClaim(transaction: SqlTransaction, { row, claim }: PlacedClaim): Promise<void> {
   const statement = transaction.statement();
   const [stored] = await statement.getLocked([row], "no-key-update");
@@ -69,7 +73,7 @@ export async function removeClaim(transaction: SqlTransaction, { row, claim }: P
   await transaction.commit();
 }
 
-/** Those that are not there any more. `locks` (C2): the others stay, or the transaction does not commit. */
+/** Returns the claims that no longer exist. With `locks` (C2), the others remain or the transaction cannot commit. */
 export async function missingClaims<T extends PlacedClaim>(
   transaction: SqlTransaction,
   placed: readonly T[],

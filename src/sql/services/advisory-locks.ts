@@ -1,18 +1,20 @@
 /**
- * The advisory locks of one session: `pg_advisory_lock(7)` and its like, over all nodes (ADR 42).
- * Owns    counts, waiting, showing that the session lives, and finding out that another one does not.
- * Leaves  who has a lock to `advisory-claims.ts`. Safety depends on nothing else.
+ * The cluster-wide advisory locks of one session: `pg_advisory_lock(7)` and related functions (ADR 42).
+ * Owns    lock counts, waiting, the session's heartbeat, and detecting dead holders.
+ * Leaves  lock ownership to `advisory-claims.ts`. Safety depends on nothing else.
  * Source  PostgreSQL's documentation, section 13.3.5 and table 9.97.
  *
- * Two row locks of keys that nobody writes help. Both are in the memory of a tablet's leader, so both may be lost at any time:
- * - The queue of a key. Sessions wait there in their order, and whoever is first keeps it until it gives the claim back.
- * - The presence of a session. It locks that key again twice a second.
+ * It also uses two row locks on keys that are never written. Both live in the memory of a tablet leader, so both may be
+ * lost at any time:
+ * - The queue of a key. Sessions wait there in FIFO order, and the first one holds it until it releases its claim.
+ * - The presence of a session. As a heartbeat, the session locks that key again twice a second.
  *
- *     A has the queue and the claim of 7, and B waits in the queue. The tablet gets another leader.
- *     B gets the queue, and finds A's claim. So it waits for A's presence, and looks at the claim once a second.
+ *     A holds the queue and the claim of 7, and B waits in the queue. The tablet's leader changes.
+ *     B acquires the queue and finds A's claim. It waits for A's presence, and polls the claim once a second.
  *     A's node dies, and its presence is free 3 s later. B finds it free ten times in a row, and removes A's claim.
  *
- * A session may take one lock several times and has to give it back as often. It never waits for itself: the second mode of a key passes the queue.
+ * Locks are reentrant: a session must release a lock as many times as it acquired it. A session never waits for itself:
+ * acquiring a key in its second mode bypasses the queue.
  */
 import { hexOf } from "../../base/bytes.ts";
 import { type Clock, sleep, type Timer } from "../../ports/clock.ts";
@@ -36,7 +38,7 @@ import type { SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
 export interface AdvisoryLock {
-  /** One number, or two as in `pg_advisory_lock(1, 2)`: they never meet. */
+  /** One number, or two as in `pg_advisory_lock(1, 2)`. The two key spaces do not overlap. */
   readonly key: string;
   readonly isShared: boolean;
 }
@@ -44,15 +46,15 @@ export interface AdvisoryLock {
 interface Held extends AdvisoryLock, PlacedClaim {
   queue: SqlTransaction | undefined;
   count: number;
-  /** So many of them end with the session's open transaction, and not before. */
+  /** How many of these acquisitions are held until the session's open transaction ends. */
   pinned: number;
 }
 
 interface Wait {
   readonly waits: boolean;
-  /** The end of `lock_timeout`. */
+  /** The `lock_timeout` deadline. */
   readonly untilMs: number;
-  /** By `idOf` a claim: how often in a row its holder was not present. */
+  /** For each claim (by `idOf`): the number of consecutive checks that found its holder absent. */
   absences: ReadonlyMap<string, number>;
   /** The claim may have been written. */
   hasTried: boolean;
@@ -70,19 +72,22 @@ interface LockingSession {
 }
 
 const PRESENCE_MS = 500;
-/** A waiter behind a claim looks at it again after this time. */
+/** How often a waiter polls a claim that blocks it. */
 const ROUND_MS = 1_000;
 const RETRY_MS = 250;
-/** Longer than a session needs to show itself to a new leader. Counted in answers, so a time without a leader does not count. */
+/**
+ * Lasts longer than a session needs to heartbeat to a new leader. Counts responses, so time without a leader does not
+ * count.
+ */
 const ABSENCES_MAX = 10;
-/** A client waits so long for the removal of its claims. After that it goes on without the client. */
+/** How long a client waits for the removal of its claims. After that the removal continues in the background. */
 const LEAVING_MS = 1_000;
 
 export class AdvisoryLocks implements SessionWaits {
   readonly clock: Clock;
   readonly #session: LockingSession;
   readonly #held = new Map<string, Held>();
-  /** What the open transaction has taken, in that order. */
+  /** The locks that the open transaction has acquired, in order. */
   readonly #pins: Held[] = [];
   readonly #leaving = new Set<Promise<void>>();
   #holder: string | undefined;
@@ -118,9 +123,12 @@ export class AdvisoryLocks implements SessionWaits {
     return advisoryKey(this.#session.database.oid, name);
   }
 
-  // Taking
+  // Acquiring
 
-  /** For the session, or until `block` ends. False: another user owns it, and `waits` was false. */
+  /**
+   * Acquires the lock for the session, or until `block` ends. Returns false if it is held elsewhere and `waits` is
+   * false.
+   */
   async take(lock: AdvisoryLock, waits: boolean, block: TransactionBlock | undefined): Promise<boolean> {
     const held = this.#held.get(nameOf(lock)) ?? (await this.#acquire(lock, waits));
     if (held === undefined) return false;
@@ -153,7 +161,7 @@ export class AdvisoryLocks implements SessionWaits {
     }
   }
 
-  /** Runs `step` until it has an answer. A change of leaders is none. */
+  /** Retries `step` until it returns a result, also after a leader change. */
   async #again(wait: Wait, step: () => Promise<boolean | undefined>): Promise<boolean> {
     for (;;) {
       try {
@@ -179,7 +187,7 @@ export class AdvisoryLocks implements SessionWaits {
     return true;
   }
 
-  /** undefined: once more. */
+  /** Returns undefined if the caller should retry. */
   async #claim(held: Held, wait: Wait): Promise<boolean | undefined> {
     const gone = new Set([...wait.absences].flatMap(([id, count]) => (count >= ABSENCES_MAX ? id : [])));
     const { hasTried } = wait;
@@ -199,7 +207,7 @@ export class AdvisoryLocks implements SessionWaits {
       return undefined;
     }
     if (!wait.waits) return false;
-    // A real wait, so that deadlocks are found.
+    // Wait on a real lock, so that deadlock detection sees it.
     const round = this.#forStatement(Math.min(wait.untilMs, this.clock.monotonicMs() + ROUND_MS), this);
     try {
       await once(round, (transaction) => transaction.statement().getLocked(presences(present), "share"));
@@ -209,7 +217,7 @@ export class AdvisoryLocks implements SessionWaits {
     return undefined;
   }
 
-  /** A cancel ends its call. */
+  /** Starts a transaction whose calls a cancel request aborts. */
   #forStatement(untilMs = Number.POSITIVE_INFINITY, waits?: SessionWaits): SqlTransaction {
     const session = this.#session;
     session.check();
@@ -227,9 +235,12 @@ export class AdvisoryLocks implements SessionWaits {
     return new SqlTransaction(this.#session.parts.transactions, { level: "read-committed", lockTimeoutMs: 0 });
   }
 
-  // Keeping
+  // Holding
 
-  /** C2 of `advisory-claims.ts`. The last thing that a transaction does before its commit. undefined: there is nothing to wait for. */
+  /**
+   * C2 of `advisory-claims.ts`. The last step of a transaction before its commit. Returns undefined if there is nothing
+   * to wait for.
+   */
   fence({ transaction, isExplicit }: TransactionBlock): Promise<void> | undefined {
     if (this.#held.size === 0) return undefined;
     if (transaction.hasWritten) return this.#verify(transaction, true);
@@ -249,7 +260,7 @@ export class AdvisoryLocks implements SessionWaits {
     throw error;
   }
 
-  /** Most locks are given back before the first turn. */
+  /** Schedules the next heartbeat. Most locks are released before the first one. */
   #keep(): void {
     this.#timer ??= this.clock.timer(PRESENCE_MS, () => void this.#show());
   }
@@ -271,9 +282,9 @@ export class AdvisoryLocks implements SessionWaits {
     this.#presence = undefined;
   }
 
-  // Giving back
+  // Releasing
 
-  /** False: the session does not hold it. */
+  /** Returns false if the session does not hold the lock. */
   give(lock: AdvisoryLock): boolean {
     const held = this.#held.get(nameOf(lock));
     if (held === undefined || held.count === held.pinned) return false;
@@ -281,12 +292,12 @@ export class AdvisoryLocks implements SessionWaits {
     return true;
   }
 
-  /** Those of the open transaction stay. */
+  /** Releases all session-level locks. Transaction-level locks remain. */
   giveAll(): void {
     for (const held of this.#held.values()) this.#give(held, held.count - held.pinned);
   }
 
-  /** The transaction has ended, or gone back to where it had so many. */
+  /** Releases all but the first `kept` transaction-level locks, at the end of the transaction or at ROLLBACK TO. */
   unpin(kept: number): void {
     if (this.#pins.length <= kept) return;
     for (const held of this.#pins.splice(kept)) {
@@ -309,7 +320,10 @@ export class AdvisoryLocks implements SessionWaits {
     this.#leave(held);
   }
 
-  /** The claim goes before the queue, so the next one finds none. That of a closed session needs no second try: its holder is absent. */
+  /**
+   * Removes the claim before releasing the queue, so that the next waiter finds no claim. For a closed session the
+   * removal needs no retry, because the holder is absent.
+   */
   #leave(held: Held): void {
     const remove = (): Promise<boolean> =>
       succeeds(once(this.#inBackground(), (transaction) => removeClaim(transaction, held)));
@@ -329,7 +343,7 @@ export class AdvisoryLocks implements SessionWaits {
     })();
   }
 
-  /** Before the client hears that it has given a lock back. undefined: there is nothing to wait for. */
+  /** Await this before reporting a release to the client. Returns undefined if there is nothing to wait for. */
   settled(): Promise<unknown> | undefined {
     return this.#leaving.size === 0 ? undefined : Promise.all(this.#leaving);
   }
@@ -350,7 +364,7 @@ async function succeeds(work: Promise<unknown>): Promise<boolean> {
   }
 }
 
-/** The transaction ends with `work`. */
+/** Runs `work`, then ends the transaction. */
 async function once<T>(transaction: SqlTransaction, work: (transaction: SqlTransaction) => Promise<T>): Promise<T> {
   try {
     return await work(transaction);
@@ -359,7 +373,7 @@ async function once<T>(transaction: SqlTransaction, work: (transaction: SqlTrans
   }
 }
 
-/** Locks those that are free, and says for each whether another transaction has it. */
+/** Locks the keys that are free, and returns for each key whether another transaction holds it. */
 async function busyKeys(
   transaction: SqlTransaction,
   keys: readonly Uint8Array[],

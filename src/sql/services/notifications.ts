@@ -1,13 +1,14 @@
 /**
- * LISTEN and NOTIFY over all nodes. A transaction writes its notifications into a queue of its database, as rows that are committed with it, and nodes
- * with listening sessions read the queue.
- * Owns    the queue, who has heard what, and waiting for news.
- * Leaves  when clients get them to the protocol: between transactions.
+ * Cluster-wide LISTEN and NOTIFY. A transaction appends its notifications to its database's queue, as rows that commit
+ * with it. Nodes with listening sessions read the queue.
+ * Owns    the queue, the delivery positions, and waiting for new entries.
+ * Leaves  the timing of delivery to clients (between transactions) to the protocol.
  * Source  PostgreSQL 15, src/backend/commands/async.c.
  *
- * N1. A session hears the notifications of committed transactions and no others, each once, in the order of the commits: whoever adds some holds the lock
- *     of the queue's head until its transaction has ended.
- * N2. It hears everything that was committed after its LISTEN, also if the node that sent it has died. What a node has missed is said in a warning.
+ * N1. A session receives only the notifications of committed transactions, each once, in commit order: a transaction
+ *     that appends holds the lock on the queue's head until it ends.
+ * N2. A session receives everything committed after its LISTEN, even if the sending node has died. A node that has
+ *     missed notifications reports this in a warning.
  *
  *     head      { first: 4, last: 6, … }
  *     4, 5, 6   { channel, payload, session }       a node that has read up to 4 delivers 5 and 6
@@ -25,7 +26,7 @@ import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { SqlListener } from "../contract/sql-session.ts";
 
-/** What the queue knows of a session. */
+/** The queue's view of a session. */
 export interface ListeningSession {
   readonly database: { readonly oid: Oid };
   readonly processId: number;
@@ -38,32 +39,32 @@ interface Queued extends Notification {
 }
 
 interface Head {
-  /** The number of the oldest row that is still there. */
+  /** The number of the oldest retained row. */
   readonly first: number;
-  /** That of the newest one; 0: there was none yet. */
+  /** The number of the newest row, or 0 if none was ever written. */
   readonly last: number;
-  /** Rows up to this one are removed when `KEPT_MS` have passed since then. */
+  /** Rows up to this number are removed `KEPT_MS` after `oldSinceMs`. */
   readonly old: number;
   readonly oldSinceMs: number;
 }
 
-/** What one node follows. */
+/** This node's read position in one database's queue. */
 interface Tail {
   readonly database: Oid;
   /** The last row that was delivered here. */
   position: number;
-  /** Reads come one after the other. */
+  /** Serializes the reads. */
   reading: Promise<unknown>;
 }
 
-/** A node that cannot read for so long may miss notifications. */
+/** The retention period. A node that cannot read for this long may miss notifications. */
 const KEPT_MS = 10 * 60_000;
-/** Old rows that one transaction removes. */
+/** The maximum number of old rows that one transaction removes. */
 const REMOVED_AT_ONCE = 1_000;
 const RETRY_MS = 200;
 const NOTHING_YET: Head = { first: 1, last: 0, old: 0, oldSinceMs: 0 };
 
-/** Where the catalog would have the database with this number: one below that of dropped storages. */
+/** A reserved database OID in the catalog's key space, one below that of dropped storages. */
 const QUEUES = 0xff_ff_ff_fe;
 
 /** Number 0 is the head. */
@@ -100,7 +101,7 @@ export class Notifications {
     this.#sessions = options.sessions;
   }
 
-  /** N1. The last thing that a transaction does before its commit: others who notify wait for it from now on. */
+  /** N1. The last step of a transaction before its commit. From here on, other notifying transactions wait for it. */
   async write(
     { database, processId }: ListeningSession,
     transaction: SqlTransaction,
@@ -124,7 +125,7 @@ export class Notifications {
     await statement.finish();
   }
 
-  /** N2. Before the commit of a LISTEN. */
+  /** N2. Called before a LISTEN commits. */
   async listen(session: ListeningSession): Promise<void> {
     const { oid } = session.database;
     const { head } = await this.#head(oid);
@@ -135,14 +136,16 @@ export class Notifications {
     void this.#follow(tail);
   }
 
-  /** After a commit with notifications: sessions of this node need not wait for the news of their own cluster. */
+  /**
+   * Called after a commit with notifications, so that this node's sessions receive them without waiting for the watch.
+   */
   async deliver({ database }: ListeningSession): Promise<void> {
     const tail = this.#tails.get(database.oid);
     if (tail === undefined) return;
-    await this.#read(tail).catch(() => undefined); // `#follow` reads again
+    await this.#read(tail).catch(() => undefined); // `#follow` retries the read
   }
 
-  /** The session has no channels any more, or none yet: its LISTEN has failed. */
+  /** Called when the session has no channels left, or its first LISTEN has failed. */
   forget(session: ListeningSession): void {
     this.#before.delete(session);
   }
@@ -164,7 +167,7 @@ export class Notifications {
     return [...this.#sessions()].filter((session) => session.database.oid === database && this.#before.has(session));
   }
 
-  /** The timestamp up to which the queue was read. */
+  /** Returns the timestamp up to which the queue was read. */
   #read(tail: Tail): Promise<Timestamp | undefined> {
     const reading = tail.reading.then(
       () => this.#readNow(tail),
@@ -208,7 +211,7 @@ export class Notifications {
     }
   }
 
-  /** As long as somebody listens. */
+  /** Follows the queue while any session listens. */
   async #follow(tail: Tail): Promise<void> {
     const { signal } = this.#abort;
     const watcher = this.#random.below(2 ** 47);

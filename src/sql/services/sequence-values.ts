@@ -1,12 +1,13 @@
 /**
- * Values of sequences. A node takes some at once, so most calls of nextval cost nothing; nobody else gets these, and those that a stopped node had left
- * are skipped. No rollback gives a value back.
- * Source  PostgreSQL's documentation, section 9.17 (sequence functions) and CREATE SEQUENCE (cache, cycles); SEQ_LOG_VALS in sequence.c, which skips up
- *         to 32 values after a crash.
+ * Sequence values. Each node reserves values in blocks, so most nextval calls are local. No other node gets reserved
+ * values, and those left unused when a node stops are skipped. A rollback never returns a value.
+ * Source  PostgreSQL's documentation, section 9.17 (sequence functions) and CREATE SEQUENCE (cache, cycles);
+ *         SEQ_LOG_VALS in sequence.c, which skips up to 32 values after a crash.
  *
- * V1. Two calls never return the same value, unless the sequence is cycled or somebody sets it back.
- * V2. A sequence that a statement of DDL has made counts in memory until that statement ends. Nobody else knows it, so a new serial column costs no commit
- *     for its values, has no gap after them, and leaves nothing if the statement fails.
+ * V1. Two calls never return the same value, unless the sequence cycles or is set back.
+ * V2. A sequence created by a DDL statement counts in memory until that statement ends. No other transaction can see
+ *     it, so a new serial column needs no commit for its values, has no gap after them, and leaves nothing behind if
+ *     the statement fails.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
@@ -16,15 +17,15 @@ import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementWrites } from "../storage/statement-reads.ts";
 
-/** As many as PostgreSQL skips after a crash at most. */
+/** The block size: the most values that PostgreSQL skips after a crash. */
 const TAKEN_AT_ONCE = 32n;
-/** nextval does not fail because others use the sequence too, or because a leader has changed. */
+/** Retries keep nextval from failing on contention or on a leader change. */
 const ATTEMPTS_MAX = 10;
 
-/** What is stored: the last value that somebody may have got. */
+/** The stored state: the last value that may have been handed out. */
 interface StoredValue {
   readonly last: string;
-  /** False: `last` itself comes next. */
+  /** If false, `last` itself is the next value. */
   readonly isCalled: boolean;
 }
 
@@ -66,11 +67,11 @@ function checkBounds(sequence: Sequence, value: bigint): void {
 
 export type Sequences = Pick<SequenceValues, "next" | "set" | "state">;
 
-/** V2. The sequences as one statement of DDL sees them. */
+/** V2. The sequences as one DDL statement sees them. */
 export class NewSequences implements Sequences {
   readonly #shared: SequenceValues;
   readonly #isNew: (storage: number) => boolean;
-  /** By storage. */
+  /** Keyed by storage id. */
   readonly #used = new Map<number, { readonly sequence: Sequence; readonly stored: StoredValue }>();
 
   constructor(shared: SequenceValues, isNew: (storage: number) => boolean) {
@@ -97,12 +98,15 @@ export class NewSequences implements Sequences {
     return { last: BigInt(last), isCalled };
   }
 
-  /** At the end of a statement that is alone in its transaction: its commit stores them. */
+  /** Called at the end of a statement that is alone in its transaction, whose commit then stores the values. */
   writeWith(statement: StatementWrites): void {
     for (const { sequence, stored } of this.#used.values()) statement.update(keyOf(sequence), written(stored));
   }
 
-  /** At the end of any other. Later statements take values in transactions of their own, which would not see its writes. */
+  /**
+   * Called at the end of any other statement. Later statements reserve values in separate transactions, which would not
+   * see this transaction's writes.
+   */
   async commit(): Promise<void> {
     for (const { sequence, stored } of this.#used.values())
       await this.#shared.set(sequence, BigInt(stored.last), stored.isCalled);
@@ -115,7 +119,7 @@ export class NewSequences implements Sequences {
 
 export class SequenceValues {
   readonly #service: TransactionService;
-  /** By storage number, which RESTART changes. */
+  /** Keyed by storage id, which RESTART changes. */
   readonly #taken = new Map<number, Taken>();
   readonly #taking = new Map<number, Promise<void>>();
 
@@ -123,7 +127,7 @@ export class SequenceValues {
     this.#service = service;
   }
 
-  /** At once if there are some left. 2200H at the end of a sequence that is not cycled. */
+  /** Synchronous while reserved values remain. Fails with 2200H at the end of a sequence that does not cycle. */
   next(sequence: Sequence): bigint | Promise<bigint> {
     const taken = this.#taken.get(sequence.storage);
     if (taken === undefined || taken.left === 0n) return this.#afterTaking(sequence);
@@ -141,7 +145,7 @@ export class SequenceValues {
       this.#taking.set(storage, taking);
     }
     await taking;
-    return await this.next(sequence); // others may have used them up
+    return await this.next(sequence); // other callers may have used up the block
   }
 
   async #take(sequence: Sequence): Promise<void> {
@@ -156,15 +160,15 @@ export class SequenceValues {
       taken = { next: first, left: count };
       return { last: String(first + increment * (count - 1n)), isCalled: true };
     });
-    // V1: only now, because the commit could have failed.
+    // V1: use the block only after the commit, which could have failed.
     if (taken !== undefined) this.#taken.set(sequence.storage, taken);
   }
 
-  /** setval. Values that other nodes have taken before may still come. */
+  /** setval. Other nodes may still return values that they reserved earlier. */
   async set(sequence: Sequence, value: bigint, isCalled: boolean): Promise<void> {
     checkBounds(sequence, value);
     const { storage } = sequence;
-    // Values that were taken before this commit must not be handed out after it, however late their own commit is reported.
+    // Values reserved before this commit must not be handed out after it, however late their own commit is reported.
     while (this.#taking.has(storage)) await this.#taking.get(storage)?.catch(() => undefined);
     const setting = this.#change(sequence, () => ({ last: String(value), isCalled })).finally(() => {
       this.#taken.delete(storage);
@@ -177,13 +181,16 @@ export class SequenceValues {
     await setting;
   }
 
-  /** `select last_value, is_called from s`. No node has given out a later value, so a dump may go on from there. */
+  /**
+   * `select last_value, is_called from s`. No node has handed out a later value, so a restored dump can continue from
+   * it.
+   */
   async state(sequence: Sequence): Promise<{ readonly last: bigint; readonly isCalled: boolean }> {
     const transaction = new SqlTransaction(this.#service, { level: "read-committed", lockTimeoutMs: 0 });
     const [bytes] = await transaction.statement().get([keyOf(sequence)]);
     transaction.rollBack();
     const { last, isCalled } = read(bytes, sequence);
-    // If this node has taken the last values, it knows how many of them are used.
+    // If this node reserved the last block, it knows how many of its values are used.
     const taken = this.#taken.get(sequence.storage);
     const increment = BigInt(sequence.increment);
     const isOurs = isCalled && taken !== undefined && taken.next + (taken.left - 1n) * increment === BigInt(last);
@@ -195,7 +202,7 @@ export class SequenceValues {
       try {
         return await this.#changeOnce(sequence, change);
       } catch (error) {
-        // Also if it may have been committed: nobody has got the values, so they are skipped.
+        // Retry even if the commit may have succeeded: the values were not handed out, so they are just skipped.
         const isPassing = error instanceof SqlError && (error.sqlState === "40001" || error.sqlState === "40003");
         if (!isPassing || attempt >= ATTEMPTS_MAX) throw error;
       }

@@ -1,9 +1,11 @@
 /**
- * Prepared queries that read rows by their keys and find them on this node. They are answered in one synchronous step, without a transaction, a portal or a
- * promise: most statements of most applications are of this kind, and what surrounds a statement costs several times as much as the read.
- * Leaves  everything else to `statement-runner.ts`, which begins from the start.
+ * The fast path for prepared queries that read rows by key from this node. They run in one synchronous step, without a
+ * transaction, portal or promise. Most statements of most applications are such point reads, and the regular
+ * per-statement overhead is several times the cost of the read.
+ * Leaves  everything else to `statement-runner.ts`, which starts over.
  *
- * E1. The rows and the version of the catalog come from one snapshot. If the plan is not for this version, nobody sees its rows.
+ * E1. The rows and the catalog version come from one snapshot. If the plan is for another version, its rows are
+ *     discarded.
  */
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
@@ -14,10 +16,10 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CatalogHeaderRow } from "../execution/checked-statement.ts";
 
-/** Thrown again and again, so it has no trace of its own. */
+/** Preallocated, to avoid capturing a stack trace on each throw. */
 const notHere = new Error("The rows have to be asked for");
 
-/** A run checks when it has worked for a whole turn, and here it could not pause. */
+/** Called when a run has used up its time slice. The fast path cannot yield, so it bails out. */
 function leave(): never {
   throw notHere;
 }
@@ -32,7 +34,10 @@ export class DirectReads implements StatementReads {
     this.#header = header;
   }
 
-  /** undefined: not in this way. Fails as the query does, for example with a division by zero; the usual way fails too then, and reports it. */
+  /**
+   * Returns undefined if the fast path does not apply. Throws the query's own errors, such as division by zero; the
+   * regular path then fails too and reports the error.
+   */
   rows(
     plan: QueryPlan,
     catalog: CatalogVersion,

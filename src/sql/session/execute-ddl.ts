@@ -84,7 +84,7 @@ async function attemptDdl<T>(
   const execution: SessionExecution = {
     ...setup.execution(block, change.catalog, [], plain),
     sequences,
-    /** A new column takes its values from a sequence that this statement has made. */
+    /** A new column may take its values from a sequence that this statement created. */
     get catalog() {
       return change.catalog;
     },

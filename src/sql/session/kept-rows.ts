@@ -1,11 +1,11 @@
-/** Results that are kept whole, within a limit of memory. */
+/** Results that are fully buffered, within a memory limit. */
 import type { Budget } from "../budget/budget.ts";
 import type { Execution, QueryRows } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 
-/** Rows of a statement that writes: the client gets them after its end. Fails with 53200. */
+/** Buffers the rows of a writing statement, which the client receives after it ends. Fails with 53200. */
 export class KeptRows {
   readonly rows: SqlRow[] = [];
   readonly #bytesMax: number;

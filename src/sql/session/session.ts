@@ -1,9 +1,9 @@
 /**
- * One session: the calls of its client, one after the other.
+ * One session. It executes its client's calls sequentially.
  * Owns    the transaction block, prepared statements, portals, settings.
- * Leaves  running a statement to `statement-runner.ts`, everything that is no query to `utility.ts`.
- * Source  section 55.2 of PostgreSQL's documentation (message flow); exec_simple_query(), exec_bind_message() and their like in
- *         src/backend/tcop/postgres.c, for the order of checks and the messages.
+ * Leaves  running a statement to `statement-runner.ts`, and utility statements to `utility.ts`.
+ * Source  section 55.2 of PostgreSQL's documentation (message flow); exec_simple_query(), exec_bind_message() and
+ *         related functions in src/backend/tcop/postgres.c, for the order of checks and the messages.
  */
 import { isCoreError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
@@ -41,16 +41,19 @@ import { internalError } from "../execution/tell.ts";
 import { endsFailure, type TransactionBlock } from "../state/transaction-block.ts";
 import { columnsOf, describe, runUtility } from "../utility/utility.ts";
 
-/** Statements of one text between two turns for the rest of the node. Reads, and changes that are rolled back, may wait for nothing. */
+/**
+ * A simple query yields to the event loop after this many statements. Reads and rolled-back changes may never wait
+ * otherwise.
+ */
 const PAUSE_STATEMENTS = 32;
 
 /** The unnamed portal is charged only if its parameters are larger. Each of them counts as at least 64 bytes. */
 const FREE_PARAMETER_BYTES = 64 * 1024;
 
-/** Characters that are parsed in a few milliseconds. */
+/** The number of characters that can be parsed in a few milliseconds. */
 const LARGE_TEXT = 16 * 1024;
 
-/** Of work that is guarded: its timeout, and the steps of planning before it. */
+/** The state of a guarded call: its timeout, and the planning step count at its start. */
 interface Watch {
   readonly timer: Timer | undefined;
   readonly steps: number;
@@ -72,30 +75,32 @@ export class Session implements SqlSession, SessionContext {
   readonly runner: StatementRunner;
   readonly advisoryLocks: AdvisoryLocks;
   readonly budget: Budget;
-  /** LISTEN. */
+  /** The channels subscribed with LISTEN. */
   readonly channels: Set<string> = new Set();
   readonly cursors: Map<string, Cursor> = new Map();
-  /** currval, by sequence; and which one lastval means. */
+  /** The currval of each sequence, and the sequence that lastval refers to. */
   readonly sequenceValues: Map<number, bigint> = new Map();
   lastSequence = 0;
   readonly prepared: Map<string, Prepared>;
   readonly portals: Map<string, Portal> = new Map();
   readonly #closed: () => void;
   readonly #memory: SessionMemory;
-  /** Outside of a transaction; inside, the block has them. */
+  /** The settings outside a transaction. Inside one, the block holds them. */
   #settings: SessionSettings;
   #reported = new Map<string, string>();
-  /** Settings never change: SET makes new ones. */
+  /** Settings objects are immutable: SET creates a new one. */
   #reportedSettings: SessionSettings | undefined;
   #block: TransactionBlock | undefined;
-  /** Of an advisory lock that the running call waits for. */
+  /** The transaction of an advisory lock that the running call waits for. */
   #otherTransaction: SqlTransaction | undefined;
-  /** Ends the wait for another process: the parser of large texts, or the schema mirror. */
+  /** Aborts the wait for another process: the parser of large statements, or the schema mirror. */
   #waiting: AbortController | undefined;
   #timeout: { readonly of: SessionSettings; readonly ms: number } | undefined;
   #isCancelled = false;
   #isTimedOut = false;
-  /** From the start of a call until the client has its whole result: that long it can be cancelled. */
+  /**
+   * True from the start of a call until the client has the whole result. The call can be cancelled during this time.
+   */
   #isRunning = false;
   /** A simple query runs until its last statement is done. */
   #isInQuery = false;
@@ -103,7 +108,7 @@ export class Session implements SqlSession, SessionContext {
   #isInScript = false;
   #idleTimer: Timer | undefined;
   #isClosed = false;
-  /** Why it was closed, if its client did not want that. */
+  /** The reason for closing, if the client did not request it. */
   #terminated: SqlError | undefined;
 
   constructor(parts: SharedParts, database: SqlDatabase, options: SqlSessionOptions, identity: SessionIdentity) {
@@ -157,7 +162,7 @@ export class Session implements SqlSession, SessionContext {
     return this.#isInScript || this.#block?.isExplicit === true;
   }
 
-  /** Tells the client about settings that have another value now. */
+  /** Reports changed settings to the client. */
   report(): void {
     if (this.#reportedSettings === this.settings) return;
     this.#reportedSettings = this.settings;
@@ -171,9 +176,10 @@ export class Session implements SqlSession, SessionContext {
 
   // Transactions
 
-  /** The open transaction, or a new one around the next statements. */
+  /** Returns the open transaction, or starts one for the next statements. */
   begin(isExplicit = false): TransactionBlock {
-    this.#checkOpen(); // after the client has left, the rest of its query must not begin a transaction without the first part
+    // After a disconnect, the rest of a query must not start a new transaction without the first part.
+    this.#checkOpen();
     const open = this.#block;
     if (open !== undefined) {
       if (isExplicit) open.isExplicit = true;
@@ -191,7 +197,7 @@ export class Session implements SqlSession, SessionContext {
     this.#block = this.runner.setup.newBlock(before.state.settings, before.isExplicit, level);
     this.#block.isReadOnly = before.isReadOnly;
     this.#block.isDeferrable = before.isDeferrable;
-    this.#block.state = before.state; // NOTIFY is no query
+    this.#block.state = before.state; // NOTIFY does not count as a query
   }
 
   alsoCancel(transaction: SqlTransaction): void {
@@ -199,7 +205,7 @@ export class Session implements SqlSession, SessionContext {
     this.#otherTransaction = transaction;
   }
 
-  /** Ends the transaction. Fails with what the commit failed with; the transaction is over then too. */
+  /** Ends the transaction. Rethrows a commit error; the transaction has ended in that case too. */
   async commit(): Promise<"committed" | "rolled-back"> {
     const block = this.#block;
     if (block === undefined) {
@@ -231,8 +237,8 @@ export class Session implements SqlSession, SessionContext {
     const block = this.#block;
     if (block === undefined) return this.#closeUnheld();
     block.transaction.rollBack();
-    this.closePortals(block.portals); // also those WITH HOLD
-    this.#end(this.#settings); // settings go back with it
+    this.closePortals(block.portals); // including cursors WITH HOLD
+    this.#end(this.#settings); // settings roll back too
   }
 
   #end(settings: SessionSettings): void {
@@ -243,7 +249,9 @@ export class Session implements SqlSession, SessionContext {
     this.report();
   }
 
-  /** Also outside of a transaction: Bind does not begin one here, but its portal ends where PostgreSQL's would. */
+  /**
+   * Also called outside a transaction: Bind does not start one here, but its portal must close when PostgreSQL's would.
+   */
   #closeUnheld(): void {
     for (const portal of this.portals.values()) if (!portal.isHeld) this.#forget(portal);
   }
@@ -255,12 +263,12 @@ export class Session implements SqlSession, SessionContext {
   #forget(portal: Portal): void {
     this.portals.delete(portal.name);
     this.cursors.delete(portal.name);
-    portal.close().catch(() => undefined); // nobody wants its rows any more
+    portal.close().catch(() => undefined); // its rows are no longer needed
   }
 
   // Calls
 
-  /** No statement runs, and no timer of an idle session has to be told: then a direct answer leaves the session as it is. */
+  /** Applies only if no statement is running and no idle timer needs a reset, so the session state does not change. */
   answerNow(name: string, parametersOf: ParameterReader): DirectAnswer | undefined {
     if (this.#block !== undefined || this.#isClosed || this.#idleTimer !== undefined) return undefined;
     const prepared = this.prepared.get(name);
@@ -303,7 +311,7 @@ export class Session implements SqlSession, SessionContext {
             (this.#block.hasChanged || this.#block.transaction.hasWritten || run.type === "copy-in");
           yield mayFail ? await endingWith(result, () => this.guarded(() => this.#endImplicit())) : result;
         } finally {
-          await portal.close().catch(() => undefined); // the client may have left in the middle of the rows
+          await portal.close().catch(() => undefined); // the client may have disconnected mid-result
         }
         if (isLast) await this.guarded(() => this.#endImplicit());
       }
@@ -312,12 +320,12 @@ export class Session implements SqlSession, SessionContext {
       this.#isInQuery = false;
       this.#isInScript = false;
       if (this.#block === undefined) this.#closeUnheld();
-      else if (!this.#block.isExplicit) this.rollBack(); // the caller left, or something failed
+      else if (!this.#block.isExplicit) this.rollBack(); // the caller stopped early, or a statement failed
       this.#ended();
     }
   }
 
-  /** Elsewhere if it would take long: then the node's own thread goes on sending heartbeats. */
+  /** Parses large texts off the main thread, so that the node keeps sending heartbeats. */
   async #parse(text: string): Promise<ParsedText> {
     const { parser } = this.parts;
     if (parser === undefined || text.length < LARGE_TEXT) return parsedText(parseStatements(text));
@@ -376,7 +384,7 @@ export class Session implements SqlSession, SessionContext {
     formats?: readonly number[],
   ): Promise<void> | undefined {
     const before = this.portals.get(portal);
-    // Reading the parameters has counted the long ones.
+    // Decoding the parameters has already counted the long ones.
     const isCharged = portal !== "" || this.budget.stepBytes + 64 * parameters.length > FREE_PARAMETER_BYTES;
     this.#callNow(() => {
       const prepared = this.preparedStatement(statement);
@@ -420,7 +428,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   async execute(name: string, rowsMax: number, endsHere = false): Promise<SqlResult> {
-    // As `#call`, but in one function: each `async` around a small statement costs as much as a part of its work.
+    // An inlined `#call`: each extra `async` layer is a measurable part of the cost of a small statement.
     this.#start();
     const watch = this.#enter();
     let result: SqlResult;
@@ -491,7 +499,7 @@ export class Session implements SqlSession, SessionContext {
     if (this.#block !== undefined && !this.#block.isExplicit) await this.commit();
   }
 
-  /** 25P02 for everything that does not end a failed transaction. */
+  /** In a failed transaction, throws 25P02 for every statement that does not end it. */
   #refuseInFailed(statement: ParsedStatement | undefined): void {
     if (this.#block?.isFailed === true && statement !== undefined && !endsFailure(statement)) throw transactionFailed();
   }
@@ -524,12 +532,15 @@ export class Session implements SqlSession, SessionContext {
 
   #timeoutMs(): number {
     const { settings } = this;
-    // Each message of a client comes here, so the setting is looked up only when it may have changed.
+    // This runs for every client message, so the setting is looked up only when it may have changed.
     if (this.#timeout?.of !== settings) this.#timeout = { of: settings, ms: settings.number("statement_timeout") };
     return this.#timeout.ms;
   }
 
-  /** The client has the answer, and may never come back: its locks must not stay then, if it has said so. */
+  /**
+   * Called when the client has its response. Starts the idle timer, if configured, so that a client that never returns
+   * does not hold its locks.
+   */
   #ended(): void {
     this.#isRunning = false;
     if (this.#isClosed) return;
@@ -549,7 +560,7 @@ export class Session implements SqlSession, SessionContext {
     }
   }
 
-  /** For work that never waits. */
+  /** Runs a synchronous call. */
   #callNow<T>(work: () => T): T {
     this.#start();
     try {
@@ -585,7 +596,7 @@ export class Session implements SqlSession, SessionContext {
   #leave({ timer, steps }: Watch): Soon<void> {
     timer?.cancel();
     this.#isTimedOut = false;
-    // Short texts may be planned for long too, and the next one may be there already.
+    // Planning can be slow even for a short statement, and the next message may already be queued.
     return follow(this.advisoryLocks.settled(), () =>
       this.budget.isDue || stepsSpent() - steps > STEPS_MAX / 20 ? this.budget.pause() : undefined,
     );
@@ -595,12 +606,12 @@ export class Session implements SqlSession, SessionContext {
     this.#failed();
     if (isCoreError(error)) return storageError(error);
     if (!(error instanceof SqlError)) return limitErrorOf(error) ?? internalError(this, error);
-    // A transaction that had not begun yet ends with a cancel.
+    // A transaction that had not started yet ends with a cancellation.
     if (error.sqlState === "57014" || error.sqlState === "25P02") this.check();
     return error;
   }
 
-  /** The statement may wait for a lock, or be between two calls: then its next one fails (`check`). */
+  /** The statement may be waiting for a lock. If it is between two calls, its next call fails (`check`). */
   #timeOut(): void {
     this.#isTimedOut = true;
     this.#endWaiting();
@@ -633,7 +644,7 @@ export class Session implements SqlSession, SessionContext {
     }
   };
 
-  /** Throws 57014 if somebody wants that. Called between parts of long work. */
+  /** Throws 57014 after a cancel request or a timeout. Called periodically during long work. */
   check(): void {
     this.#checkOpen();
     if (this.#isCancelled) throw cancelled();
@@ -660,7 +671,7 @@ export class Session implements SqlSession, SessionContext {
     this.#isCancelled = true;
     this.#waiting?.abort();
     this.rollBack(); // first, because a portal may wait for a lock
-    this.#otherTransaction?.rollBack(); // else it would get its advisory lock later, and nobody would give that back
+    this.#otherTransaction?.rollBack(); // otherwise it would acquire its advisory lock later and never release it
     this.advisoryLocks.close();
     this.#closed();
     for (const portal of this.portals.values()) await portal.close().catch(() => undefined);

@@ -1,7 +1,7 @@
 /**
- * SQL on one node: its sessions, and what they share.
- * Owns    numbers of sessions, their cancel keys, plans, sequences, the catalogs in memory.
- * Leaves  one session to `session.ts`.
+ * The SQL server of one node: its sessions and their shared state.
+ * Owns    session ids, cancel keys, and the caches of plans, sequence values and catalogs.
+ * Leaves  each session to `session.ts`.
  */
 import { isCoreError } from "../../base/errors.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
@@ -85,7 +85,7 @@ export class LocalSqlServer implements SqlServer {
 
   async #whenReady(): Promise<void> {
     this.#ready ??= this.#start().catch((error: unknown) => {
-      this.#ready = undefined; // the next session tries again
+      this.#ready = undefined; // the next session retries
       throw error;
     });
     await this.#ready;
@@ -105,7 +105,7 @@ export class LocalSqlServer implements SqlServer {
     else if (!isNumberOf(processId, this.#parts.node)) this.#parts.cancelElsewhere?.(processId, key);
   }
 
-  /** Ends all sessions. */
+  /** Closes all sessions. */
   async close(): Promise<void> {
     for (const task of this.#tasks) task.stop();
     this.#longTransactions.close();

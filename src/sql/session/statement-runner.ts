@@ -1,10 +1,11 @@
 /**
  * Runs the statements of a session, each at one snapshot and with the catalog of that snapshot.
- * Owns    running a statement again: when the catalog is newer than the plan, and at READ COMMITTED when a row has changed under it.
- * Leaves  what a statement means to `query/`, `change/` and `ddl/`.
+ * Owns    statement retries: when the catalog is newer than the plan, and at READ COMMITTED when a row was changed
+ *         concurrently.
+ * Leaves  statement semantics to `query/`, `dml/` and `ddl/`.
  *
- * R1. A statement runs again only if nobody has seen anything of it, and nothing of it is left but locks. So after its first write only the whole
- *     transaction can run again, which this module does for a statement that is alone in it.
+ * R1. A statement is retried only if it has had no visible effect and has left nothing but locks. So after its first
+ *     write only the whole transaction can be retried, which this module does for a single-statement transaction.
  *
  * Two transactions at READ COMMITTED run `UPDATE t SET n = n + 1 WHERE id = 1`, and n is 5:
  *     T1 reads 5, locks the row, writes 6, commits
@@ -49,7 +50,7 @@ import { afterWrites, Attempts, isRetryable, readOnly, StatementSetup } from "..
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 
-/** A plan, and what it depends on: as long as all of it is the same, a statement is neither bound nor planned nor checked again. */
+/** A plan and its dependencies. While they are unchanged, the statement is not bound, planned or checked again. */
 interface KnownPlan {
   readonly planned: PlannedStatement;
   readonly catalog: CatalogVersion;
@@ -79,9 +80,9 @@ export class StatementRunner implements StatementServices {
     if (!isPlannable(statement.node)) return { parameterTypes: [], columns: undefined };
     const block = this.session.begin();
     const { plans, pause } = this.session.parts;
-    // Opening a large tree, looking through it, planning and running it each get a turn of their own.
+    // Yield to the event loop between decoding a large parse tree, scanning it, planning it and running it.
     const isLarge = !plans.mayKeep(statement.text);
-    // The client keeps the types that it is told, so they must not be older than a change that another node has committed.
+    // The client caches the described types, so they must reflect changes that other nodes have committed.
     const catalog = await (isGuess ? this.setup.catalog(block) : this.setup.current(block));
     if (isLarge) await pause?.();
     const asked = await this.#answers.question(statement, block, catalog);
@@ -94,13 +95,13 @@ export class StatementRunner implements StatementServices {
     return isGuess ? { parameterTypes, columns, isGuess } : { parameterTypes, columns };
   }
 
-  /** May also throw. */
+  /** May also throw synchronously. */
   run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
     const session = this.session;
     session.checkNotFailed(statement);
     const { node } = statement;
     if (!isPlannable(node) && !isDdl(node)) {
-      if (!options.mayCommit) session.begin(); // beside other statements even SET belongs to their transaction
+      if (!options.mayCommit) session.begin(); // among other statements, even SET is part of their transaction
       return session.utility(statement, options);
     }
     const isAlone = options.mayCommit && session.begin().isUntouched;
@@ -131,7 +132,7 @@ export class StatementRunner implements StatementServices {
       block.isUsed = true;
       try {
         const run = await this.#runOnce(statement, options, block, isAlone, definition);
-        // Before the client gets the rows of RETURNING, because it could not forget them if the commit failed.
+        // Commit before sending RETURNING rows, because they cannot be taken back if the commit fails.
         if (isAlone && (run.type !== "rows" || run.isComplete === true)) await session.commit();
         return run;
       } catch (error) {
@@ -144,7 +145,7 @@ export class StatementRunner implements StatementServices {
     }
   }
 
-  /** Changes rows in a transaction of its own, whatever the session does. It runs again after a conflict. */
+  /** Changes rows in a separate transaction, independent of the session's. Retries after a conflict. */
   async changeApart<T>(work: (execution: SessionExecution, context: PlanContext) => Promise<T>): Promise<T> {
     return await this.#apart(async (block) => {
       const catalog = await this.setup.current(block);
@@ -155,7 +156,7 @@ export class StatementRunner implements StatementServices {
     });
   }
 
-  /** The same for DDL. `statement` is what positions in errors refer to. */
+  /** Like `changeApart`, for DDL. Error positions refer to `statement`. */
   async defineApart<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
     return await this.#apart((block) => executeDdl(this, statement, block, work, true));
   }
@@ -201,7 +202,7 @@ export class StatementRunner implements StatementServices {
       if (isLarge) await pause?.();
       planned = await this.#plan(statement, options, block, catalog);
       if (isLarge) await pause?.();
-      // A simple query with $1. Planned without parameters, it fails and says where.
+      // A simple query with $1. Planning it without parameters raises the error with its position.
       if (shapeOf(planned).parameterTypes.length > parameters.length) {
         const context = { ...this.setup.context(block, catalog, []), hasParameters: false };
         planned = planStatement(statement, place, context, new PlanCache());
@@ -213,7 +214,8 @@ export class StatementRunner implements StatementServices {
     if (planned.type === "query") return await this.#query(planned.plan, execution, isAlone, options.rowsWanted);
     if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
     const { columns, verb, byKey } = planned.plan;
-    // A deposed leader would fail the commit. Without BEGIN no client expects that, so the statement has to be able to run again (R1).
+    // A deposed leader would fail the commit. Clients do not expect that without BEGIN, so the statement must remain
+    // retryable (R1).
     if (isAlone || block.isExplicit) execution.checked.willChange(byKey, columns !== undefined && !isAlone);
     const { rows, count } = await this.change(planned, execution);
     return columns === undefined
@@ -231,7 +233,7 @@ export class StatementRunner implements StatementServices {
     return known.path === this.setup.path(catalog) ? known.planned : undefined;
   }
 
-  /** As `SqlSession.answerNow`, outside of a transaction. */
+  /** Implements `SqlSession.answerNow`, outside a transaction. */
   answerNow({ statement, parameterTypes, description }: Prepared, read: ParameterReader): DirectAnswer | undefined {
     const { parts, database, settings } = this.session;
     const catalog = parts.store.newest(database.oid);
@@ -257,7 +259,7 @@ export class StatementRunner implements StatementServices {
     try {
       const cache = plans.mayKeep(statement.text) ? plans : this.#described.taking;
       let planned = planStatement(statement, place, this.setup.context(block, catalog, parameterTypes), cache);
-      // The values were read as the types that the client was told, also if a column has another one now.
+      // The values were decoded as the types described to the client, even if a column's type has changed since.
       const told = described?.parameterTypes.map(({ oid }) => oid);
       if (told !== undefined && shapeOf(planned).parameterTypes.some(({ oid }, i) => oid !== told[i])) {
         if (described?.isGuess === true) throw otherTypes();
@@ -273,7 +275,7 @@ export class StatementRunner implements StatementServices {
     }
   }
 
-  /** The first rows are read at once: by then the catalog is known to be right, and nothing runs again any more. */
+  /** Reads the first rows eagerly. After that the catalog is verified and the statement is no longer retried. */
   async #query(
     plan: Extract<PlannedStatement, { readonly type: "query" }>["plan"],
     execution: SessionExecution,
@@ -315,7 +317,8 @@ export class StatementRunner implements StatementServices {
       count = await plan.run(execution, (rows) => kept.add(rows));
     } catch (error) {
       if (error instanceof RowChanged) execution.statement.abandon();
-      // A row may break only what an older catalog wants, or come from a leader that has been replaced.
+      // The error may be spurious: the constraint may exist only in an outdated catalog, or the row may come from a
+      // deposed leader.
       if (error instanceof SqlError && !/^(40|5)/.test(error.sqlState)) await execution.checked.check();
       throw error;
     }
@@ -357,13 +360,13 @@ export class StatementRunner implements StatementServices {
     return new Binding(this.setup.context(block, await this.setup.current(block), []), text, binders);
   }
 
-  /** A query without parameters, inside of the statement that runs. */
+  /** Runs a query without parameters inside the current statement. */
   async select(sql: string): Promise<readonly SqlRow[]> {
     const block = this.session.begin();
     return await this.runInside(sql, [], [], block, await this.setup.catalog(block));
   }
 
-  /** A statement that belongs to another one. It sees what the other has written so far. */
+  /** Runs a nested statement. It sees the outer statement's writes so far. */
   async runInside(
     sql: string,
     parameters: readonly SqlValue[],
@@ -396,7 +399,7 @@ export class StatementRunner implements StatementServices {
   }
 }
 
-/** All rows of a query that may lock them. */
+/** Collects all rows of a query that may lock them. */
 async function lockedRows(rows: QueryRows, execution: SessionExecution): Promise<readonly SqlRow[]> {
   try {
     return await collected(rows, execution);

@@ -1,7 +1,8 @@
 /**
- * Cursors of SQL: DECLARE, FETCH, MOVE. Rows that were fetched are kept, so a cursor goes back as well. Without SCROLL only the last ones are kept, so
- * that a program can read a table of any size.
- * Source  PostgreSQL 15, PortalRunFetch() in src/backend/tcop/pquery.c: a position before the first row, on a row, or behind the last.
+ * SQL cursors: DECLARE, FETCH, MOVE. Fetched rows are retained, so a cursor can also move backward. Without SCROLL only
+ * the most recent rows are retained, so that an application can read a table of any size.
+ * Source  PostgreSQL 15, PortalRunFetch() in src/backend/tcop/pquery.c: the position is before the first row, on a row,
+ *         or after the last.
  */
 import type { Budget } from "../budget/budget.ts";
 import { bytesOf } from "../query/run/runtime.ts";
@@ -9,10 +10,10 @@ import { SqlError } from "../sql-error.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { Portal } from "./portal.ts";
 
-/** Of all rows that a cursor has returned. */
+/** Limits on the returned rows that a cursor retains. */
 const KEPT_ROWS_MAX = 1_000_000;
 const KEPT_BYTES_MAX = 256 * 1024 * 1024;
-/** How far a cursor without SCROLL goes back at least. */
+/** A cursor without SCROLL can move back at least this many rows. */
 const BACK_ROWS_MIN = 1_000;
 
 export type FetchDirection = "forward" | "backward" | "absolute" | "relative";
@@ -20,9 +21,9 @@ export type FetchDirection = "forward" | "backward" | "absolute" | "relative";
 export interface CursorOptions {
   /** NO SCROLL */
   readonly isForwardOnly: boolean;
-  /** SCROLL, or it goes back to its beginning for another reason. */
+  /** Set for SCROLL, or if the cursor must be able to rewind for another reason. */
   readonly keepsAll: boolean;
-  /** Is charged for the rows that it keeps. */
+  /** Charged for the retained rows. */
   readonly budget: Budget;
 }
 
@@ -31,7 +32,7 @@ export class Cursor {
   readonly columns: readonly ResultColumn[];
   readonly #options: CursorOptions;
   readonly #rows: SqlRow[] = [];
-  /** Rows before the first of `#rows`, which are gone. */
+  /** The number of discarded rows before the first of `#rows`. */
   #gone = 0;
   #bytes = 0;
   #ownBytes = 0;
@@ -52,7 +53,7 @@ export class Cursor {
     this.#ownBytes += bytes;
   }
 
-  /** `count` of Infinity: all. */
+  /** A `count` of Infinity means all rows. */
   async fetch(direction: FetchDirection, count: number): Promise<readonly SqlRow[]> {
     const isBack = direction === "backward" ? count > 0 : direction === "forward" && count < 0;
     if (this.#options.isForwardOnly && (isBack || (direction === "relative" && count < 0))) throw onlyForward();
@@ -74,7 +75,7 @@ export class Cursor {
     }
   }
 
-  /** Reads on until `count` rows are known, if there are so many. */
+  /** Reads until `count` rows are known or the result ends. */
   async #reach(count: number): Promise<void> {
     while (!this.#isComplete && this.#known < count) {
       const rows = await this.portal.take(count - this.#known);
@@ -102,14 +103,14 @@ export class Cursor {
 
   #forget(): void {
     const more = this.#at - 1 - BACK_ROWS_MIN - this.#gone;
-    if (this.#options.keepsAll || more < BACK_ROWS_MIN) return; // not for each row, because the others move
+    if (this.#options.keepsAll || more < BACK_ROWS_MIN) return; // discard in bulk, because the remaining rows shift
     const freed = this.#rows.splice(0, more).reduce((sum, row) => sum + bytesOf(row), 0);
     this.#bytes -= freed;
     this.#options.budget.release(freed);
     this.#gone += more;
   }
 
-  /** Rows from `from` to before `to`, counted from 0. */
+  /** Returns the rows in the zero-based range [`from`, `to`). */
   #between(from: number, to: number): readonly SqlRow[] {
     if (from < this.#gone && from < to) throw onlyForward();
     return this.#rows.slice(from - this.#gone, Math.max(0, to - this.#gone));

@@ -1,6 +1,6 @@
 /**
- * A statement with its parameters, and the rows that it still has. Also a cursor of SQL.
- * A run has its rows in batches of any size; clients ask for as many as they like.
+ * A portal: a statement with its parameters and its remaining rows. It also backs a SQL cursor.
+ * A run produces batches of any size, and the portal returns as many rows as the client requests.
  */
 import type { QueryRows } from "../query/query-plan.ts";
 import { follow, type Soon } from "../soon.ts";
@@ -24,23 +24,26 @@ export interface Prepared {
   readonly description: StatementDescription;
 }
 
-/** A statement at work, or done. */
+/** A running or completed statement. */
 export type StatementRun =
   | {
       readonly type: "rows";
       readonly columns: readonly ResultColumn[];
       readonly rows: QueryRows;
-      /** `SELECT`: the number of rows comes behind it. A whole tag if `isWholeTag`. */
+      /** A tag such as `SELECT`, to which the row count is appended unless `isWholeTag` is set. */
       readonly tag: string;
       readonly isWholeTag?: boolean;
-      /** The statement has ended, and its rows need no transaction any more. */
+      /** The statement has ended, and reading its rows no longer needs a transaction. */
       readonly isComplete?: boolean;
     }
   | { readonly type: "done"; readonly tag: string }
   | CopyInResult
   | (CopyOutResult & { close(): Promise<void> });
 
-/** What the session does around each call for rows: they come after its own call has returned, and may fail too. */
+/**
+ * The session's wrapper around each fetch of rows. Fetches happen after the session's own call has returned, and can
+ * fail too.
+ */
 export type RowGuard = (next: () => Soon<readonly SqlRow[] | undefined>) => Promise<readonly SqlRow[] | undefined>;
 
 /** The approximate memory of a portal, without its statement, parameters and rows. */
@@ -48,7 +51,7 @@ export const PORTAL_BYTES = 1_000;
 const TEXT_FORMATS: readonly number[] = [];
 
 let made = 0;
-/** How many portals this process has made: those of a later time have higher numbers. */
+/** The number of portals that this process has created. Later portals have higher numbers. */
 export const portalsMade = (): number => made;
 
 export class Portal {
@@ -65,7 +68,7 @@ export class Portal {
   /** Releases what was charged to the budget for it: its parameters, or the rows of its cursor. */
   onClose: (() => void) | undefined;
   #run: StatementRun | undefined;
-  /** Rows that came in a batch and were not asked for yet. */
+  /** Buffered rows of the last batch that the client has not requested yet. */
   #left: readonly SqlRow[] = [];
   #isAtEnd = false;
 
@@ -89,7 +92,7 @@ export class Portal {
     return this.#run !== undefined || this.isFailed;
   }
 
-  /** Its transaction may have ended with the statement, and has closed it. */
+  /** Reopens the portal if its transaction ended with the statement and closed it. */
   start(run: StatementRun): void {
     this.#run = run;
     this.#isAtEnd = false;
@@ -101,7 +104,7 @@ export class Portal {
     if (this.isFailed || this.#run?.type !== "rows") throw new SqlError("55000", `portal "${this.name}" cannot be run`);
   }
 
-  /** Nothing of it has to be closed. */
+  /** True if the portal holds nothing that needs closing. */
   get isDone(): boolean {
     if (this.onClose !== undefined) return false;
     return this.#run === undefined || this.#run.type === "done" || (this.#run.type === "rows" && this.#isAtEnd);
@@ -111,14 +114,14 @@ export class Portal {
     return this.#run?.type === "rows" ? this.#run.columns : this.prepared?.description.columns;
   }
 
-  /** At most `rowsMax` rows; 0: all that are left. They are asked for inside of `guard`. */
+  /** Returns at most `rowsMax` rows (0: all remaining). Each fetch runs inside `guard`. */
   result(rowsMax: number, guard: RowGuard): SqlResult {
     const run = this.#run;
     if (run === undefined) return { type: "empty" };
     return run.type === "rows" ? new PortalRows(this, run, { rowsMax, guard }) : run;
   }
 
-  /** Some of the next rows; undefined: there are none left. */
+  /** Returns the next rows, or undefined if none remain. */
   take(most: number): Soon<readonly SqlRow[] | undefined> {
     if (this.#left.length > 0) return this.#takeLeft(most);
     if (this.#isAtEnd || this.#run?.type !== "rows") return undefined;
@@ -181,7 +184,7 @@ class PortalRows implements RowsResult {
       this.end = { type: "suspended" };
       return undefined;
     }
-    this.#portal.isFailed = true; // until the rows are here
+    this.#portal.isFailed = true; // until the rows have arrived
     return follow(this.#portal.take(wanted), (rows) => this.#taken(rows));
   };
 
@@ -238,7 +241,7 @@ export async function endingWith(result: SqlResult, last: () => Promise<void>): 
   }
 }
 
-/** Rows that are there already. */
+/** Wraps rows that are already in memory. */
 export function givenRows(rows: readonly SqlRow[]): QueryRows {
   let left: readonly SqlRow[] | undefined = rows.length === 0 ? undefined : rows;
   return {

@@ -1,9 +1,10 @@
 /**
- * The settings of a session: SET, SHOW, RESET, and what follows from them.
- * Source  PostgreSQL 15, src/backend/utils/misc/guc.c, for names, defaults, units and messages; chapter 20 of its documentation.
+ * Session settings: SET, SHOW, RESET, and values derived from the settings.
+ * Source  PostgreSQL 15, src/backend/utils/misc/guc.c, for names, defaults, units and messages; chapter 20 of its
+ *         documentation.
  *
- * A settings object never changes, so a savepoint keeps it and a rollback brings it back. `SET LOCAL` stands above the others until the transaction
- * ends.
+ * A settings object is immutable, so a savepoint can keep it and a rollback can restore it. `SET LOCAL` overrides other
+ * values until the transaction ends.
  */
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
@@ -17,7 +18,7 @@ type Kind =
   | { readonly type: "boolean" }
   | { readonly type: "text" }
   | { readonly type: "choice"; readonly values: readonly string[] }
-  /** A number with a unit: `5s` for one in milliseconds. */
+  /** A number with a unit, such as `5s` for a setting in milliseconds. */
   | { readonly type: "integer"; readonly min: number; readonly max: number; readonly unit?: "ms" | "s" | "min" | "kB" }
   | { readonly type: "zone" | "date-style" | "path" };
 
@@ -25,9 +26,9 @@ interface Definition {
   readonly name: string;
   readonly kind: Kind;
   readonly value: string;
-  /** Clients are told each change. */
+  /** Each change is reported to the client. */
   readonly isReported?: boolean;
-  /** Only the server decides. */
+  /** Read-only for clients. */
   readonly isFixed?: boolean;
   readonly description: string;
 }
@@ -53,10 +54,10 @@ const messages = [
   "error",
 ];
 
-/** The version that clients see: its catalogs and its behaviour are the measure. */
+/** The version reported to clients. Its catalogs and behaviour are the reference. */
 export const serverVersion = "15.0";
 
-/** Those that Althing acts on, and those that clients set at every start although they mean nothing here. */
+/** The settings that Althing uses, and those that clients routinely set at startup but that have no effect here. */
 const definitions: readonly Definition[] = [
   {
     name: "application_name",
@@ -290,7 +291,7 @@ const definitions: readonly Definition[] = [
   ...hints(integer(1_024, INT_MAX, "kB"), "65536", "maintenance_work_mem"),
 ];
 
-/** Settings that change how fast PostgreSQL is, and no result. */
+/** Settings that affect PostgreSQL's performance but not its results. */
 function hints(kind: Kind, value: string, names: string): readonly Definition[] {
   return names.split(" ").map((name) => ({ name, kind, value, description: "Has no effect." }));
 }
@@ -319,7 +320,7 @@ export interface ShownSetting {
 interface SettingsState {
   readonly user: string;
   readonly zones: TimeZones;
-  /** Of the start of the session: RESET goes back to them. By name in lower case. */
+  /** The values at session start, which RESET restores. Keyed by lowercase name. */
   readonly initial: ReadonlyMap<string, string>;
   readonly session: ReadonlyMap<string, string>;
   readonly local: ReadonlyMap<string, string>;
@@ -328,18 +329,18 @@ interface SettingsState {
 const CUSTOM_NAME = /^[a-z_\u0080-\uffff][\w$\u0080-\uffff]*(\.[a-z_\u0080-\uffff][\w$\u0080-\uffff]*)+$/i;
 
 const nothing: ReadonlyMap<string, string> = new Map();
-/** Names may come from clients, in any spelling. */
+/** Bounds the lookup cache, because clients can send names in any spelling. */
 const KNOWN_MAX = 100;
 const SETTINGS_MAX = 1_000;
 const SETTINGS_LENGTH_MAX = 4 * 1024 * 1024;
 
 export class SessionSettings {
   readonly #state: SettingsState;
-  /** Made when somebody asks. */
+  /** Computed lazily. */
   #values: ValueSettings | undefined;
   #path: readonly string[] | undefined;
   #readsBeside: boolean | undefined;
-  /** What was asked for before, by the name as it was given: each statement asks for the same ones. */
+  /** Caches lookups by the name as given, because every statement reads the same settings. */
   readonly #known = new Map<string, string>();
   readonly #numbers = new Map<string, number>();
 
@@ -361,7 +362,7 @@ export class SessionSettings {
     return new SessionSettings({ ...settings.#state, initial: new Map([...initial, ...session]), session: nothing });
   }
 
-  /** 42704 for a name that does not exist. */
+  /** Fails with 42704 for an unknown name. */
   get(name: string): string {
     const known = this.#known.get(name);
     if (known !== undefined) return known;
@@ -393,7 +394,7 @@ export class SessionSettings {
   set(name: string, value: string, isLocal: boolean): SessionSettings {
     const key = keyOf(name);
     const definition = byName.get(key);
-    // Names with a dot belong to programs: `SET app.tenant = '7'`.
+    // Names with a dot are custom application settings: `SET app.tenant = '7'`.
     if (definition === undefined && !key.includes(".")) throw unknownSetting(name);
     if (definition === undefined && !CUSTOM_NAME.test(name)) {
       throw new SqlError("42602", `invalid configuration parameter name "${name}"`, {
@@ -409,7 +410,7 @@ export class SessionSettings {
     return this.#with(key, checked, isLocal);
   }
 
-  /** The approximate memory of the values that SET has given. */
+  /** The approximate memory of the values assigned with SET. */
   get bytes(): number {
     let bytes = 0;
     for (const values of [this.#state.session, this.#state.local])
@@ -431,7 +432,7 @@ export class SessionSettings {
     );
   }
 
-  /** As it was at the start of the session. */
+  /** Restores the value from session start. */
   reset(name: string, isLocal = false): SessionSettings {
     const key = keyOf(name);
     const value = this.#state.initial.get(key) ?? byName.get(key)?.value ?? (key.includes(".") ? "" : undefined);
@@ -445,7 +446,7 @@ export class SessionSettings {
     return new SessionSettings({ ...this.#state, session: nothing, local: nothing });
   }
 
-  /** After the end of a transaction. */
+  /** Drops the SET LOCAL values at the end of a transaction. */
   withoutLocal(): SessionSettings {
     return this.#state.local.size === 0 ? this : new SessionSettings({ ...this.#state, local: nothing });
   }
@@ -453,7 +454,7 @@ export class SessionSettings {
   #with(key: string, value: string, isLocal: boolean): SessionSettings {
     const { local, session } = this.#state;
     if (isLocal) return new SessionSettings({ ...this.#state, local: new Map([...local, [key, value]]) });
-    const below = new Map(local); // a plain SET after SET LOCAL counts at once
+    const below = new Map(local); // a plain SET after SET LOCAL takes effect immediately
     below.delete(key);
     return new SessionSettings({ ...this.#state, local: below, session: new Map([...session, [key, value]]) });
   }
@@ -498,7 +499,7 @@ export class SessionSettings {
     }
   }
 
-  /** What the text of values depends on. */
+  /** The settings that affect the text format of values. */
   get values(): ValueSettings {
     this.#values ??= this.#valueSettings();
     return this.#values;
@@ -506,7 +507,7 @@ export class SessionSettings {
 
   #valueSettings(): ValueSettings {
     const [style = "ISO", order = "MDY"] = this.get("DateStyle").split(", ");
-    // The casts are safe: `#check` lets nothing else in.
+    // The casts are safe: `#check` rejects all other values.
     return {
       timeZone: this.get("TimeZone"),
       dateStyle: style as ValueSettings["dateStyle"],
@@ -533,7 +534,7 @@ export class SessionSettings {
     return value;
   }
 
-  /** A statement without BEGIN has a snapshot of its own, and need not see it again. */
+  /** True if a statement without BEGIN has its own snapshot and never needs to read at it again. */
   get readsBeside(): boolean {
     return (this.#readsBeside ??= this.level("default_transaction_isolation") === "read-committed");
   }
@@ -572,7 +573,7 @@ function raise(error: Error): never {
   throw error;
 }
 
-/** Any beginning of a word that means only one of them. */
+/** Accepts any unambiguous prefix of a boolean word. */
 function booleanOf(value: string): boolean | undefined {
   const lower = value.toLowerCase();
   if (lower === "") return undefined;
@@ -626,7 +627,7 @@ const orders: ReadonlyMap<string, string> = new Map(
   }),
 );
 
-/** One of both parts may be missing, and stays as it is. */
+/** Either part (style or order) may be omitted, and then keeps its value. */
 function dateStyleOf(value: string, before: string): string | undefined {
   let [style, order] = before.split(", ");
   for (const word of value.split(",").map((part) => trimSpaces(part).toLowerCase())) {
@@ -640,7 +641,7 @@ function dateStyleOf(value: string, before: string): string | undefined {
   return `${style ?? "ISO"}, ${order ?? "MDY"}`;
 }
 
-/** Names of a list: `"$user", public`. */
+/** Parses a list of names: `"$user", public`. */
 export function schemasOf(path: string): readonly string[] {
   const names: string[] = [];
   for (const match of path.matchAll(/"((?:[^"]|"")*)"|[^ \t\n\r\f,"]+/g)) {

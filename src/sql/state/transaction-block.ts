@@ -1,10 +1,11 @@
 /**
- * The transaction of a session: what BEGIN opened, or the one around a statement without BEGIN.
- * Source  PostgreSQL's documentation: BEGIN, SAVEPOINT, SET TRANSACTION, section 55.2.2.1 (several statements in one query).
+ * The transaction of a session: either explicit (BEGIN) or implicit, around a statement without BEGIN.
+ * Source  PostgreSQL's documentation: BEGIN, SAVEPOINT, SET TRANSACTION, section 55.2.2.1 (several statements in one
+ *         query).
  *
- * X1. After an error nothing but its end, or going back to a savepoint, is accepted.
- * X2. Going back to a savepoint restores all that the session knew then: the catalog, settings, deferred checks, notifications. Cursors that were opened
- *     since are closed: they would read rows that never were.
+ * X1. After an error, only ending the transaction or rolling back to a savepoint is accepted.
+ * X2. Rolling back to a savepoint restores the session state of that time: the catalog, settings, deferred checks,
+ *     notifications. Cursors opened since then are closed, because they would read rolled-back rows.
  */
 import { assert } from "../../base/assert.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
@@ -18,22 +19,22 @@ import type { PendingNotifications } from "./pending-notifications.ts";
 import { portalsMade } from "./portal.ts";
 import type { SessionSettings } from "./settings.ts";
 
-/** What changes during a transaction, and comes back with a savepoint (X2). */
+/** The state that changes during a transaction and that ROLLBACK TO restores (X2). */
 export interface BlockState {
   readonly settings: SessionSettings;
   /** The catalog with the transaction's own changes; undefined: it has made none. */
   readonly draft: CatalogDraft | undefined;
   /** Sent after the commit, each channel and payload once. */
   readonly notifications: PendingNotifications;
-  /** LISTEN and UNLISTEN count from the commit on. undefined: there was none. */
+  /** LISTEN and UNLISTEN take effect at commit. undefined: the transaction ran neither. */
   readonly channels: ReadonlySet<string> | undefined;
   /** Keys and foreign keys that are checked at the commit. */
   readonly deferredChecks: readonly ConstraintCheck[];
-  /** Storages of tables whose shape cannot change until the transaction ends. */
+  /** Storage ids of the tables that are locked against schema changes until the transaction ends. */
   readonly lockedTables: ReadonlySet<number>;
-  /** SET CONSTRAINTS, by number of the constraint. */
+  /** The modes from SET CONSTRAINTS, keyed by constraint OID. */
   readonly constraintModes: ReadonlyMap<number, "deferred" | "immediate">;
-  /** How often it has taken a lock with `pg_advisory_xact_lock` and its like. */
+  /** The number of locks acquired with `pg_advisory_xact_lock` and related functions. */
   readonly advisoryPins?: number;
 }
 
@@ -42,9 +43,9 @@ interface NamedSavepoint {
   readonly number: number;
   readonly state: BlockState;
   readonly isReadOnly: boolean;
-  /** How many portals the process had made. */
+  /** The process's portal count at the savepoint. */
   readonly portals: number;
-  /** What was charged for it. */
+  /** The memory charged for the savepoint. */
   readonly bytes: number;
 }
 
@@ -73,15 +74,21 @@ export class TransactionBlock {
   isFailed = false;
   /** A statement has run, so the level is fixed. */
   isUsed = false;
-  /** What its statements have changed since the rest of the node has had a turn. */
+  /** The rows that its statements have changed since it last yielded to the event loop. */
   rowsSincePause = 0;
   state: BlockState;
   readonly #first: BlockState;
-  /** How many portals the process had made when it began. */
+  /** The process's portal count when the transaction began. */
   readonly portals: number = portalsMade();
-  /** Storages that it has made, and into which ordinary statements have written: their rows are not there yet, so a load could not meet them. */
+  /**
+   * Storages that this transaction created and that ordinary statements have written to. Those rows are not stored yet,
+   * so a bulk load would not detect conflicts with them.
+   */
   readonly written: Set<number> = new Set();
-  /** That of the transaction's snapshot, if there is a newer one. READ COMMITTED always has the newest. */
+  /**
+   * The catalog version of this transaction's snapshot, in case a newer one exists. READ COMMITTED always uses the
+   * newest.
+   */
   catalog: CatalogVersion | undefined;
   readonly #savepoints: NamedSavepoint[] = [];
 
@@ -103,7 +110,7 @@ export class TransactionBlock {
     this.#first = options.state;
   }
 
-  /** Settings, notifications, the catalog: whatever a rollback would take back beside rows. */
+  /** True if there is state other than rows that a rollback would undo: settings, notifications, the catalog. */
   get hasChanged(): boolean {
     return this.state !== this.#first;
   }
@@ -112,19 +119,25 @@ export class TransactionBlock {
     return this.#savepoints.length > 0;
   }
 
-  /** Nothing would be missing if another one took its place. */
+  /** True if the transaction could be replaced by a new one without losing anything. */
   get isUntouched(): boolean {
     return !this.isExplicit && !this.isUsed && !this.hasChanged;
   }
 
-  /** An error ends it at once if there is no savepoint to go back to, so that others need not wait for its locks. Returns what can be saved. */
+  /**
+   * Marks the transaction as failed. Without a savepoint it rolls back immediately, so that other transactions need not
+   * wait for its locks. Returns the state that can still be restored.
+   */
   fail(): BlockState {
     this.isFailed = true;
     if (this.#savepoints.length === 0) this.transaction.rollBack();
     return this.#savepoints.at(-1)?.state ?? this.#first;
   }
 
-  /** The transaction has made this storage, and no savepoint could take it back: rows may be written there at once. */
+  /**
+   * True if the transaction created this storage and no savepoint could undo writes to it, so rows may be written
+   * directly.
+   */
   isPrivate(storage: number): boolean {
     if (this.level !== "read-committed" || this.#savepoints.length > 0 || this.written.has(storage)) return false;
     return this.state.draft?.storages.has(storage) === true;
@@ -152,7 +165,7 @@ export class TransactionBlock {
     this.isReadOnly = savepoint.isReadOnly; // as in PostgreSQL, the mode ends with its subtransaction
   }
 
-  /** Portals that were made after so many have to be closed. */
+  /** Returns the portal count at the savepoint. The caller closes all portals opened later. */
   async rollBackTo(name: string): Promise<number> {
     const at = this.#placeOf(name);
     const savepoint = this.#savepoints[at];
@@ -165,7 +178,7 @@ export class TransactionBlock {
     return savepoint.portals;
   }
 
-  /** Of several with one name the newest counts. */
+  /** If several savepoints have this name, the newest wins. */
   #placeOf(name: string): number {
     const at = this.#savepoints.findLastIndex((savepoint) => savepoint.name === name);
     if (at < 0) throw new SqlError("3B001", `savepoint "${name}" does not exist`);

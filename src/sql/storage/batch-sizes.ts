@@ -1,21 +1,21 @@
 /** How many items SQL processes in one step. No result depends on these sizes, so tests reduce them, down to 1. */
 export interface BatchSizes {
-  /** Keys that one call locks or writes. Other work of the node runs between two calls. */
+  /** Keys that one call locks or writes. The node runs other work between calls. */
   readonly keys: number;
   /** The first page of a scan, and the largest one. */
   readonly firstPageRows: number;
   readonly pageRows: number;
-  /** Parents of foreign keys that are locked together. */
+  /** Parent rows of foreign keys that are locked in one batch. */
   readonly parents: number;
   /** Checks of deferrable keys that share a scan. */
   readonly keyChecks: number;
-  /** Stored rows that DDL processes between two pauses: about a millisecond of work. */
+  /** Stored rows that DDL processes between two yields: about a millisecond of work. */
   readonly storedRows: number;
   /** Entries in one commit of a bulk write. Each step of such a commit takes a few milliseconds. */
   readonly bulkEntries: number;
-  /** The same while writers commit behind these entries, often in the same tablet. */
+  /** Replaces `bulkEntries` while concurrent writers' commits queue behind these entries, often in the same tablet. */
   readonly onlineBulkEntries: number;
-  /** An INSERT of this many rows into a table of its own transaction becomes a bulk write. */
+  /** An INSERT of this many rows into a table created by the same transaction becomes a bulk write. */
   readonly loadRows: number;
   /** COPY into such a table checks its foreign keys when more checks than this have accumulated. */
   readonly loadChecks: number;

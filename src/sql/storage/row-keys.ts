@@ -1,11 +1,11 @@
 /**
- * Where SQL keeps things in the keyspace:
+ * The key layout of SQL:
  *
- *     60  00 00 00 00  …     the catalog, its sequences, and other things of a database (`catalog/`)
- *     60  00 00 00 2a  …     the entries of the index whose storage number is 42, in the order of its columns
+ *     60  00 00 00 00  …     the catalog, its sequences, and other per-database data (`catalog/`)
+ *     60  00 00 00 2a  …     the entries of the index with storage id 42, ordered by its columns
  *
- * The rows of a table are the entries of its primary key, or of a hidden row number. No other layer uses keys that begin with 60: the database for
- * programs ends at 58 (`database/database-key.ts`).
+ * The rows of a table are the entries of its primary key, or of a hidden row number. No other layer uses keys that
+ * begin with 60: the keys of the application database end at 58 (`database/database-key.ts`).
  */
 import { assert } from "../../base/assert.ts";
 import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
@@ -13,10 +13,10 @@ import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.
 const SQL = 0x60;
 export const PREFIX_BYTES = 5;
 
-/** The number of no index. */
+/** No index has this storage id. */
 export const CATALOG_STORAGE = 0;
 
-/** Five bytes. */
+/** Returns the five-byte key prefix of a storage. */
 export function storagePrefix(storage: number): Uint8Array {
   const prefix = new Uint8Array(PREFIX_BYTES);
   putPrefix(prefix, storage);
@@ -31,13 +31,16 @@ export function putPrefix(key: Uint8Array, storage: number): void {
 /** All entries of an index, and nothing else. */
 export const storageRange = (storage: number): KeyRange => prefixRange(storagePrefix(storage));
 
-/** All rows of a table. The prefix alone is the key that protects its shape (L5 of `catalog/catalog-change.ts`). */
+/**
+ * All rows of a table. The bare prefix is the key that is locked to protect its schema (L5 of
+ * `catalog/catalog-change.ts`).
+ */
 export function tableRange(storage: number): KeyRange {
   const prefix = storagePrefix(storage);
   return { from: successor(prefix), to: prefixRange(prefix).to };
 }
 
-/** The key of an entry: the prefix, and the encoded columns behind it. */
+/** The key of an entry: the prefix followed by the encoded columns. */
 export function entryKey(prefix: Uint8Array, columns: Uint8Array): Uint8Array {
   const key = new Uint8Array(prefix.length + columns.length);
   key.set(prefix);
@@ -49,8 +52,9 @@ export function entryKey(prefix: Uint8Array, columns: Uint8Array): Uint8Array {
 export const columnsOf = (key: Uint8Array): Uint8Array => key.subarray(PREFIX_BYTES);
 
 /**
- * No stored key has more than `bytesMax` bytes, and tablets refuse a range with a longer end. This one has the same stored keys, and ends that fit. With
- * 2 bytes, no stored key lies between `60 62 63` and `60 63`, so the second stands for the first, at either end.
+ * Returns a range with the same stored keys whose bounds have at most `bytesMax` bytes. No stored key is longer, and
+ * tablets reject longer bounds. With 2 bytes, no stored key lies between `60 62 63` and `60 63`, so the second replaces
+ * the first as either bound.
  */
 export function readableRange(range: KeyRange, bytesMax: number): KeyRange {
   const { from, to } = range;

@@ -1,9 +1,10 @@
 /**
- * While a large scan is in one tablet, the next ones run its program already (ADR 31).
+ * Scan prefetching: while a large scan is in one tablet, the next tablets already run its pushed-down program (ADR 31).
  *
- * A1. A page is given to the scan only if it begins exactly where the scan is. So it does not matter whether tablets are still where they were.
- * A2. Nobody depends on it. After a page that was not computed a tablet is left to the scan itself.
- * A3. A tablet is asked for more only while its pages that wait are small. Those of aggregates always are.
+ * A1. A page is given to the scan only if it begins exactly at the scan's position. So it does not matter whether
+ *     tablet boundaries have moved.
+ * A2. Prefetching is optional. After a page that was not computed, the scan reads that tablet itself.
+ * A3. More pages are requested from a tablet only while its buffered pages are small. Pages of aggregates always are.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { isCoreError } from "../../base/errors.ts";
@@ -11,15 +12,15 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { PlainTransaction, RowPage, TransactionService } from "../../txn/transaction-service.ts";
 
-/** Beside the one of the scan. */
+/** In addition to the tablet that the scan is in. */
 const TABLETS_MAX = 4;
 /** A3 */
 const WAITING_BYTES_MAX = 1024 * 1024;
 
-/** Never fails. undefined: the program did not run. */
+/** Never fails. Returns undefined if the program did not run. */
 type ComputePage = (range: KeyRange) => Promise<RowPage | undefined>;
 
-/** A transaction makes one call at a time. So others read for it, at its timestamp, one page each. */
+/** A transaction makes one call at a time, so separate transactions prefetch for it at its timestamp, one page each. */
 export class SideReaders {
   readonly #service: TransactionService;
   readonly #open = new Set<PlainTransaction>();
@@ -44,7 +45,7 @@ export class SideReaders {
     }
   }
 
-  /** Pages that are on their way are not computed. */
+  /** Aborts the requests in flight. Their pages count as not computed. */
   giveUp(): void {
     for (const reader of this.#open) reader.giveUp();
   }
@@ -52,13 +53,13 @@ export class SideReaders {
 
 /** The pages of one tablet. */
 class TabletPages {
-  /** Where the next page that is taken begins. undefined: there is no more. */
+  /** The start of the next page to be taken. undefined: there are no more. */
   from: Uint8Array | undefined;
   readonly #to: Uint8Array | undefined;
   readonly #compute: ComputePage;
   readonly #pages: RowPage[] = [];
   #bytes = 0;
-  /** What has not been asked for. */
+  /** The range that has not been requested yet. */
   #rest: KeyRange | undefined;
   #asked: Promise<void> | undefined;
 
@@ -84,7 +85,7 @@ class TabletPages {
     });
   }
 
-  /** `end`: of the whole scan. */
+  /** `end`: the end of the whole scan. */
   async take(end: Uint8Array | undefined): Promise<RowPage | undefined> {
     if (this.#pages.length === 0) await this.#asked;
     const page = this.#pages.shift();
@@ -107,12 +108,12 @@ const bytesOf = ({ rows }: RowPage): number =>
   rows.reduce((sum, [key, value]) => sum + 200 + key.length + value.length, 0);
 
 export class ScanAhead {
-  /** Those that are not asked yet, in the order of keys. */
+  /** The ranges that have not been requested yet, in key order. */
   readonly #later: KeyRange[];
   readonly #compute: ComputePage;
   #asked: TabletPages[] = [];
 
-  /** `starts`: where tablets begin, in any order. */
+  /** `starts`: the start keys of the tablets, in any order. */
   constructor({ from, to }: KeyRange, starts: readonly Uint8Array[], compute: ComputePage) {
     const inside = starts
       .filter((start) => compareBytes(start, from) > 0 && (to === undefined || compareBytes(start, to) < 0))
@@ -121,7 +122,10 @@ export class ScanAhead {
     this.#compute = compute;
   }
 
-  /** The first page of `rest`. undefined: the scan has to get it itself. Each call asks one more tablet, because a query with LIMIT may end soon. */
+  /**
+   * Returns the first page of `rest`, or undefined if the scan has to fetch it itself. Each call starts only one more
+   * tablet, because a query with LIMIT may end soon.
+   */
   async take(rest: KeyRange): Promise<RowPage | undefined> {
     const isPassed = (from: Uint8Array | undefined): boolean => from === undefined || compareBytes(from, rest.from) < 0;
     for (const tablet of this.#asked) if (isPassed(tablet.from)) tablet.stop();

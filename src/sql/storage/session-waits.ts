@@ -1,12 +1,15 @@
 /**
- * A session with advisory locks has several transactions, and while one of them waits for a lock, none of the others can end. `txn/deadlock.ts` knows only
- * transactions that wait for locks. So here the others do: the one that waits has locked a key of its own, and they ask for that.
+ * Deadlock detection across the transactions of one session. A session with advisory locks has several transactions,
+ * and while one of them waits for a lock, none of the others can end. `txn/deadlock.ts` sees only lock waits, so this
+ * dependency becomes one: the waiter locks a private key, and the others request that key.
  *
  *     A: pg_advisory_lock(7), held by H.           B: BEGIN; UPDATE row 1; pg_advisory_xact_lock(7). B waits for H.
- *     A: UPDATE row 1, in T. T waits for B.        A moment later H asks for the key of T: B → H → T → B is a cycle.
+ *     A: UPDATE row 1, in T. T waits for B.        Shortly after, H requests T's key: B → H → T → B is a cycle.
  *
- * V1. The others keep all that they have, also if one of them is chosen to end a deadlock. Then the call that really waits fails in its place.
- * V2. No wait stays hidden after a change of leaders. If another one gets the key, the waiter has lost it, and its call fails with 40001.
+ * V1. The other transactions keep all their locks, even if one is chosen as the deadlock victim. The call that is
+ *     really waiting fails instead.
+ * V2. No wait stays hidden after a leader change. If another transaction acquires the key, the waiter has lost it, and
+ *     its call fails with 40001.
  */
 import { isCoreError } from "../../base/errors.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -17,20 +20,20 @@ import type {
   TransactionStep,
 } from "../../txn/transaction-service.ts";
 
-/** Most waits are over by then. */
+/** Most waits end within this time. */
 const ALONE_MS = 200;
-/** The others ask in rounds, because they have calls of their own to make. */
+/** The other transactions wait in rounds, because they have their own calls to make. */
 const ROUND_MS = 1_000;
-/** Above all savepoints of clients. */
+/** Higher than any client savepoint. */
 const SAVEPOINT = Number.MAX_SAFE_INTEGER;
 
 export interface SessionWaits {
   readonly clock: Clock;
-  /** Whether the session has locks beside those of this transaction. */
+  /** Whether the session holds locks other than this transaction's. */
   hasOthers(waiter: PlainTransaction): boolean;
-  /** The transactions of the session that may have locks, perhaps with the one that asks. */
+  /** The session's transactions that may hold locks, possibly including the caller. */
   holders(): readonly PlainTransaction[];
-  /** One that nobody else has, and nobody writes. */
+  /** Returns a unique key that is never written. */
   newKey(): Uint8Array;
 }
 
@@ -39,7 +42,7 @@ export function lockWaitOf(step: TransactionStep): number {
   return "waitMs" in step ? (step.waitMs ?? 0) : 0;
 }
 
-/** Makes the `call` of `waiter`, which may wait for a lock. `key` is its own. */
+/** Runs `call`, which may wait for a lock, for `waiter`. `key` is the waiter's private key. */
 export async function callBeside(
   waiter: PlainTransaction,
   call: () => Promise<StepResult>,
@@ -53,7 +56,7 @@ export async function callBeside(
   );
   const asking = new Set<PlainTransaction>();
   const ask = async (other: PlainTransaction): Promise<void> => {
-    // All at once, so that no other call of that transaction comes between them.
+    // Queue all steps together, so that no other call of that transaction comes between them.
     const saved = other.run([], { type: "savepoint", number: SAVEPOINT });
     const answered = other.run([], { type: "lock", keys: [key], strength: "share", waitMs: ROUND_MS });
     const restored = Promise.allSettled([

@@ -1,6 +1,6 @@
 /**
- * One statement of a transaction of SQL: its snapshot, the order of its calls, and its writes, which wait for its end. K1 to K5 are stated in
- * `sql-transaction.ts`.
+ * One statement of a SQL transaction: its snapshot, the order of its calls, and its writes, which are buffered until it
+ * ends. K1 to K5 are stated in `sql-transaction.ts`.
  */
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -25,11 +25,14 @@ import { readableRange } from "./row-keys.ts";
 import type { ScanAhead } from "./scan-ahead.ts";
 import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
 
-/** A smaller page costs no less. */
+/** A smaller page is no cheaper. */
 const FEW_ROWS = 8;
-/** About what a buffered write and its lock occupy in addition to the key and the value. */
+/** The approximate memory of a buffered write and its lock, in addition to the key and the value. */
 const WRITE_BYTES = 500;
-/** Conflicts with other writers of the key. If the key exists, an insert must not wait for foreign keys that refer to it. */
+/**
+ * Conflicts with other writers of the key. If the key exists, an insert must not wait for foreign keys that refer to
+ * it.
+ */
 const INSERT_STRENGTH = "no-key-update";
 
 export type Answer = Exclude<StepResult, { readonly type: "failed" | "refused" }>;
@@ -45,7 +48,7 @@ interface StatementContext {
   /** Fails with 54000. */
   apply(writes: readonly PlainWrite[]): void;
   readonly locks: Required<Pick<PlainTransaction, "lockPosition" | "abandonLocks">>;
-  /** Of one transaction, so also of one statement. */
+  /** The size limit of a transaction, and therefore of a statement. */
   readonly sizeMax: Size;
   readonly keyBytesMax: number;
   readonly isLatest: boolean;
@@ -58,7 +61,7 @@ interface StatementContext {
   readonly batchSizes: BatchSizes;
 }
 
-/** `rows`: keys, so the entries of indexes count too. */
+/** `rows` counts keys, including index entries. */
 export interface Size {
   readonly bytes: number;
   readonly rows: number;
@@ -79,11 +82,11 @@ interface Change {
   readonly key: Uint8Array;
   /** The new value; undefined: there is none. */
   value: Uint8Array | undefined;
-  /** An entry that was there has to go, or is written over. */
+  /** An existing entry is removed or overwritten. */
   isReplaced: boolean;
-  /** Somebody who inserts the same key has to wait. */
+  /** A transaction that inserts the same key has to wait. */
   locks: boolean;
-  /** Nobody else has the key. */
+  /** No other transaction can have the key. */
   readonly isNew?: boolean;
   strength: "update" | "no-key-update";
 }
@@ -97,14 +100,14 @@ export interface Snapshot {
 
 export class SqlStatement implements StatementWrites {
   readonly #context: StatementContext;
-  /** A promise while the first call is on its way. */
+  /** A promise while the first call is in flight. */
   #snapshot: Snapshot | Promise<Snapshot> | undefined;
   readonly #changes = new Map<string, Change>();
-  /** What has been given to this statement: it fails before it fills the memory of the node. */
+  /** The bytes buffered by this statement. It fails before it exhausts the node's memory. */
   #bytes = 0;
   /** The part of `#bytes` that earlier calls of `finish` have charged. */
   #heldBytes = 0;
-  /** Of the transaction's locks, before this statement locked its first row. */
+  /** The transaction's lock position before this statement locked its first row. */
   #lockPosition: number | undefined;
 
   constructor(context: StatementContext) {
@@ -126,7 +129,10 @@ export class SqlStatement implements StatementWrites {
     return keys.some((key) => key.length > this.#context.keyBytesMax);
   }
 
-  /** A key that is too long to be stored has no value. Its beginning is read in its place, so that the statement has its snapshot as after any read. */
+  /**
+   * A key that is too long to be stored has no value. Its prefix is read instead, so that the statement gets its
+   * snapshot as with any read.
+   */
   #getWithLong(keys: readonly Uint8Array[]): Soon<StoredValues> {
     const { keyBytesMax } = this.#context;
     return follow(this.get(keys.map((key) => key.subarray(0, keyBytesMax))), (values) =>
@@ -167,16 +173,17 @@ export class SqlStatement implements StatementWrites {
           if (rows.length > 0) yield rows;
           return;
         }
-        // The next page is asked for while the caller works on this one, unless it will probably need no other.
+        // Prefetch the next page while the caller processes this one, unless this one is probably enough.
         const mayBeEnough = isFirst && options.firstRows !== undefined && rows.length > 0;
         if (mayBeEnough) yield rows;
         isFirst &&= rows.length === 0;
-        plainLeft -= rows.length + 1; // a page may have deleted rows only
+        plainLeft -= rows.length + 1; // a page may contain only deleted rows
         size = Math.min(size * 4, pageRows, left);
         if (plainLeft <= 0 && makeProgram !== undefined) [program, makeProgram] = [makeProgram(), undefined];
-        const next = readableRange(rest, keyBytesMax); // it begins one byte behind the last key
+        const next = readableRange(rest, keyBytesMax); // it begins one byte after the last key
         page = plainLeft <= 0 && program !== undefined ? computed(next, program) : this.#page(next, reverse, size);
-        if (page instanceof Promise) page.catch(() => undefined); // the next turn of the loop sees the failure, unless the caller has left
+        // The next iteration sees the failure, unless the caller has stopped
+        if (page instanceof Promise) page.catch(() => undefined);
         if (rows.length > 0 && !mayBeEnough) yield rows;
       }
     } finally {
@@ -210,7 +217,7 @@ export class SqlStatement implements StatementWrites {
     return this.#snapshot !== undefined;
   }
 
-  /** `shared`: one more key, which is locked `key-share` before the others. Its state comes last. */
+  /** `shared`: an extra key that is locked `key-share` before the others. Its state is returned last. */
   lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait, shared?: Uint8Array): Soon<LockStates> {
     if (keys.length === 0) return [];
     const snapshot = this.#snapshot;
@@ -225,7 +232,7 @@ export class SqlStatement implements StatementWrites {
     return result.then(statesOf, wait === "nowait" ? throwNotObtained : undefined);
   }
 
-  /** The statement has written nothing, and will run again as a new one (M10 of `txn/gateway/lock-sequence.ts`). */
+  /** The statement has written nothing, and will be retried as a new one (M10 of `txn/gateway/lock-sequence.ts`). */
   abandon(): void {
     if (this.#lockPosition !== undefined) this.#context.locks.abandonLocks(this.#lockPosition);
   }
@@ -241,14 +248,14 @@ export class SqlStatement implements StatementWrites {
     return [...states, ...last];
   }
 
-  /** `waitMs`: in place of `lock_timeout`. */
+  /** `waitMs` overrides `lock_timeout`. */
   async getLocked(
     keys: readonly Uint8Array[],
     lock: LockStrength,
     waitMs: number = this.#context.lockMs,
   ): Promise<StoredValues> {
     if (keys.length === 0) return [];
-    // Without `at`: at READ COMMITTED this reads what is newest once the lock is there.
+    // No `at`: at READ COMMITTED this reads the newest values once the lock is granted.
     const values: (Uint8Array | undefined)[] = [];
     for (const part of partsOf(keys, this.#context.batchSizes.keys)) {
       const { isLatest } = this.#context;
@@ -268,8 +275,8 @@ export class SqlStatement implements StatementWrites {
   }
 
   /**
-   * The newest values of rows that are locked in the same call, or without `lock` of rows that its transaction has written. The statement needs no
-   * snapshot for them; if it takes one later, they are the same there. undefined: not in this way.
+   * Reads the newest values of rows that the same call locks or, without `lock`, that the transaction has written. This
+   * needs no snapshot, and a later snapshot shows the same values. Returns undefined if a locked read is not possible.
    */
   lockedRead(
     keys: readonly Uint8Array[],
@@ -291,14 +298,14 @@ export class SqlStatement implements StatementWrites {
     return answer;
   }
 
-  /** K1: the first call brings the timestamp, and others wait for it. */
+  /** K1: the first call determines the timestamp, and concurrent calls wait for it. */
   #read(step: (snapshot: Partial<Snapshot>) => TransactionStep): Soon<Answer> {
     const known = this.#snapshot;
     if (known !== undefined) return follow(known, (snapshot) => this.#context.run(step(snapshot)));
     const result = this.#context.run(step(this.#context.isLatest ? { isLatest: true } : {}));
     if (result instanceof Promise) {
       this.#snapshot = result.then((answer) => this.#keepSnapshot(answer));
-      this.#snapshot.catch(() => undefined); // perhaps nobody waits
+      this.#snapshot.catch(() => undefined); // there may be no waiter
     } else this.#keepSnapshot(result);
     return result;
   }
@@ -338,7 +345,8 @@ export class SqlStatement implements StatementWrites {
 
   update(key: Uint8Array, value: Uint8Array, strength: "update" | "no-key-update" = "update", locks = false): boolean {
     const change = this.#changes.get(keyName(key));
-    if (change?.isReplaced === false) return false; // UPDATE t SET id = 2: the first row has come to the key of the second, which stays there
+    // UPDATE t SET id = 2: the first row has moved to the key of the second, which keeps its key
+    if (change?.isReplaced === false) return false;
     this.#count(key, value);
     this.#changes.set(keyName(key), { key, value, isReplaced: true, locks, strength });
     return true;
@@ -359,12 +367,12 @@ export class SqlStatement implements StatementWrites {
     if (change === undefined) {
       this.#changes.set(keyName(key), { key, value: undefined, isReplaced: true, locks, strength: "update" });
     } else if (change.isReplaced) Object.assign(change, { value: undefined, strength: "update" });
-    else change.isReplaced = true; // a row of this statement takes the key that another one leaves
+    else change.isReplaced = true; // a row of this statement takes the key that another row vacates
   }
 
   /**
-   * The end of a statement that has succeeded (K2). Returns the key of an entry that should be new and exists already; then the statement has failed. Waits
-   * for transactions that are writing the same new entries, or remove them.
+   * Ends a successful statement (K2). Returns the key of an inserted entry that already exists, in which case the
+   * statement has failed. Waits for transactions that are inserting or removing the same entries.
    */
   finish(): Soon<Uint8Array | undefined> {
     const changes = [...this.#changes.values()];
@@ -387,9 +395,10 @@ export class SqlStatement implements StatementWrites {
       return { key, value, strength: INSERT_STRENGTH, ifAbsent: true, locks: isLocked };
     });
     for (const part of partsOf(writes, this.#context.batchSizes.keys)) {
-      if (writes.length > this.#context.batchSizes.keys) await this.#context.pause?.(); // all answers may come in one turn
+      // All responses may arrive in one event-loop iteration
+      if (writes.length > this.#context.batchSizes.keys) await this.#context.pause?.();
       const result = await this.#context.run({ type: "write", writes: part, waitMs: this.#context.lockMs });
-      // The parts before it are written, but a transaction with a failed statement never commits them.
+      // The earlier batches are written, but a transaction with a failed statement never commits them.
       if (result.type === "exists") return result.key;
     }
     return undefined;

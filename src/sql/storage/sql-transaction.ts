@@ -1,19 +1,21 @@
 /**
- * A transaction of SQL, and its statements: the snapshot of each, and writes that wait for its end.
- * Owns    writes between statements, which travel with the next call.
- * Leaves  locks, conflicts and the commit to `txn/`; one statement to `sql-statement.ts`; what rows mean to `query/` and `session/`.
+ * A SQL transaction and its statements. Each statement has a snapshot and buffers its writes until it ends.
+ * Owns    the writes of finished statements, which are piggybacked on the next call.
+ * Leaves  locks, conflicts and the commit to `txn/`; each statement to `sql-statement.ts`; the meaning of rows to
+ *         `query/` and `session/`.
  * Source  PostgreSQL's documentation, section 13.2 (what a statement sees).
  *
- * K1. All reads of a statement have one timestamp, and see the same writes of their own transaction: those of earlier statements. A cursor reads on while
- *     later statements write.
- * K2. A statement that has succeeded has written everything, or the transaction does not commit. After one that has failed, the transaction ends or goes
- *     back to a savepoint.
- * K3. At READ COMMITTED a statement that sees no writes of its own transaction reads beside it, if this node can answer at once. Whatever follows in the
- *     same statement reads at the same timestamp.
- * K4. Of the new unique entries of a statement the first 5,000 are locked. For the others the commit finds out whether somebody else was faster, and fails
- *     with 23505 then (40001 above READ COMMITTED): a million locks would fill the memory of the tablet's leader.
- * K5. A scan reads its first rows as they are, so a short one needs neither a program nor a thread. After a program that did not run it reads twice as
- *     many so, before it tries again.
+ * K1. All reads of a statement have one timestamp, and see the same writes of their own transaction: those of earlier
+ *     statements. A cursor continues reading while later statements write.
+ * K2. A successful statement has written everything, or the transaction does not commit. After a failed statement, the
+ *     transaction ends or rolls back to a savepoint.
+ * K3. At READ COMMITTED, a statement that sees no writes of its own transaction reads outside the transaction, if this
+ *     node can serve the read synchronously. The statement's later reads use the same timestamp.
+ * K4. The first 5,000 new unique entries of a statement are locked. For the rest, the commit detects a concurrent
+ *     insert and fails with 23505 (40001 above READ COMMITTED): a million locks would exhaust the tablet leader's
+ *     memory.
+ * K5. A scan reads its first rows raw, so a short scan needs neither a pushed-down program nor a worker thread. If a
+ *     program did not run, the scan reads twice as many raw rows before it tries again.
  */
 import { assert } from "../../base/assert.ts";
 import { isCoreError } from "../../base/errors.ts";
@@ -39,17 +41,20 @@ import { outcomeError, storageError } from "./storage-errors.ts";
 
 export interface SqlTransactionOptions {
   readonly level: IsolationLevel;
-  /** `lock_timeout`; 0: no limit. Each statement asks again, because SET LOCAL may change it. */
+  /** `lock_timeout`; 0: no limit. Evaluated for each statement, because SET LOCAL may change it. */
   readonly lockTimeoutMs: number | (() => number);
-  /** Throws if the client wants no result any more. Called before each call, because a cancel between two calls ends none of them. */
+  /**
+   * Throws if the client no longer wants a result. Called before each call, because a cancel between two calls aborts
+   * neither.
+   */
   readonly check?: () => void;
-  /** Resolves when other work of the node has had its turn. */
+  /** Yields to the node's other work. */
   readonly pause?: (() => Promise<void>) | undefined;
-  /** Where the tablets of a range begin. Absent: a scan asks them one after the other. */
+  /** Returns the start keys of the tablets in a range. If absent, a scan reads them sequentially. */
   readonly tabletStarts?: TabletStarts | undefined;
-  /** Absent: its session has no other transactions with locks. */
+  /** Absent if the session has no other transactions with locks. */
   readonly waits?: SessionWaits | undefined;
-  /** Is charged for buffered writes until the transaction ends. */
+  /** Charged for buffered writes until the transaction ends. */
   readonly budget?: Budget | undefined;
   /** K4. For tests. */
   readonly lockedEntriesMax?: number;
@@ -60,9 +65,12 @@ export interface SqlTransactionOptions {
 
 type TabletStarts = (range: KeyRange) => readonly Uint8Array[];
 
-/** As good as for ever: a client that waits longer has other problems. */
+/** Effectively no timeout. */
 const NO_LIMIT_MS = 7 * 24 * 3_600_000;
-/** PostgreSQL's clients expect a slow commit, and few can handle an unknown one. A lost majority is still told at once. */
+/**
+ * PostgreSQL clients tolerate a slow commit, but few can handle an unknown outcome. Loss of quorum is still reported
+ * immediately.
+ */
 const COMMIT_MS = 30_000;
 /** K5: two pages. */
 const PLAIN_ROWS = 5 * defaultBatchSizes.firstPageRows;
@@ -71,7 +79,7 @@ const LOCKED_ENTRIES_MAX = 5_000;
 
 export class SqlTransaction {
   readonly #service: TransactionService;
-  /** Begins with the first call that needs it: many transactions only read beside it (K3). */
+  /** Started lazily, because many transactions do all their reads outside it (K3). */
   #begun: PlainTransaction | undefined;
   #isOver = false;
   /** Its commit was sent, and the outcome is not known. */
@@ -83,18 +91,21 @@ export class SqlTransaction {
   readonly #lockedEntriesMax: number;
   readonly #plainRows: number;
   readonly #batchSizes: BatchSizes;
-  /** What successful statements have written, and no call has carried yet. */
+  /** Writes of successful statements that have not been sent yet. */
   #writes: PlainWrite[] = [];
-  /** The last call that carried writes, and why they got lost on their way. It may have been a cursor's, whose failure nobody saw. */
+  /**
+   * The last call that carried writes, and the error that lost them, if any. The call may have been a cursor's, whose
+   * failure no caller saw.
+   */
   #carrier: Promise<void> | undefined;
   #lost: Error | undefined;
-  /** What had been written at each savepoint; a savepoint's number is its place, from 1. */
+  /** The amount written at each savepoint. A savepoint's number is its position, from 1. */
   readonly #savepoints: { readonly size: Size; readonly heldBytes: number }[] = [];
   readonly #budget: Budget | undefined;
   #heldBytes = 0;
   #size: Size = { bytes: 0, rows: 0 };
   readonly #sizeMax: Size;
-  /** READ COMMITTED, so a statement may read beside the transaction, as long as that has written nothing (K3). */
+  /** True at READ COMMITTED, where a statement may read outside the transaction until it has written (K3). */
   #readsNow: boolean;
   #hasWritten = false;
   readonly #tabletStarts: TabletStarts | undefined;
@@ -109,7 +120,7 @@ export class SqlTransaction {
     this.#batchSizes = options.batchSizes ?? defaultBatchSizes;
     this.#lockTimeoutMs = lockTimeoutMs;
     this.#check = check;
-    // SERIALIZABLE has to remember what it has read.
+    // SERIALIZABLE has to track its reads.
     this.#tabletStarts = level === "serializable" ? undefined : options.tabletStarts;
     this.#waits = options.waits;
     this.#budget = options.budget;
@@ -138,19 +149,19 @@ export class SqlTransaction {
     return this.#hasWritten;
   }
 
-  /** It has committed, or never will. */
+  /** True if the transaction has committed or never will. */
   get hasEnded(): boolean {
     return this.#isOver && !this.#isInDoubt;
   }
 
-  /** For `SessionWaits`. undefined: it has no locks. */
+  /** For `SessionWaits`. undefined: the transaction holds no locks. */
   get holder(): PlainTransaction | undefined {
     return this.#isOver ? undefined : this.#begun;
   }
 
   /**
-   * Begins the next statement. The one before has ended, or only reads on (a cursor). `isLatest`: it sees rows as they are now, also where the
-   * transaction keeps its snapshot, and writes nothing but keys that it has locked.
+   * Begins the next statement. The previous one has ended, or is a cursor that only reads. `isLatest`: the statement
+   * sees the newest rows even if the transaction has a fixed snapshot, and writes only keys that it has locked.
    */
   statement(isLatest = false): SqlStatement {
     const limitMs = typeof this.#lockTimeoutMs === "number" ? this.#lockTimeoutMs : this.#lockTimeoutMs();
@@ -173,7 +184,9 @@ export class SqlTransaction {
     });
   }
 
-  /** Charges memory until the transaction ends or returns to an earlier savepoint. Negative: frees it. Fails with 53200. */
+  /**
+   * Charges memory until the transaction ends or returns to an earlier savepoint. Negative: frees it. Fails with 53200.
+   */
   hold(bytes: number): void {
     if (!this.#isOver) this.#holdOnly(Math.max(0, this.#heldBytes + bytes));
   }
@@ -186,21 +199,21 @@ export class SqlTransaction {
     if (this.#level === "read-committed") this.#begun?.abandonLocks?.(position);
   }
 
-  /** The number of the savepoint. Higher numbers are later ones. */
+  /** Returns the number of the new savepoint. Later savepoints have higher numbers. */
   async savepoint(): Promise<number> {
     const number = this.#savepoints.push({ size: this.#size, heldBytes: this.#heldBytes });
     await this.#run({ type: "savepoint", number });
     return number;
   }
 
-  /** Forgets it and all later ones. What was done since stays. */
+  /** Releases the savepoint and all later ones. Their changes are kept. */
   async release(number: number): Promise<void> {
     await this.#run({ type: "release", number });
   }
 
-  /** Undoes what was done since, also a failure. The savepoint stays. */
+  /** Undoes everything since the savepoint, including a failure. The savepoint remains. */
   async rollBackTo(number: number): Promise<void> {
-    this.#writes = []; // they came after the savepoint, which took the earlier ones along
+    this.#writes = []; // they are newer than the savepoint, whose call carried the earlier ones
     await this.#carrier;
     this.#lost = undefined;
     const savepoint = this.#savepoints[number - 1];
@@ -232,7 +245,7 @@ export class SqlTransaction {
     this.#readers?.giveUp();
   }
 
-  /** The running call of a statement fails with 57014. */
+  /** Fails the statement's running call with 57014. */
   cancel(): void {
     if (this.#begun?.cancel === undefined) this.#begun?.giveUp();
     else this.#begun.cancel();
@@ -246,7 +259,7 @@ export class SqlTransaction {
     this.#heldBytes = bytes;
   }
 
-  /** Those who read ahead would not see the writes of this transaction. */
+  /** Prefetching transactions would not see the writes of this transaction. */
   #ahead(range: KeyRange, program: Uint8Array, { at, written }: Snapshot): ScanAhead | undefined {
     if (this.#tabletStarts === undefined || written > 0) return undefined;
     const readers = (this.#readers ??= new SideReaders(this.#service));
@@ -268,7 +281,7 @@ export class SqlTransaction {
     this.#check?.();
     if (this.#lost !== undefined) throw this.#lost;
     if (step.type === "write") this.#hasWritten = true;
-    if (step.type === "locked-read") this.#readsNow = false; // the next snapshot has to prove it
+    if (step.type === "locked-read") this.#readsNow = false; // the next snapshot has to validate this read
     const writes = this.#takeWrites();
     const call = this.#call(writes, step);
     if (writes.length > 0 && call instanceof Promise) {
@@ -282,7 +295,7 @@ export class SqlTransaction {
     return call;
   }
 
-  /** Fails by its promise. */
+  /** Never throws synchronously. */
   #call(writes: readonly PlainWrite[], step: TransactionStep): Soon<Answer> {
     try {
       const result = this.#start(writes, step);

@@ -1,6 +1,7 @@
 /**
- * What the layers below say, as PostgreSQL says it.
- * Source  PostgreSQL's documentation, appendix A. Clients branch on these codes: 40001 and 40P01 run the transaction again, 40003 must not.
+ * Maps errors of the lower layers to PostgreSQL errors.
+ * Source  PostgreSQL's documentation, appendix A. Clients branch on these codes: they retry the transaction after 40001
+ *         and 40P01, and must not after 40003.
  */
 import type { AlthingError, ErrorCode } from "../../base/errors.ts";
 import type { RetryReason, TransactionOutcome } from "../../txn/transaction-service.ts";
@@ -14,7 +15,10 @@ const retryDetails: Readonly<Record<Exclude<RetryReason, "disk-full">, string>> 
   unavailable: "A part of the table did not respond in time.",
 };
 
-/** The error of a transaction that did not commit. `hasValidated`: it has failed at its commit, which looks at all that it has read. */
+/**
+ * The error of a transaction that did not commit. `hasValidated`: it failed at commit, which validates all of its
+ * reads.
+ */
 export function outcomeError(
   outcome: Exclude<TransactionOutcome, { readonly type: "committed" }>,
   hasValidated = false,
@@ -75,7 +79,7 @@ const codes: Readonly<Record<string, string>> = {
   ABORTED: "57014",
 } satisfies Partial<Record<ErrorCode, string>>;
 
-/** An operating error of the layers below. */
+/** Converts an operational error of the lower layers. */
 export function storageError(error: AlthingError): SqlError {
   return new SqlError(codes[error.code] ?? "58000", error.message, { cause: error });
 }

@@ -1,7 +1,8 @@
 /**
- * ANALYZE: what planners know about the values of a table. VACUUM has nothing else to do here, because old versions are removed all the time.
- * Source  compute_scalar_stats() in src/backend/commands/analyze.c of PostgreSQL 15: frequent values, a histogram of the others, the estimate of Haas and
- *         Stokes for the number of different values.
+ * ANALYZE: collects table statistics for the planner. VACUUM has nothing else to do here, because old versions are
+ * garbage-collected continuously.
+ * Source  compute_scalar_stats() in src/backend/commands/analyze.c of PostgreSQL 15: most common values, a histogram of
+ *         the rest, and the Haas and Stokes estimator for the number of distinct values.
  */
 import type { RangeVar, VacuumStmt } from "@pgsql/types";
 import { withdrawChecks } from "../catalog/announced-checks.ts";
@@ -20,13 +21,13 @@ import type { SqlValue } from "../values/sql-value.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 
-/** A third of what PostgreSQL takes, because sorting the values of a column holds up the node. */
+/** A third of PostgreSQL's sample size, because sorting a column's values blocks the event loop. */
 const SAMPLE_ROWS = 10_000;
 const SAMPLE_BYTES_MAX = 32 * 1024 * 1024;
 const PARTS = 100;
-/** Longer ones are left out, as in PostgreSQL (WIDTH_THRESHOLD). */
+/** Longer values are omitted, as in PostgreSQL (WIDTH_THRESHOLD). */
 const VALUE_LENGTH_MAX = 1_024;
-/** What the statistics add to the table's row in the catalog, which may have 1 MiB. */
+/** Limits what the statistics add to the table's catalog row, which is at most 1 MiB. */
 const STATISTICS_LENGTH_MAX = 400_000;
 
 const vacuumOptions =
@@ -86,20 +87,20 @@ async function updateStatistics(session: SessionContext, ranges: readonly (Range
   withdrawChecks(change);
   for (const [oid, statistics] of found) {
     const table = change.catalog.relationOf(oid);
-    if (table?.kind === "table") change.put({ ...table, statistics }); // it may be gone by now
+    if (table?.kind === "table") change.put({ ...table, statistics }); // it may have been dropped meanwhile
   }
   change.finish();
   await plain.finish();
   block.state = { ...block.state, draft: change.draft };
 }
 
-/** A sample that each row had the same chance to get into (Vitter 1985, algorithm R). */
+/** A uniform reservoir sample of the rows (Vitter 1985, algorithm R). */
 export class TableSample {
   readonly #table: Table;
   readonly #types: readonly SqlType[];
   readonly #below: (bound: number) => number;
   readonly #rows: { readonly values: readonly SqlValue[]; readonly bytes: number }[] = [];
-  /** How many rows the sample may have. Falls when they are large. */
+  /** The sample's capacity in rows. Shrinks if the rows are large. */
   #rowsMax = SAMPLE_ROWS;
   #sampleBytes = 0;
   #count = 0;
@@ -121,7 +122,7 @@ export class TableSample {
     if (this.#sampleBytes > SAMPLE_BYTES_MAX) this.#halve();
   }
 
-  /** Any half, so that still each row had the same chance. */
+  /** Drops a random half, so that the sample stays uniform. */
   #halve(): void {
     this.#rowsMax = Math.max(1, this.#rows.length >> 1);
     while (this.#rows.length > this.#rowsMax) {
@@ -192,7 +193,7 @@ export class TableSample {
 
 const hasDetails = ({ frequent, histogram }: ColumnStatistics): boolean => frequent.length + histogram.length > 0;
 
-/** With half of the details. */
+/** Halves the most common values and the histogram. */
 function thinned(column: ColumnStatistics): ColumnStatistics {
   const { frequent, histogram } = column;
   const last = histogram.length - 1;

@@ -1,8 +1,9 @@
 /**
  * The text and CSV formats of COPY, in both directions.
- * Source  PostgreSQL's documentation of COPY, section "File Formats"; CopyReadAttributesText() and CopyReadAttributesCSV() in copyfromparse.c.
+ * Source  PostgreSQL's documentation of COPY, section "File Formats"; CopyReadAttributesText() and
+ *         CopyReadAttributesCSV() in copyfromparse.c.
  *
- * Lines come in pieces of any size. A value is text, or null.
+ * Input arrives in chunks of any size. A value is a string or null.
  */
 import { mapPieces, replaceEach, TextBuilder } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
@@ -15,18 +16,24 @@ export interface CopyFormat {
   readonly quote: string;
   readonly escape: string;
   readonly hasHeader: boolean;
-  /** HEADER MATCH: it has to name the columns. */
+  /** HEADER MATCH: the header must match the column names. */
   readonly isHeaderMatched?: boolean;
-  /** CSV: columns whose values are always quoted, and those where a quoted null text is still null. */
+  /**
+   * CSV: the columns of FORCE_QUOTE (always quoted), FORCE_NOT_NULL, and FORCE_NULL (a quoted null string is still
+   * null).
+   */
   readonly forceQuote: ReadonlySet<string> | "all";
   readonly forceNotNull: ReadonlySet<string>;
   readonly forceNull: ReadonlySet<string>;
 }
 
-/** A line may have so many characters. A row of 1 MiB, with each byte escaped, has half of them: more is an open quote. */
+/**
+ * The maximum line length in characters. A 1 MiB row with every byte escaped needs half of this, so a longer line
+ * indicates an unclosed quote.
+ */
 const LINE_MAX = 8 * 1024 * 1024;
 
-/** More than any table has. The rest of a longer line is not split, because the line is an error anyway. */
+/** More columns than any table has. The rest of a longer line is not split, because the line is an error anyway. */
 const FIELDS_MAX = 2_000;
 
 const escapes: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" };
@@ -71,21 +78,21 @@ function csvField(value: string | null, name: string, format: CopyFormat, count:
     /[\n\r]/.test(value);
   if (!needs) return value;
   const escaped = (piece: string): string => {
-    // Not `replaceAll`, whose replacement gives `$` a meaning.
+    // Not `replaceAll`, which treats `$` in the replacement specially.
     const inner = piece.split(escape).join(escape + escape);
     return quote === escape ? inner : inner.split(quote).join(escape + quote);
   };
   return quote + mapPieces(value, escaped) + quote;
 }
 
-/** Cuts a stream of text into rows. */
+/** Splits a text stream into rows. */
 export class CopyParser {
   readonly #format: CopyFormat;
   readonly #names: readonly string[];
-  /** The scanned start of the incomplete line. Reading from it would copy all of it again for each new piece. */
+  /** The scanned start of the incomplete line. Reading from it would copy all of it again for each new chunk. */
   #head = "";
   #rest = "";
-  /** So far there is no line break in it; and whether a quote of CSV is open there. */
+  /** The offset up to which no line break was found, and whether a CSV quote is open there. */
   #seen = 0;
   #isQuoted = false;
   #isHeaderRead: boolean;
@@ -103,7 +110,7 @@ export class CopyParser {
     return this.#head.length + this.#rest.length;
   }
 
-  /** Rows of the lines that are complete. `isLast`: no more text comes. */
+  /** Returns the rows of the complete lines. `isLast`: this is the last chunk. */
   push(text: string, isLast: boolean): (readonly (string | null)[])[] {
     const rows: (readonly (string | null)[])[] = [];
     if (this.#isEnded) return rows;
@@ -125,7 +132,7 @@ export class CopyParser {
       else rows.push(this.#format.isCsv ? this.#csvFields(line) : this.#textFields(line));
       if (end < 0) break;
     }
-    // A backslash at the end stays, because it escapes the first character of the next piece.
+    // Keep a trailing backslash, because it escapes the first character of the next chunk.
     const cut = Math.max(at, this.#rest.length - Number(isEscaped(this.#rest, this.#rest.length)));
     this.#head += this.#rest.slice(at, cut);
     this.#rest = this.#rest.slice(cut);
@@ -150,7 +157,10 @@ export class CopyParser {
     }
   }
 
-  /** The next line break that ends a line; −1: not there yet. What was looked at is not looked at again, so a forgotten quote costs nothing but memory. */
+  /**
+   * Returns the offset of the next line terminator, or −1. Input is never rescanned, so an unclosed quote costs only
+   * memory.
+   */
   #lineEnd(): number {
     const { isCsv, quote, escape } = this.#format;
     const text = this.#rest;
@@ -170,7 +180,7 @@ export class CopyParser {
         return i;
       }
     }
-    this.#seen = i; // one behind the end after an escape, whose character is still to come
+    this.#seen = i; // one past the end after an escape whose character has not arrived yet
     return -1;
   }
 
@@ -229,14 +239,14 @@ export class CopyParser {
   }
 }
 
-/** A line break behind a backslash belongs to the value. Two backslashes are one that is a character. */
+/** A line break after a backslash belongs to the value. Two backslashes are one literal backslash. */
 function isEscaped(text: string, at: number): boolean {
   let from = at;
   while (text[from - 1] === "\\") from--;
   return (at - from) % 2 === 1;
 }
 
-/** `\t`, `\\`, octal and hexadecimal numbers of bytes: `\303\251` is é. */
+/** Decodes `\t`, `\\`, and octal and hexadecimal byte escapes: `\303\251` is é. */
 function unescaped(field: string): string {
   if (!field.includes("\\")) return field;
   return replaceEach(

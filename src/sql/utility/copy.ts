@@ -20,7 +20,7 @@ import type { SessionContext } from "../execution/session-context.ts";
 import type { CopyInResult, CopyOutResult } from "../contract/sql-session.ts";
 import { Utf8Pieces } from "./utf8-pieces.ts";
 
-/** Some hundred lines: other work of the node comes between two pieces, whatever the client sends at once. */
+/** A few hundred lines. The node runs other work between chunks, however much the client sends in one message. */
 const PIECE_BYTES = 16 * 1024;
 
 export async function copy(session: SessionContext, node: CopyStmt, statement: ParsedStatement): Promise<StatementRun> {
@@ -37,7 +37,10 @@ export async function copy(session: SessionContext, node: CopyStmt, statement: P
   return node.is_from === true ? await copyIn(session, node, format) : await copyOut(session, node, format, statement);
 }
 
-/** A client that sends more rows than a transaction holds gets them written in parts where that is invisible (`change/table-loader.ts`). */
+/**
+ * Rows beyond the transaction size limit are written in batches, where other transactions cannot observe that
+ * (`dml/table-loader.ts`).
+ */
 async function copyIn(session: SessionContext, node: CopyStmt, format: CopyFormat): Promise<CopyInResult> {
   if (node.whereClause !== undefined) throw notSupported("COPY … WHERE");
   const loader = await openLoader(session, node.relation, namesOf(node.attlist));
@@ -47,7 +50,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
   const parser = new CopyParser(format, names);
   const pieces = new Utf8Pieces();
   const whereOf = (line: number): string => `COPY ${loader.table.name}, line ${line + 1}`;
-  /** The incomplete line, which stays in memory for as long as the client sends no more. */
+  /** The size of the incomplete line, which stays in memory until the client sends more. */
   let keptBytes = 0;
   const keep = (bytes: number): void => {
     session.budget.release(keptBytes);
@@ -169,7 +172,7 @@ async function copyOut(
   };
 }
 
-/** Without a list, all but the generated ones: COPY FROM does not take those. */
+/** Without a column list, returns all but the generated columns, which COPY FROM does not accept. */
 async function copiedColumns(
   session: SessionContext,
   range: RangeVar,
@@ -189,7 +192,7 @@ async function copiedColumns(
   return names;
 }
 
-/** Options that do not go together. */
+/** Rejects incompatible options. */
 function checkFormat(format: CopyFormat, { options = [], is_from: isFrom = false }: CopyStmt): void {
   const { isCsv, delimiter, quote } = format;
   for (const node of options) {

@@ -31,7 +31,7 @@ export async function createTableAs(
   return `SELECT ${result.type === "done" ? (result.tag.split(" ").at(-1) ?? "0") : "0"}`;
 }
 
-/** Returns the INSERT that fills the table. undefined: no row goes there. */
+/** Creates the table and returns the INSERT that fills it, or undefined if no rows are to be inserted. */
 export async function makeTable(
   session: SessionContext,
   node: CreateTableAsStmt,
@@ -64,11 +64,11 @@ export async function makeTable(
       ...(isOptional === true ? { if_not_exists: true } : {}),
     },
   };
-  // IF NOT EXISTS may have found a table that another node has made a moment ago: no row goes there.
+  // IF NOT EXISTS may find a table that another node has just created. No rows are inserted then.
   const wasThere = session.runner.hasMade(rel);
   await session.runner.run(innerStatement(table, whole), { place: 0, ...given, mayCommit: false });
   if (wasThere || !session.runner.hasMade(rel) || into?.skipData === true) return undefined;
-  // Changes in WITH have to be at the top of the statement.
+  // Data-modifying WITH clauses must be at the top level of the statement.
   const { withClause, ...rest } = select.node.SelectStmt;
   const source = { selectStmt: { SelectStmt: rest }, ...(withClause === undefined ? {} : { withClause }) };
   const insert: Node = { InsertStmt: { relation: rel, ...source, override: "OVERRIDING_NOT_SET" } };

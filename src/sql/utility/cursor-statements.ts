@@ -12,7 +12,7 @@ import type { GivenParameters, SessionContext } from "../execution/session-conte
 const SCROLL = 2;
 const NO_SCROLL = 4;
 const HOLD = 32;
-/** What FETCH ALL has in the tree. */
+/** The count of FETCH ALL in the parse tree. */
 const ALL = 2_147_483_647;
 
 export async function declareCursor(
@@ -42,13 +42,13 @@ export async function declareCursor(
   });
   try {
     cursor.hold(10 * PORTAL_BYTES + 2 * whole.text.length + 3 * treeBytes(statement)); // with its plan and operators
-    // It outlives the transaction whose snapshot it reads, so it gets all its rows now.
+    // A held cursor outlives the transaction whose snapshot it reads, so all its rows are materialized now.
     if (isHeld) {
       await cursor.fetch("forward", Number.POSITIVE_INFINITY);
       await cursor.fetch("absolute", 0);
     }
   } catch (error) {
-    await portal.close(); // frees the rows so far
+    await portal.close(); // frees the rows fetched so far
     throw error;
   }
   session.cursors.set(name, cursor);

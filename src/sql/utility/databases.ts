@@ -9,7 +9,7 @@ import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 
 const plainLocale = /^(c|posix|c\.utf-?8)$/i;
 
-/** The options that say what each new database is anyway. */
+/** The accepted option values: those that describe what every new database has anyway. */
 const usualOptions: Readonly<Record<string, RegExp>> = {
   template: /^template[01]$/,
   encoding: /^(utf-?8|unicode|6)$/i, // 6 is the number of UTF8

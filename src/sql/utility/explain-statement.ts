@@ -41,7 +41,8 @@ export async function explainQuery(
       }
       const plan = planChange({ node: query, text }, context);
       if (options.isAnalyzed && block.isReadOnly) throw readOnly(plan.verb.split(" ")[0] ?? "");
-      const operator = changeOperator(plan.shown.title, plan.shown.source as Operator | undefined); // the planner's
+      // The planner created it
+      const operator = changeOperator(plan.shown.title, plan.shown.source as Operator | undefined);
       const run = async (measured: Execution): Promise<void> => {
         const from = setup.now();
         const { rows } = await session.runner.change(
@@ -67,7 +68,7 @@ function explained(node: Node): { readonly query: Node; readonly options: Explai
   return { query, options: explainOptions(options) };
 }
 
-/** The last five add nothing here: there are no buffers, no WAL of a statement, and no settings of the planner. */
+/** The last five have no effect here: there are no buffers, no per-statement WAL, and no planner settings. */
 const knownOptions = ["analyze", "costs", "timing", "format", "verbose", "buffers", "wal", "settings", "summary"];
 
 export function explainOptions(nodes: readonly Node[]): ExplainOptions {
@@ -84,7 +85,7 @@ export function explainOptions(nodes: readonly Node[]): ExplainOptions {
   return { isAnalyzed, hasCosts: isOn("costs", true), hasTiming, format };
 }
 
-/** Of the tables that a statement reads or writes. */
+/** The tablet placement of the tables that a statement reads or writes. */
 function placesOf(
   reads: readonly Oid[],
   catalog: Catalog,

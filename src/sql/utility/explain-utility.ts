@@ -1,4 +1,4 @@
-/** EXPLAIN of statements that have a query inside: EXECUTE, DECLARE, CREATE TABLE … AS. */
+/** EXPLAIN of statements that contain a query: EXECUTE, DECLARE, CREATE TABLE … AS. */
 import type { ExplainStmt } from "@pgsql/types";
 import { notSupported } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
@@ -8,7 +8,7 @@ import { explainOptions, explainQuery } from "./explain-statement.ts";
 import { innerQuery } from "./prepared-statements.ts";
 import type { GivenParameters, SessionContext } from "../execution/session-context.ts";
 
-/** The lines of any EXPLAIN. With ANALYZE the table of CREATE TABLE … AS is made and filled. */
+/** Returns the output lines of any EXPLAIN. With ANALYZE, CREATE TABLE … AS creates and fills its table. */
 export async function explainStatement(
   session: SessionContext,
   { query, options = [] }: ExplainStmt,

@@ -1,4 +1,4 @@
-/** PREPARE, EXECUTE and DEALLOCATE. They share their names with the statements of the protocol. */
+/** PREPARE, EXECUTE and DEALLOCATE. They share a namespace with the protocol's prepared statements. */
 import type { DeallocateStmt, ExecuteStmt, Node, PrepareStmt } from "@pgsql/types";
 import { type SessionMemory, treeBytes } from "../budget/session-memory.ts";
 import { quotedName } from "../mirror/schema-text.ts";
@@ -20,10 +20,16 @@ import { type Portal, PORTAL_BYTES, type Prepared, type StatementRun } from "../
 import type { GivenParameters, SessionContext } from "../execution/session-context.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
 
-/** Of all prepared statements of a session together. Their trees take some fifty times as much. */
+/**
+ * Limits the total SQL text of a session's prepared statements. Their parse trees take about fifty times as much
+ * memory.
+ */
 const PREPARED_CHARACTERS_MAX = 4 * 1024 * 1024;
 const PREPARED_MAX = 10_000;
-/** Out of a longer text, such as a script, a statement gets a text of its own: the whole would count against the limit, and keep its plan out of the cache. */
+/**
+ * A statement within a longer text, such as a script, gets its own copy of its text. The whole text would count against
+ * the limit and keep the plan out of the cache.
+ */
 const SHARED_CHARACTERS_MAX = 1_024;
 
 /** An unnamed statement of up to this many characters and parameters is not charged, so it works with a full pool. */
@@ -71,7 +77,10 @@ export class PreparedStatements extends Map<string, Prepared> {
   }
 }
 
-/** 42P05 if the name is taken, 53400 if the session has too many. The unnamed one always has a place: it takes that of the one before. */
+/**
+ * Fails with 42P05 if the name is taken, and with 53400 if the session has too many. The unnamed statement always fits,
+ * because it replaces the previous one.
+ */
 export function keepPrepared({ prepared }: SessionContext, statement: Prepared): void {
   if (statement.name !== "") {
     if (prepared.has(statement.name))
@@ -126,7 +135,7 @@ export async function execute(
   });
 }
 
-/** A statement inside of another one, with its parameters. For EXECUTE it is the one that was prepared. */
+/** Returns a nested statement with its parameters. For EXECUTE this is the prepared statement. */
 export async function innerQuery(
   session: SessionContext,
   node: Node,
@@ -156,25 +165,27 @@ async function argumentsOf(
   const binding = await session.runner.binding(whole.text);
   const wanted = typesNow(binding, description);
   withinSteps(() => checkArguments(binding, params, wanted));
-  // Not by its name in SQL: `character` would mean a length of one.
+  // Avoid the SQL-standard type names: `character` would imply a length of one.
   const names = wanted.map(({ schema, name }) => `${quotedName(schema)}.${quotedName(name)}`);
   const values = params.map((param, i) => `CAST(${textOfNode(param)} AS ${names[i] ?? "text"})`);
   const [row] = await session.runner.select(`SELECT ${values.join(", ")}`);
   return row ?? [];
 }
 
-/** A parameter keeps its type, but the type may have other labels or fields by now. */
+/** A parameter keeps its type, but the type's labels or fields may have changed. */
 const typesNow = ({ catalog }: Binding, { parameterTypes }: StatementDescription): readonly SqlType[] =>
   parameterTypes.map((type) => catalog.types.byOid(type.oid) ?? type);
 
-/** As `SqlSession.refreshParameters` says. */
+/** Implements `SqlSession.refreshParameters`. */
 export async function refreshParameters(session: SessionContext, name: string): Promise<void> {
   const prepared = session.preparedStatement(name);
   const parameterTypes = typesNow(await session.runner.binding(prepared.text), prepared.description);
   session.prepared.set(name, { ...prepared, description: { ...prepared.description, parameterTypes } });
 }
 
-/** Source  EvaluateParams() in src/backend/commands/prepare.c of PostgreSQL 15. There are as many types as arguments. */
+/**
+ * Source  EvaluateParams() in src/backend/commands/prepare.c of PostgreSQL 15. There are as many types as arguments.
+ */
 function checkArguments(binding: Binding, nodes: readonly Node[], types: readonly SqlType[]): void {
   const scope = new Scope(undefined);
   scope.clause = "EXECUTE parameters";

@@ -1,11 +1,11 @@
-/** Decodes UTF-8 that comes in pieces of any size. A character that is cut waits for its rest. */
+/** Decodes UTF-8 that arrives in chunks of any size. An incomplete character is buffered until its rest arrives. */
 import { concatBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { textOfBytes } from "../values/text-types.ts";
 
 export class Utf8Pieces {
   #rest: Uint8Array = EMPTY_BYTES;
 
-  /** undefined: no more pieces come. Fails with 22021. */
+  /** Pass undefined at the end of the input. Fails with 22021. */
   push(piece: Uint8Array | undefined): string {
     const bytes =
       piece === undefined || this.#rest.length === 0 ? (piece ?? this.#rest) : concatBytes([this.#rest, piece]);
@@ -15,11 +15,11 @@ export class Utf8Pieces {
   }
 }
 
-/** Where the last character begins, if it is not complete; otherwise the length. */
+/** Returns the offset of the last character if it is incomplete, otherwise the length. */
 function wholeCharacters(bytes: Uint8Array): number {
   for (let back = 1; back <= Math.min(3, bytes.length); back++) {
-    const byte = bytes[bytes.length - back] as number; // within the bytes
-    if ((byte & 0xc0) === 0x80) continue; // inside of a character
+    const byte = bytes[bytes.length - back] as number; // in bounds
+    if ((byte & 0xc0) === 0x80) continue; // a continuation byte
     const size = byte >= 0xf0 ? 4 : byte >= 0xe0 ? 3 : byte >= 0xc0 ? 2 : 1;
     return size > back ? bytes.length - back : bytes.length;
   }

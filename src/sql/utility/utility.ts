@@ -1,5 +1,6 @@
 /**
- * Statements that are neither queries nor changes nor DDL: transactions, settings, prepared statements, cursors, COPY, and what administrators send.
+ * Utility statements (not queries, DML or DDL): transaction control, settings, prepared statements, cursors, COPY, and
+ * administrative commands.
  * Source  standard_ProcessUtility() in src/backend/tcop/utility.c of PostgreSQL 15, for tags and messages.
  */
 import type { CreateExtensionStmt, Node, ReindexStmt, TransactionStmt, VariableSetStmt } from "@pgsql/types";
@@ -29,7 +30,7 @@ import { changeSetting, checkOutsideBlock, resetSetting, shownSetting } from "..
 
 const done = (tag: string): StatementRun => ({ type: "done", tag });
 
-/** For Parse, of any statement or none. */
+/** Describes any statement, or an empty one, for Parse. */
 export async function describe(
   session: SessionContext,
   statement: ParsedStatement | undefined,
@@ -57,7 +58,7 @@ export function columnsOf(session: SessionContext, node: Node): readonly ResultC
   return session.cursors.get(node.FetchStmt.portalname ?? "")?.columns;
 }
 
-/** The query that may have parameters. */
+/** Returns the nested query, which may have parameters. */
 function queryIn(node: Node): Node | undefined {
   const query = (as(node, "ExplainStmt") ?? as(node, "DeclareCursorStmt") ?? tableAsOf(node))?.query;
   return query === undefined || isPlannable(query) ? query : queryIn(query);
@@ -113,7 +114,7 @@ export async function runUtility(
   throw notSupported(nameOfStatement(node));
 }
 
-/** Those whose node is not called as the statement is. */
+/** Statements whose parse node name differs from their SQL name. */
 const statementNames: Readonly<Record<string, string>> = {
   CreateTrigStmt: "CREATE TRIGGER",
   CreateEventTrigStmt: "CREATE EVENT TRIGGER",
@@ -172,7 +173,7 @@ async function controlTransaction(session: SessionContext, statement: Transactio
     case "TRANS_STMT_ROLLBACK_TO":
       session.closePortals(await explicitBlock(session, "ROLLBACK TO SAVEPOINT").rollBackTo(name));
       session.advisoryLocks.unpin(session.block?.state.advisoryPins ?? 0);
-      session.report(); // settings go back too
+      session.report(); // settings roll back too
       return done("ROLLBACK");
     default:
       throw notSupported("PREPARE TRANSACTION");
@@ -185,7 +186,7 @@ function explicitBlock(session: SessionContext, what: string): NonNullable<Sessi
   throw new SqlError("25P01", `${what} can only be used in transaction blocks`);
 }
 
-/** ISOLATION LEVEL, READ ONLY and DEFERRABLE. `prefix`: of the settings that they stand for. */
+/** ISOLATION LEVEL, READ ONLY and DEFERRABLE. `prefix`: the name prefix of the corresponding settings. */
 function setModes(session: SessionContext, options: readonly Node[], prefix = ""): void {
   for (const option of options) {
     const { defname = "", arg } = as(option, "DefElem") ?? {};
@@ -193,7 +194,7 @@ function setModes(session: SessionContext, options: readonly Node[], prefix = ""
   }
 }
 
-/** AND CHAIN: the next transaction begins at once, with the modes of this one. */
+/** AND CHAIN: the next transaction begins immediately, with the same modes. */
 async function endAndChain(session: SessionContext, isCommit: boolean): Promise<StatementRun> {
   explicitBlock(session, `${isCommit ? "COMMIT" : "ROLLBACK"} AND CHAIN`);
   const modes = ["isolation", "read_only", "deferrable"].map((mode) => `transaction_${mode}`);
@@ -303,7 +304,7 @@ function discard(session: SessionContext, target: string | undefined): string {
       : "DISCARD TEMP";
 }
 
-// The rest
+// Other statements
 
 function listen(session: SessionContext, change: (channels: Set<string>) => unknown): void {
   const block = session.begin();
@@ -324,7 +325,10 @@ async function setConstraints(
   return "SET CONSTRAINTS";
 }
 
-/** Indexes here do not wear out, so only the name is checked. One that CREATE INDEX CONCURRENTLY has left unfinished is refused. */
+/**
+ * Indexes here never need rebuilding, so only the name is checked. An index left invalid by CREATE INDEX CONCURRENTLY
+ * is rejected.
+ */
 async function reindex(session: SessionContext, { relation, kind }: ReindexStmt): Promise<string> {
   if (relation === undefined) return "REINDEX";
   const { catalog, searchPath } = await session.runner.binding("");

@@ -1,16 +1,17 @@
 /**
- * Scripts in which several sessions take turns, with PostgreSQL's answers: `test/sql/isolation/`. `scripts/record-isolation.ts` writes the answers.
+ * Isolation test scripts that interleave several sessions, with PostgreSQL's results: `test/sql/isolation/`.
+ * `scripts/record-isolation.ts` records the results.
  * Source  PostgreSQL 15, src/test/isolation/README, for the idea.
  *
  *     scenario P4: a lost update              the name; comments before it belong to it
- *     setup: create table t (…)               once, before the sessions begin
+ *     setup: create table t (…)               runs once, before the sessions begin
  *     a: begin                                session `a` begins at the level of the run
- *     b: update t set n = 7                   the next step begins when this one has ended, or waits for a lock
- *         waits                               the answer at all levels
+ *     b: update t set n = 7                   the next step starts when this one ends or blocks on a lock
+ *         waits                               the result at all levels
  *     a: commit
- *         [rc] COMMIT; b: UPDATE 1            at READ COMMITTED: this step lets the waiting one of `b` end
+ *         [rc] COMMIT; b: UPDATE 1            at READ COMMITTED: this step unblocks the waiting step of `b`
  *         [rr s] COMMIT; b: 40001 could …
- *         [s] althing: …                      where we answer otherwise; a comment of the scenario has the reason
+ *         [s] althing: …                      our result, if different; a scenario comment gives the reason
  */
 import { assert } from "../../../base/assert.ts";
 
@@ -26,7 +27,7 @@ export interface Step {
   readonly session: string;
   readonly sql: string;
   readonly answers: Map<Level, string>;
-  /** Ours, where they are not PostgreSQL's. */
+  /** Our results, where they differ from PostgreSQL's. */
   readonly own: Map<Level, string>;
 }
 
@@ -95,7 +96,7 @@ export interface ScriptedSession {
 
 export interface ScriptedServer {
   connect(level: Level): Promise<ScriptedSession>;
-  /** Resolves when each of these has ended, or waits for a lock. */
+  /** Resolves when each of these steps has ended or is blocked on a lock. */
   settle(running: readonly Running[]): Promise<void>;
 }
 
@@ -105,7 +106,7 @@ export interface Running {
   answer: string | undefined;
 }
 
-/** The answers to all steps, in their order. */
+/** Returns the results of all steps, in order. */
 export async function playScenario(
   { setup, steps }: Pick<Scenario, "setup" | "steps">,
   level: Level,

@@ -1,4 +1,4 @@
-/** SQL over tablets in memory, for tests. Time passes while somebody waits. */
+/** SQL over in-memory tablets, for tests. The clock advances while a test waits. */
 import { MemoryCluster } from "../../../database/testing/memory-database.ts";
 import { silentObserver } from "../../../ports/observer.ts";
 import { openRowProgram } from "../../query/programs/row-program.ts";
@@ -10,7 +10,7 @@ import { LocalSqlServer } from "../sql-server.ts";
 import type { SqlServerOptions } from "../../contract/sql-server-options.ts";
 import type { SqlNotification, SqlResult, SqlSession } from "../../contract/sql-session.ts";
 
-/** Options for a node on which every batch, page and portion has this size. */
+/** Options for a node on which every batch and page has this size. */
 export function withBatchesOf(size: number): Partial<SqlServerOptions> {
   const batchSizes = { ...defaultBatchSizes };
   for (const name of Object.keys(batchSizes) as (keyof BatchSizes)[]) batchSizes[name] = size; // these are its keys
@@ -27,7 +27,7 @@ export class MemoryServer {
     this.server = this.newServer(1);
   }
 
-  /** Another node. */
+  /** Creates the server of another node. */
   newServer(node: number, options: Partial<SqlServerOptions> = {}): LocalSqlServer {
     const { random, kernels, timeZones } = testEnvironment();
     return new LocalSqlServer({
@@ -84,7 +84,10 @@ export class TestSession {
     this.heard = heard;
   }
 
-  /** Rows as text, `|` between columns; the tag of a statement without rows; an error as `SQLSTATE message`. One for each statement. */
+  /**
+   * Returns one string per statement: rows with `|` between columns, the tag of a statement without rows, or an error
+   * as `SQLSTATE message`.
+   */
   async run(text: string): Promise<readonly string[]> {
     return await this.#server.until(this.start(text));
   }
