@@ -1,17 +1,20 @@
 /**
- * Checks that writers keep already, while an ALTER TABLE looks at the rows that were there (ADR 43).
+ * Announced checks: constraints that writers already enforce while an ALTER TABLE validates the existing rows (ADR 43).
  *
- * O1. What is announced is published or withdrawn, whatever happens to its statement. That one holds the lock of the catalog while it looks (L4), so whoever
- *     else has this lock may withdraw it: the next statement of DDL, or any node whose writers keep it.
+ * O1. An announcement is eventually published or withdrawn, whatever happens to its statement. The statement holds the
+ *     catalog lock while it validates (L4), so any other holder of that lock may withdraw the announcement: the next
+ *     DDL statement, or any node whose writers enforce it.
  *
- * Withdrawing needs no lock of the table. A writer with the older catalog only checks more than it has to.
+ * Withdrawing needs no table lock. A writer with the older catalog only checks more than it has to.
  *
- * O3. The index of an ADD UNIQUE is withdrawn if its statement ends without publishing it. It is filled in many transactions, which cannot hold the lock of the
- *     catalog. So the statement holds a lock of its own, its claim, from before the announcement. If that is free, the statement has ended.
+ * O3. The index of an ADD UNIQUE is withdrawn if its statement ends without publishing it. The backfill spans many
+ *     transactions, which cannot hold the catalog lock. So the statement holds its own lock, the claim, from before the
+ *     announcement. If the claim is free, the statement has ended.
  *
- * O4. A change log (ADR 49) is withdrawn if no statement uses it. One that does holds the lock of the catalog, as in O1. Its storage is discarded only under
- *     the lock of the table, or a writer could add an entry after it was cleaned. The wait for that lock is short, because new writers queue behind it.
- *     Without the lock the log only stops growing, and its storage waits for a later try.
+ * O4. A change log (ADR 49) is withdrawn if no statement uses it. A statement that uses it holds the catalog lock, as
+ *     in O1. The log's storage is discarded only under the table lock, or a writer could add an entry after the
+ *     cleanup. The wait for that lock is short, because new writers queue behind it. Without the lock the log only
+ *     stops growing, and its storage is left for a later attempt.
  */
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { BLOCKED_MS } from "../../txn/deadlock.ts";
@@ -25,16 +28,16 @@ import type { CatalogVersion } from "./catalog-version.ts";
 import type { Oid, Table } from "./relation.ts";
 
 const LOCK_MS = 1_000;
-/** O4. Shorter than it takes to find a deadlock, whose victim might be a writer. */
+/** O4. Shorter than the deadlock detection delay, because the victim might be a writer. */
 const TABLE_LOCK_MS = BLOCKED_MS / 2;
 const PAUSE_MS = 5_000;
-/** After so many pauses a node also looks for announcements that none of its statements has met. */
+/** Once per this many pauses, a node also checks for announcements that none of its statements has seen. */
 const PAUSES_TO_LOOK = 4;
 
 export const announcedTables = (catalog: CatalogVersion): readonly Table[] =>
   [...catalog.objects()].filter((it): it is Table => it.kind === "table" && it.announced !== undefined);
 
-/** All but the announcement with the id `own`. */
+/** Withdraws all announcements except the one with the id `own`. */
 export function withdrawChecks(change: CatalogChange, own?: number): void {
   for (const { announced, ...table } of announcedTables(change.catalog)) {
     if (announced === undefined || announced.id === own) continue;
@@ -45,7 +48,7 @@ export function withdrawChecks(change: CatalogChange, own?: number): void {
 const loggedTables = (catalog: CatalogVersion): readonly Table[] =>
   [...catalog.objects()].filter((it): it is Table => it.kind === "table" && (it.changeLog ?? it.oldLogs) !== undefined);
 
-/** O4. The table without its change logs. The statement holds the lock of the table before it commits. */
+/** O4. Returns the table without its change logs. The statement must hold the table lock before it commits. */
 export function withoutLog(change: CatalogChange, { changeLog, oldLogs = [], ...table }: Table): Table {
   if (changeLog !== undefined) change.discardStorage(changeLog);
   change.discardStorage(...oldLogs);
@@ -77,14 +80,14 @@ function claimedIndexes(catalog: CatalogVersion): readonly { table: Oid; index: 
   );
 }
 
-/** O3. `holder` has it until it ends. The number is that of a storage without rows, so it is never used again. */
+/** O3. `holder` keeps the claim until it ends. The claim is an unused storage id, so it is never reused. */
 export async function takeClaim(holder: SqlTransaction, store: CatalogStore): Promise<number> {
   const claim = await store.storageNumber();
   await holder.statement().getLocked([garbageKey(claim)], "update");
   return claim;
 }
 
-/** A transaction that waits for a lock only for a moment. */
+/** Starts a transaction with a short lock timeout. */
 export const impatientTransaction = (service: TransactionService): SqlTransaction =>
   new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: LOCK_MS });
 
@@ -101,7 +104,7 @@ async function isFree(service: TransactionService, claim: number): Promise<boole
   }
 }
 
-/** An index that could not be filled. The lock of the table waits for writers that still add entries. */
+/** Drops an index whose backfill failed. The table lock waits for writers that are still adding entries. */
 export async function withdrawIndex(change: CatalogChange, of: { table: Oid; index: Oid }): Promise<void> {
   const table = change.catalog.relationOf(of.table);
   const index = table?.kind === "table" ? table.indexes.find((one) => one.oid === of.index) : undefined;
@@ -111,7 +114,10 @@ export async function withdrawIndex(change: CatalogChange, of: { table: Oid; ind
   change.put({ ...table, indexes: table.indexes.filter((one) => one !== index) });
 }
 
-/** O1, O3 and O4, in a transaction of its own. Does nothing if the catalog is busy or cannot be reached: `withdrawAbandoned` comes again. */
+/**
+ * O1, O3 and O4, in a separate transaction. Does nothing if the catalog is locked or unavailable: `withdrawAbandoned`
+ * retries.
+ */
 export async function tryWithdrawing(service: TransactionService, store: CatalogStore, database: Oid): Promise<void> {
   const transaction = impatientTransaction(service);
   try {
@@ -134,7 +140,7 @@ export async function tryWithdrawing(service: TransactionService, store: Catalog
   }
 }
 
-/** O1, O3 and O4, for statements whose node has died. Only in databases that this node has used. */
+/** O1, O3 and O4, for statements whose node has died. Covers only the databases that this node has used. */
 export function withdrawAbandoned(ports: TaskPorts, service: TransactionService, store: CatalogStore): BackgroundTask {
   const clean = new WeakSet<CatalogVersion>();
   let pauses = 0;
@@ -153,7 +159,7 @@ export function withdrawAbandoned(ports: TaskPorts, service: TransactionService,
 const hasNoAnnouncement = (catalog: CatalogVersion): boolean =>
   announcedTables(catalog).length + loggedTables(catalog).length + claimedIndexes(catalog).length === 0;
 
-/** Otherwise the first writer would meet the announcement, however long ago its node has died. */
+/** Reloads the catalogs. Otherwise the first writer would hit the announcement, however long ago its node died. */
 async function refresh(store: CatalogStore): Promise<void> {
   for (const { oid } of await store.databases()) if (store.newest(oid) !== undefined) await store.current(oid);
 }

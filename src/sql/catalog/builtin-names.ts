@@ -1,13 +1,15 @@
 /**
- * PostgreSQL's own objects by name and by number, for `'now'::regproc` and its like. Users cannot make functions or operators, so the lists never change.
- * A list is text until somebody needs it. It names all that `pg_catalog` shows, also functions and types that Althing cannot run.
+ * PostgreSQL's built-in objects by name and by OID, for `'now'::regproc` and similar casts. Users cannot create
+ * functions or operators, so the lists never change.
+ * Each list is parsed on first use. It covers everything in `pg_catalog`, including functions and types that Althing
+ * does not implement.
  */
 import * as lists from "./builtin-list.ts";
 
 export interface Builtin {
   readonly oid: number;
   readonly name: string;
-  /** Of a function or an operator: the numbers of its argument types, with spaces. Of a type: its name in SQL. */
+  /** For a function or operator: the space-separated OIDs of its argument types. For a type: its SQL name. */
   readonly detail: string;
 }
 

@@ -1,11 +1,15 @@
 /**
- * What one statement of DDL does to the catalog: a new version that only its transaction sees, and the rows that the commit makes true for all.
+ * The catalog change of one DDL statement: a new version visible only to its transaction, and the rows that publish it
+ * at commit.
  *
- * L4. Whoever changes the catalog holds the lock of its header until the end of the transaction. So changes of a database come one after the other.
- * L5. Whoever changes a table holds the lock of its first key, and has written there; whoever writes rows holds a weaker lock of the same key. So no
- *     row is written by the rules of an old version: the writer waits for the change, or the change for the writer.
+ * L4. A transaction that changes the catalog locks the catalog header until it ends. So the catalog changes of a
+ *     database are serialized.
+ * L5. A transaction that alters a table locks and writes the table's first key; a transaction that writes rows holds a
+ *     weaker lock on the same key. So no row is written under an outdated schema: the writer waits for the change, or
+ *     the change waits for the writer.
  *
- * Why L5: T1 plans an INSERT. T2 adds an index and fills it. If T1 could commit now, its row would be missing in the index.
+ * Without L5: T1 plans an INSERT. T2 adds an index and backfills it. If T1 could commit now, its row would be missing
+ * from the index.
  */
 import { assert } from "../../base/assert.ts";
 import { SqlError } from "../sql-error.ts";
@@ -27,13 +31,13 @@ import type { CatalogObject, Oid, Table } from "./relation.ts";
 
 const BOOL = 16;
 
-/** What a transaction has changed so far. It never changes, so a savepoint keeps it. */
+/** A transaction's catalog changes so far. Immutable, so a savepoint can keep it. */
 export interface CatalogDraft {
   readonly catalog: CatalogVersion;
   readonly nextOid: Oid;
-  /** What the commit makes of it. */
+  /** The catalog version after the commit. */
   readonly committedVersion: number;
-  /** Storages that the transaction has made. Nobody else reads them before the commit. */
+  /** Storages that the transaction has created. No other transaction reads them before the commit. */
   readonly storages: ReadonlySet<number>;
 }
 
@@ -46,11 +50,11 @@ export class CatalogChange {
   #nextOid: Oid;
   readonly #committedVersion: number;
   readonly #storages: Set<number>;
-  /** Those of this statement. */
+  /** Storages that this statement has created. */
   readonly #made = new Set<number>();
   readonly #hadDraft: boolean;
   #isChanged = false;
-  /** Names of tables that must stay as they are, by the storage of their rows. */
+  /** Names of the tables that must not be altered, keyed by their row storage. */
   readonly #busy = new Map<number, string>();
 
   private constructor(
@@ -74,7 +78,10 @@ export class CatalogChange {
     this.#storages = new Set(draft.storages);
   }
 
-  /** `draft`: what earlier statements of the transaction have made. Waits for other transactions that change the catalog (L4). */
+  /**
+   * `draft`: the changes of the transaction's earlier statements. Waits for other transactions that change the catalog
+   * (L4).
+   */
   static async begin(
     database: Oid,
     store: CatalogStore,
@@ -87,7 +94,7 @@ export class CatalogChange {
     const bytes = await lock(statement, headerKey(database));
     assert(bytes !== undefined, "a database has a catalog as long as sessions use it", { database });
     const { version, nextOid } = decodeHeader(bytes);
-    // The statement has no snapshot yet, so it takes one now, under the lock: nothing newer can come.
+    // The statement has no snapshot yet, so it takes one now, under the lock. No newer catalog can appear.
     const catalog = await store.load(database, statement);
     return new CatalogChange(context, { catalog, nextOid, committedVersion: version + 1, storages: new Set() }, false);
   }
@@ -96,7 +103,7 @@ export class CatalogChange {
     return this.#catalog;
   }
 
-  /** undefined: the transaction has changed nothing, so it goes on with the catalog of all. */
+  /** undefined if the transaction has changed nothing and still uses the shared catalog. */
   get draft(): CatalogDraft | undefined {
     if (!this.#isChanged && !this.#hadDraft) return undefined;
     return {
@@ -107,7 +114,10 @@ export class CatalogChange {
     };
   }
 
-  /** 40001 if this snapshot has a newer catalog: the lock of L4 was lost. The commit would fail too. For the first statement of a transaction. */
+  /**
+   * Fails with 40001 if this snapshot has a newer catalog, which means that the L4 lock was lost and the commit would
+   * fail too. Only for the first statement of a transaction.
+   */
   async checkNoOtherChange(reads: StatementReads): Promise<void> {
     const [bytes] = await reads.get([headerKey(this.database)]);
     if (bytes !== undefined && decodeHeader(bytes).version === this.#committedVersion - 1) return;
@@ -130,7 +140,7 @@ export class CatalogChange {
     for (const oid of oids) this.statement.remove(objectKey(this.database, oid));
   }
 
-  /** A number for the rows or entries of something new. */
+  /** Allocates a storage id for new rows or index entries. */
   async newStorage(): Promise<number> {
     const storage = await this.store.storageNumber();
     this.#storages.add(storage);
@@ -138,17 +148,17 @@ export class CatalogChange {
     return storage;
   }
 
-  /** Whether this statement has got the number from `newStorage`. */
+  /** Whether this statement allocated the id with `newStorage`. */
   hasMade(storage: number): boolean {
     return this.#made.has(storage);
   }
 
-  /** After the commit nobody uses this storage any more, and its rows are removed in the background. */
+  /** Marks storages as unused from the commit on. Their rows are removed in the background. */
   discardStorage(...storages: readonly number[]): void {
     for (const storage of storages) this.statement.update(garbageKey(storage), encodeCatalogValue({}));
   }
 
-  /** Rows of this table wait for a check at the commit, which has their values as they were. */
+  /** Forbids altering a table that has deferred checks pending, because those hold the rows' old values. */
   refuse({ name, rows }: Table): void {
     this.#busy.set(rows.storage, name);
   }
@@ -162,32 +172,33 @@ export class CatalogChange {
   }
 
   /**
-   * L5. Before the rows of a table are read for the change. Tables that the transaction has made itself need it too: they may have been committed. 55006
-   * for tables that were refused.
+   * L5. Call before reading a table's rows for the change. Tables that the transaction created need it too, because
+   *     their rows may have been committed. Fails with 55006 for tables passed to `refuse`.
    */
   async lockTable({ storage }: { readonly storage: number }): Promise<void> {
     this.checkNotRefused({ storage });
     await this.keepWritersOut({ storage });
   }
 
-  /** The same for a table that stays as it is, so its own checks may be open. */
+  /** Like `lockTable`, for a table that is not altered and so may have pending checks. */
   async keepWritersOut({ storage }: { readonly storage: number }): Promise<void> {
     const key = storagePrefix(storage);
     await this.#lock(this.statement, key);
-    this.statement.remove(key); // nothing is there; what counts is the version
+    this.statement.remove(key); // the key has no value; only the new version matters
   }
 
   #change(changes: readonly Change[]): void {
-    // Below 0: nobody else has this version, and plans for it are used by this transaction only.
+    // A negative version is private: only this transaction uses it and its plans.
     const version = Math.min(this.#catalog.version, 0) - 1;
     this.#catalog = this.#catalog.with(version, changes);
     this.#isChanged = true;
   }
 
-  /** Once, after the last change and before the statement's own end. */
+  /** Call once, after the last change and before the statement's own `finish`. */
   finish(): void {
     if (!this.#isChanged) return;
-    // A catalog with a type that is missing could not be used by anybody, not even to mend it. So this statement fails, and not all that follow.
+    // A catalog with a missing type would be unusable, even for a repair. Fail this statement rather than all later
+    // ones.
     assert(this.#catalog.types.byOid(BOOL) !== undefined, "a catalog has types");
     const header: CatalogHeader = { version: this.#committedVersion, nextOid: this.#nextOid };
     this.statement.update(headerKey(this.database), encodeCatalogValue(header));

@@ -1,16 +1,18 @@
 /**
- * The catalog as rows, and its newest version in memory.
+ * Stores the catalog as rows, and caches its newest version in memory.
  *
- *     60 00000000 · database · 00000000      the header: version, next number of an object
- *     60 00000000 · database · number        one object, as JSON
- *     60 00000000 · 00000000 · number        a database
- *     60 00000000 · ffffffff · number        the storage of something that was dropped: its rows have to go
+ *     60 00000000 · database · 00000000      the header: version, next OID
+ *     60 00000000 · database · OID           one object, as JSON
+ *     60 00000000 · 00000000 · OID           a database
+ *     60 00000000 · ffffffff · storage id    a dropped storage whose rows have to be removed
  *
- * L2. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the version there is the one it was planned with.
- * L3. Storage numbers and databases' numbers are never used twice, so they are taken in transactions of their own, which no rollback undoes.
+ * L2. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the version there is
+ *     the one it was planned with.
+ * L3. Storage ids and database OIDs are never reused, so they are allocated in separate transactions, which no rollback
+ *     undoes.
  *
- * Why L3: T1 creates a table with storage 7, fills it, and rolls back. Rows of a large load may be there already. If 7 were given out again, the next
- * table would begin with them.
+ * Without L3: T1 creates a table with storage 7, fills it, and rolls back. Rows of a bulk load may already be stored.
+ * If 7 were allocated again, the next table would start with these rows.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
@@ -34,17 +36,17 @@ export interface SqlDatabase {
   readonly comment?: string;
 }
 
-/** As in PostgreSQL: smaller numbers belong to what every database has. */
+/** As in PostgreSQL: lower OIDs belong to built-in objects. */
 export const FIRST_OID = 16_384;
-/** PostgreSQL's number for `public`. */
+/** PostgreSQL's OID for `public`. */
 const PUBLIC_SCHEMA = 2_200;
 const HEADER = 0;
-/** Where databases are listed, as objects of the number 0. */
+/** Databases are listed as the objects of database 0. */
 const CLUSTER = 0;
 const STORAGE_COUNTER = 1;
 /** Where dropped storages are listed. */
 export const garbageDatabase = 0xffff_ffff;
-/** How many storage numbers a process takes at once. */
+/** How many storage ids a process reserves per batch. */
 const STORAGE_BATCH = 32;
 
 export function objectKey(database: Oid, object: Oid): Uint8Array {
@@ -57,7 +59,7 @@ export function objectKey(database: Oid, object: Oid): Uint8Array {
   return key;
 }
 
-/** The object whose row has this key. */
+/** Returns the OID of the object whose row has this key. */
 const oidOfKey = (key: Uint8Array): Oid => new DataView(key.buffer, key.byteOffset + key.length - 4, 4).getUint32(0);
 
 export const headerKey = (database: Oid): Uint8Array => objectKey(database, HEADER);
@@ -69,14 +71,14 @@ export const databaseRange = (database: Oid): KeyRange => prefixRange(objectKey(
 
 export const encodeCatalogValue = (value: unknown): Uint8Array => utf8(JSON.stringify(value));
 
-/** What `encodeCatalogValue` wrote for the same type of row. */
+/** Decodes what `encodeCatalogValue` wrote for the same type of row. */
 export function decodeCatalogValue<T>(bytes: Uint8Array): T {
   return JSON.parse(fromUtf8(bytes)) as T; // only SQL's own modules write such rows
 }
 
 export const decodeHeader = (bytes: Uint8Array): CatalogHeader => decodeCatalogValue<CatalogHeader>(bytes);
 
-/** What a new database has. */
+/** The schema that every new database has. */
 const publicSchema: CatalogObject = {
   oid: PUBLIC_SCHEMA,
   kind: "schema",
@@ -85,7 +87,7 @@ const publicSchema: CatalogObject = {
   comment: "standard public schema",
 };
 
-/** All databases, and the newest catalog of each that somebody uses. */
+/** The list of databases, and a cache of the newest catalog of each database in use. */
 export class CatalogStore {
   readonly #service: TransactionService;
   readonly #newest = new Map<Oid, CatalogVersion>();
@@ -96,12 +98,12 @@ export class CatalogStore {
     this.#service = service;
   }
 
-  /** The last version that was loaded. It may be old: `load` finds out. */
+  /** Returns the last loaded version. It may be stale, which `load` detects. */
   newest(database: Oid): CatalogVersion | undefined {
     return this.#newest.get(database);
   }
 
-  /** The same for all databases that were used here. */
+  /** Like `newest`, for all databases that this node has used. */
   allNewest(): ReadonlyMap<Oid, CatalogVersion> {
     return this.#newest;
   }
@@ -109,7 +111,8 @@ export class CatalogStore {
   /** L2. The catalog at the snapshot of a statement. */
   async load(database: Oid, reads: StatementReads): Promise<CatalogVersion> {
     const [bytes] = await reads.get([headerKey(database)]);
-    if (bytes === undefined) throw new SqlError("3D000", "the database has been dropped"); // by a session of another node
+    // By a session of another node
+    if (bytes === undefined) throw new SqlError("3D000", "the database has been dropped");
     const { version } = decodeHeader(bytes);
     const known = this.#newest.get(database);
     if (known?.version === version) return known;
@@ -118,12 +121,12 @@ export class CatalogStore {
     return loaded;
   }
 
-  /** As it is now, outside of any statement. */
+  /** Loads the current catalog, outside any statement. */
   async current(database: Oid): Promise<CatalogVersion> {
     return await this.#transaction((transaction) => this.load(database, transaction.statement()));
   }
 
-  /** After a commit of DDL, so that nobody here has to load what this process has made. */
+  /** Caches a version. Called after a DDL commit, so that this process need not load its own change. */
   keep(database: Oid, catalog: CatalogVersion): void {
     const known = this.#newest.get(database);
     if (known === undefined || known.version < catalog.version) this.#newest.set(database, catalog);
@@ -142,7 +145,7 @@ export class CatalogStore {
     }
   }
 
-  /** False: it exists already. */
+  /** Returns false if the database already exists. */
   async createDatabase(name: string, owner: string): Promise<boolean> {
     return await this.#createDatabases([name], owner);
   }
@@ -168,7 +171,7 @@ export class CatalogStore {
     });
   }
 
-  /** Its tables are gone at once; their rows are removed in the background. */
+  /** The tables disappear immediately; their rows are removed in the background. */
   async dropDatabase({ oid }: SqlDatabase): Promise<void> {
     await this.#transaction(async (transaction) => {
       const statement = transaction.statement();
@@ -187,7 +190,7 @@ export class CatalogStore {
     this.#newest.delete(oid);
   }
 
-  /** L3. A number for a new index. */
+  /** L3. Allocates a storage id for a new index. */
   async storageNumber(): Promise<number> {
     for (;;) {
       const number = this.#storageNumbers.shift();
@@ -227,7 +230,10 @@ export class CatalogStore {
 
 type Pages = AsyncIterable<readonly Row[]>;
 
-/** The catalog of a database, for a reader without a session. `scan` reads one snapshot. Undefined: there is no such database. */
+/**
+ * Loads a database's catalog for a reader without a session. `scan` must read one snapshot. Returns undefined if the
+ * database does not exist.
+ */
 export async function catalogIn(scan: (range: KeyRange) => Pages, name: string): Promise<CatalogVersion | undefined> {
   const database = (await databasesIn(scan(databaseRange(CLUSTER)))).find((one) => one.name === name);
   return database && new CatalogVersion(0, await objectsIn(scan(databaseRange(database.oid))));
@@ -254,7 +260,7 @@ async function databasesIn(pages: Pages): Promise<readonly SqlDatabase[]> {
   return found;
 }
 
-/** Where an object keeps rows or values. */
+/** Returns the storages that hold an object's rows or values. */
 export function storagesOf(object: CatalogObject): ReadonlySet<number> {
   if (object.kind === "sequence") return new Set([object.storage]);
   if (object.kind !== "table") return new Set();
@@ -263,7 +269,7 @@ export function storagesOf(object: CatalogObject): ReadonlySet<number> {
   return changeLog === undefined ? storages : storages.add(changeLog);
 }
 
-/** Nothing has happened, and a client that connects has no transaction that it could repeat. */
+/** Ignores 40001: nothing was changed, and a connecting client has no transaction to retry. */
 function ignoreConflict(error: unknown): undefined {
   if (!(error instanceof SqlError) || error.sqlState !== "40001") throw error;
 }

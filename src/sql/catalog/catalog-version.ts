@@ -1,7 +1,8 @@
 /**
- * The catalog in memory: objects by number and by name.
+ * The in-memory catalog: objects by OID and by name.
  *
- * L1. Tables, views, sequences and indexes of a schema share their names, and so do types and the row types of tables.
+ * L1. The tables, views, sequences and indexes of a schema share one namespace, and so do types and the row types of
+ *     tables.
  */
 import { assert } from "../../base/assert.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
@@ -9,14 +10,14 @@ import { TypeRegistry } from "../values/type-registry.ts";
 import type { Catalog, TableIndex } from "./catalog.ts";
 import type { CatalogObject, Oid, Schema, Sequence, Table, UserType, View } from "./relation.ts";
 
-/** Of an object that was dropped. */
+/** A new or changed object, or a marker for a dropped one. */
 export type CatalogChange = CatalogObject | { readonly kind: "dropped"; readonly oid: Oid };
 
 export class CatalogVersion implements Catalog {
   readonly version: number;
   readonly #objects: ReadonlyMap<Oid, CatalogObject>;
   readonly #schemas = new Map<string, Schema>();
-  /** By schema and name. */
+  /** Keyed by schema and name. */
   readonly #relations = new Map<string, Table | View | Sequence | TableIndex>();
   readonly #userTypes = new Map<string, UserType>();
   #types: SqlTypes | undefined;
@@ -28,7 +29,7 @@ export class CatalogVersion implements Catalog {
     for (const object of objects.values()) this.#addNames(object);
   }
 
-  /** The same with other objects. */
+  /** Returns a new version with the changes applied. */
   with(version: number, changes: readonly CatalogChange[]): CatalogVersion {
     const objects = new Map(this.#objects);
     for (const change of changes) {
@@ -78,7 +79,8 @@ export class CatalogVersion implements Catalog {
       if (object.kind === "enum")
         types.addEnum({ ...object, schema: schemaOf(object.schema), labels: object.labels ?? [] });
     }
-    // Composite types have fields of other types, and of each other. A type is made after those of its fields.
+    // Composite types can have fields of other types, including composite ones. Each type is built after its field
+    // types.
     const waiting = new Map<Oid, { readonly name: string; readonly type: Oid; readonly typmod: number }[]>();
     const definitions = new Map<Oid, Omit<UserType, "kind" | "owner">>();
     for (const object of own) {

@@ -1,18 +1,18 @@
 /**
- * One version of a database's catalog, as planners see it. It never changes: DDL makes a new one, which a session sees alone until its transaction
- * commits. Contract only; `catalog-version.ts` implements it.
+ * One version of a database's catalog, as the planner sees it. It is immutable: DDL creates a new version, which only
+ * its session sees until the transaction commits. Contract only; `catalog-version.ts` implements it.
  */
 import type { SqlTypes } from "../values/sql-type.ts";
 import type { CatalogObject, Index, Oid, Schema, Sequence, Table, UserType, View } from "./relation.ts";
 
 export interface Catalog {
-  /** Rises with each committed change. Plans are valid for one version. Changes of an open transaction have numbers of their own, below 0. */
+  /** Increases with each committed change. A plan is valid for one version. Uncommitted versions are negative. */
   readonly version: number;
   /** Built-in types, and the enums, composite types and row types of this database. */
   readonly types: SqlTypes;
   schema(name: string): Schema | undefined;
   schemaOf(oid: Oid): Schema | undefined;
-  /** The first that the schemas of `path` have, in their order. */
+  /** Returns the first match in the schemas of `path`. */
   relation(name: string, path: readonly string[]): Table | View | Sequence | undefined;
   relationOf(oid: Oid): Table | View | Sequence | undefined;
   /** An index and its table. */

@@ -1,18 +1,18 @@
 /**
- * The order in which a DDL statement at READ COMMITTED takes the locks of the catalog and of tables (ADR 55).
+ * The order in which a DDL statement at READ COMMITTED locks the catalog and tables (ADR 55).
  *
- * L6. The statement waits long for a lock only while it holds no other lock that it has taken itself. If a further lock
- *     is busy, it releases the others, waits for that one, and runs again.
+ * L6. The statement waits long for a lock only while it holds no other lock that it acquired itself. If a further lock
+ *     is busy, it releases the others, waits for that one, and retries.
  *
  * Without L6: T1 has written table a. T2 runs ALTER TABLE a, locks the catalog and waits for T1. T1 runs CREATE TABLE b
- * and waits for the catalog: a deadlock that PostgreSQL, which has no lock of the whole catalog, does not have.
+ * and waits for the catalog. PostgreSQL has no catalog-wide lock, so it does not deadlock here.
  */
 import { BLOCKED_MS } from "../../txn/deadlock.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 
-/** Shorter than it takes to find a deadlock, whose victim might be a writer. */
+/** Shorter than the deadlock detection delay, because the victim might be a writer. */
 export const FURTHER_LOCK_MS: number = BLOCKED_MS / 2;
 /** The last attempt waits for all its locks. Otherwise the writers of two tables could starve the statement. */
 export const LOCK_ATTEMPTS_MAX = 8;

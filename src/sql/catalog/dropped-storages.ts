@@ -1,14 +1,16 @@
 /**
- * Rows that no table names any more: of dropped and emptied tables, and of large loads that did not end.
+ * Garbage collection of rows that no table references: those of dropped and truncated tables, and of unfinished bulk
+ * loads.
  *
- * J1. A storage that a table names, or that a running transaction fills, is never cleaned.
+ * J1. A storage that a table references, or that a running transaction is filling, is never cleaned.
  *
- * Large loads write into a new storage in transactions of their own, before the table that names it exists for others. So they first write down, and
- * commit, that the storage is garbage, and their own transaction takes that back. It holds the lock of this entry meanwhile. If it commits, the entry is
- * gone; if it fails or its node dies, the lock is free and the entry is still there.
+ * A bulk load writes a new storage in separate transactions, before its table is visible to others. So it first commits
+ * an entry that marks the storage as garbage, and its main transaction locks and deletes that entry. If that
+ * transaction commits, the entry is gone. If it fails or its node dies, the lock is released and the entry remains.
  *
- * J2. A rewrite that has lost this lock with a leader goes on until it finds that out, perhaps behind a cleaner. So it lists its storages again afterwards, with
- *     another value, and a cleaner that is under way leaves such an entry for its next round.
+ * J2. A rewrite that lost this lock in a leader change continues until it notices, possibly writing behind a cleaner.
+ *     So it lists its storages again afterwards, with a different value, and a cleaner in progress leaves such an entry
+ *     for its next round.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
@@ -32,8 +34,8 @@ import type { Oid } from "./relation.ts";
 const options = { level: "read-committed", lockTimeoutMs: 30_000 } as const;
 
 /**
- * J1. Before the first row is written to storages outside of the transaction of `statement`. Only that transaction knows them, so an entry that is there
- * is its own claim from an earlier load.
+ * J1. Call before the first row is written to these storages outside the transaction of `statement`. Only that
+ *     transaction knows them, so an existing entry is its own claim from an earlier load.
  */
 export async function claimStorages(
   service: TransactionService,
@@ -47,7 +49,7 @@ export async function claimStorages(
   const keys = all.filter((_, i) => known[i] === undefined);
   if (keys.length === 0) return note.rollBack();
   try {
-    // This lock lets the note pass, and keeps cleaners from removing it before the upgrade.
+    // This lock is compatible with the write of `note`, and keeps cleaners from removing the entry before the upgrade.
     await statement.getLocked(keys, "key-share");
     for (const key of keys) noting.update(key, encodeCatalogValue({}), "no-key-update");
     await noting.finish();
@@ -62,8 +64,8 @@ export async function claimStorages(
 }
 
 /**
- * J2. For storages of a transaction of DDL that has ended, in whatever way: under the lock of the catalog it has committed or never will. Does nothing if the
- * catalog is busy or cannot be reached.
+ * J2. Discards the unused storages of a DDL transaction that has ended with any outcome: under the catalog lock, it has
+ *     either committed or never will. Does nothing if the catalog is locked or unavailable.
  */
 export async function tryDiscarding(
   transaction: SqlTransaction,
@@ -88,9 +90,12 @@ export async function tryDiscarding(
 
 /** Rows per transaction, which occupy the tablet for one or two milliseconds. */
 export const ROWS_AT_ONCE = 100;
-/** Cleaning competes with queries for the tablet, so it pauses this many times as long as each batch has taken. */
+/**
+ * Cleaning competes with queries for the tablet, so after each batch it sleeps for this multiple of the batch's
+ * duration.
+ */
 const REST = 19;
-/** On a full disk all writers wait for the space. */
+/** A larger batch for a full disk, where all writers are waiting for the space. */
 const ROWS_WHEN_FULL = 2_000;
 const INTERVAL_MS = 20_000;
 
@@ -126,7 +131,7 @@ export class StorageCleaner {
     this.backlog = entries.length;
     for (const entry of entries) {
       if (signal.aborted) return;
-      // Each part begins where the last has ended, and not with the deleted rows before it.
+      // Each batch starts where the last one ended, to skip the deleted rows before it.
       let next: Uint8Array | undefined;
       do {
         const startMs = this.#clock.monotonicMs();
@@ -138,7 +143,7 @@ export class StorageCleaner {
     }
   }
 
-  /** Where the next part begins. undefined: there is none. */
+  /** Cleans one batch. Returns the start of the next one, or undefined if there is none. */
   async #cleanPart(
     [key, listed]: StoredRow,
     from: Uint8Array | undefined,
@@ -150,7 +155,7 @@ export class StorageCleaner {
       const [entry] = await statement.get([key]);
       if (entry === undefined || !equalBytes(entry, listed)) return undefined; // J2
       const [state] = await statement.lock([key], "update", "skip");
-      if (state !== "locked") return undefined; // another node cleans it, or it is being filled
+      if (state !== "locked") return undefined; // another node is cleaning it, or it is being filled
       const storage = new DataView(key.buffer, key.byteOffset + key.length - 4, 4).getUint32(0);
       const all = storageRange(storage);
       const rest = { from: from ?? all.from, to: all.to };

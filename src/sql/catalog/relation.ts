@@ -1,11 +1,13 @@
 /**
- * What the catalog says about tables, views and sequences. Plain data: it is stored as it is here, and planners of all sessions share it.
- * Types only. The names are PostgreSQL's where it has one (chapter 53 of its documentation).
+ * The catalog's descriptors of tables, views and sequences. They are plain data, stored as is and shared by the
+ * planners of all sessions.
+ * Types only. The names follow PostgreSQL's where it has one (chapter 53 of its documentation).
  *
- * Expressions are kept as SQL text, with the search path of their author. So they have one form that people can read, and the parser is quick.
+ * Expressions are stored as SQL text with their author's search path. This gives them a single, readable form, and
+ * parsing is fast.
  */
 
-/** A number in pg_class, pg_type, …: what users make begins at 16384. */
+/** An object identifier in pg_class, pg_type, … User-defined objects start at 16384. */
 export type Oid = number;
 
 /** Everything that has a row of its own in the stored catalog. */
@@ -19,7 +21,7 @@ export interface Schema {
   readonly comment?: string;
 }
 
-/** Made by CREATE TYPE. The rows of each table are a type too, which follows from the table. */
+/** A type from CREATE TYPE. Each table also has a row type, which is derived from the table. */
 export interface UserType {
   readonly oid: Oid;
   readonly kind: "enum" | "composite";
@@ -27,9 +29,9 @@ export interface UserType {
   readonly schema: Oid;
   readonly name: string;
   readonly owner: string;
-  /** Of an enum. */
+  /** Set for an enum. */
   readonly labels?: readonly { readonly label: string; readonly order: number }[];
-  /** Of a composite type. */
+  /** Set for a composite type. */
   readonly fields?: readonly { readonly name: string; readonly type: Oid; readonly typmod: number }[];
   readonly comment?: string;
 }
@@ -44,34 +46,40 @@ export interface Relation {
   readonly parameters?: StorageParameters;
 }
 
-/** `WITH (fillfactor = 70)`. Kept for the catalog and for dumps; nothing here is stored in another way because of them (`ddl/storage-options.ts`). */
+/**
+ * `WITH (fillfactor = 70)`. Recorded for the catalog and for dumps, with no effect on storage
+ * (`ddl/storage-options.ts`).
+ */
 export type StorageParameters = Readonly<Record<string, string>>;
 
 export interface Table extends Relation {
   readonly kind: "table";
-  /** The types of its rows and of arrays of them. */
+  /** The OIDs of its row type and of that type's array type. */
   readonly rowType: Oid;
   readonly rowArrayType: Oid;
-  /** By number. A column that was dropped is gone; its number is never used again. */
+  /** Ordered by number. A dropped column is removed, and its number is never reused. */
   readonly columns: readonly Column[];
   readonly columnNumberNext: number;
-  /** The rows: keys of the primary key, or of a hidden row number. TRUNCATE and rewriting ALTERs give the table new ones. */
+  /** The rows, keyed by the primary key or a hidden row number. TRUNCATE and a rewriting ALTER replace this storage. */
   readonly rows: StoredIndex;
   readonly indexes: readonly Index[];
   readonly constraints: readonly Constraint[];
-  /** Only for the catalog: its rows are replicated like all others. */
+  /** Only recorded in the catalog: the rows are replicated like all others. */
   readonly isUnlogged?: boolean;
-  /** Planned rows and pages come from here; undefined before the first ANALYZE. */
+  /** The source of the planner's row and page estimates. undefined before the first ANALYZE. */
   readonly statistics?: TableStatistics;
-  /** What writers keep already, and an ALTER TABLE is checking (`announced-checks.ts`): constraints that are not validated, and columns without nulls. */
+  /**
+   * The constraints and NOT NULL columns that writers already enforce while an ALTER TABLE validates them
+   * (`announced-checks.ts`).
+   */
   readonly announced?: {
     readonly id: number;
     readonly constraints: readonly Oid[];
     readonly notNull: readonly number[];
   };
-  /** The storage in which writers note the keys of rows that they change, while DDL reads the table beside them (`change/change-log.ts`). */
+  /** The storage in which writers log the keys of changed rows during an online schema change (`dml/change-log.ts`). */
   readonly changeLog?: number;
-  /** Logs that were withdrawn. Transactions that were open then may still write there (O4 of `announced-checks.ts`). */
+  /** Withdrawn logs. Transactions that were open at the time may still write to them (O4 of `announced-checks.ts`). */
   readonly oldLogs?: readonly number[];
 }
 
@@ -83,7 +91,10 @@ export interface Column {
   readonly typmod: number;
   readonly isNotNull: boolean;
   readonly default?: StoredExpression;
-  /** The value of rows that were written before the column was added, as `encodeConstant` of `values/row-codec.ts` writes it; undefined: null. */
+  /**
+   * The value for rows written before the column was added, encoded by `encodeConstant` of `values/row-codec.ts`.
+   * undefined means null.
+   */
   readonly missing?: string;
   /** GENERATED ALWAYS AS (…) STORED. */
   readonly generated?: StoredExpression;
@@ -91,9 +102,9 @@ export interface Column {
   /** The sequence that belongs to an identity or serial column. */
   readonly sequence?: Oid;
   readonly comment?: string;
-  /** One of the names of the only order that text has here. */
+  /** A name for the only text collation that Althing has. */
   readonly collation?: string | undefined;
-  /** SET STORAGE and SET STATISTICS, only for the catalog. */
+  /** SET STORAGE and SET STATISTICS. Only recorded in the catalog. */
   readonly storageMode?: string | undefined;
   readonly statisticsTarget?: number;
 }
@@ -104,7 +115,7 @@ export interface StoredExpression {
   readonly searchPath: readonly string[];
 }
 
-/** Where the entries of an index are stored, see `storage/row-keys.ts`. The number is never used again. */
+/** Where the entries of an index are stored, see `storage/row-keys.ts`. The storage id is never reused. */
 export interface StoredIndex {
   readonly storage: number;
   readonly key: readonly IndexPart[];
@@ -117,7 +128,7 @@ export interface IndexPart {
   readonly type: Oid;
   readonly isDescending: boolean;
   readonly nullsFirst: boolean;
-  /** Only for the catalog: all that are accepted have the same order. */
+  /** Only recorded in the catalog: all accepted values give the same order. */
   readonly collation?: string | undefined;
   readonly operatorClass?: string | undefined;
 }
@@ -125,25 +136,28 @@ export interface IndexPart {
 export interface Index extends StoredIndex {
   readonly oid: Oid;
   readonly name: string;
-  /** At every moment. Not so the index of a deferrable key. */
+  /** Unique at all times. False for the index of a deferrable key. */
   readonly isUnique: boolean;
-  /** Of a unique or primary key that is DEFERRABLE (`change/deferrable-keys.ts`). The rows of a table are never the entries of such an index. */
+  /**
+   * Set for a DEFERRABLE unique or primary key (`dml/deferrable-keys.ts`). Such an index never stores the table's rows.
+   */
   readonly isDeferrable?: boolean;
   readonly isPrimary: boolean;
   /** NULLS NOT DISTINCT. */
   readonly nullsAreEqual: boolean;
   /** Columns of INCLUDE: returned without reading the row. */
   readonly included: readonly number[];
-  /** Of a partial index. */
+  /** The predicate of a partial index. */
   readonly where?: StoredExpression;
   /**
-   * Changes of a running cluster go through these, so that sessions with neighbouring versions of the catalog stay right (Rae et al. 2013,
-   * section 3.2): `delete-only` entries are removed and not added, `write-only` ones are kept but not read, `public` ones are read.
+   * The states of an online schema change, which keep sessions with adjacent catalog versions consistent (Rae et al.
+   * 2013, section 3.2): `delete-only` entries are removed but not added, `write-only` ones are maintained but not read,
+   * `public` ones are read.
    */
   readonly state: "delete-only" | "write-only" | "public";
-  /** Of an index that ADD UNIQUE is filling: the number whose lock that statement holds (`announced-checks.ts`). */
+  /** Set while ADD UNIQUE backfills the index: the id that the statement holds a lock on (`announced-checks.ts`). */
   readonly claim?: number;
-  /** USING hash. Its entries are ordered all the same. */
+  /** USING hash. The entries are still ordered. */
   readonly isHash?: boolean;
   readonly parameters?: StorageParameters;
   readonly comment?: string;
@@ -154,7 +168,7 @@ export type Constraint = {
   readonly name: string;
   readonly isDeferrable: boolean;
   readonly isInitiallyDeferred: boolean;
-  /** NOT VALID: rows that exist were not checked. */
+  /** False for NOT VALID: the existing rows were not checked. */
   readonly isValidated: boolean;
   readonly comment?: string;
 } & (
@@ -189,11 +203,11 @@ export interface View extends Relation {
 export interface Sequence extends Relation {
   readonly kind: "sequence";
   readonly type: Oid;
-  /** Where its value is kept. RESTART gives it a new one, so that it rolls back. */
+  /** The storage of its value. RESTART allocates a new one, so that RESTART can be rolled back. */
   readonly storage: number;
   /** The first value after RESTART WITH; otherwise it is `start`. */
   readonly restartAt?: string;
-  /** Decimal numbers, because JSON has no 64-bit ones. */
+  /** Decimal strings, because JSON has no 64-bit integers. */
   readonly start: string;
   readonly increment: string;
   readonly min: string;
@@ -212,13 +226,13 @@ export interface TableStatistics {
 
 export interface ColumnStatistics {
   readonly number: number;
-  /** From 0 to 1. */
+  /** The fraction of nulls, from 0 to 1. */
   readonly nullShare: number;
-  /** Above 0: how many different values; below 0: as a share of the rows, as in pg_stats. */
+  /** Positive: the number of distinct values. Negative: that number as a fraction of the rows, as in pg_stats. */
   readonly distinct: number;
   readonly widthBytes: number;
-  /** Values as text, with how often they appear (0 to 1), the most frequent first. */
+  /** The most common values as text, with their frequencies (0 to 1), in descending order. */
   readonly frequent: readonly { readonly value: string; readonly share: number }[];
-  /** Bounds that divide the other values into parts of equal size. */
+  /** The bounds of an equi-depth histogram of the other values. */
   readonly histogram: readonly string[];
 }

@@ -1,13 +1,14 @@
 /**
- * What a table keeps in the keyspace: its rows, and the entries of its indexes that lead to them.
+ * How a table is stored in the keyspace: its rows, and the index entries that point to them.
  *
- * | Entry | Key behind the prefix | Value |
+ * | Entry | Key after the prefix | Value |
  * |---|---|---|
  * | row | the columns of the primary key, or a row number | the row, `row-codec.ts` |
- * | unique index | the index's columns | length and columns of the row's key, then the columns of INCLUDE as a row |
+ * | unique index | the index's columns | length and columns of the row's key, then the INCLUDE columns as a row |
  * | other index | the index's columns, then those of the row's key | the same |
  *
- * An entry of a unique index that contains a null equals no other one, so its key is that of other indexes (unless the index says NULLS NOT DISTINCT).
+ * An entry of a unique index that contains a null equals no other entry, so its key has the non-unique form (unless the
+ * index is NULLS NOT DISTINCT).
  */
 import { ByteWriter, concatBytes } from "../../base/bytes.ts";
 import type { Index, StoredIndex } from "./relation.ts";
@@ -17,7 +18,7 @@ import type { SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { columnsOf, entryKey, PREFIX_BYTES, putPrefix, storagePrefix } from "../storage/row-keys.ts";
 
-/** How the columns of an index are written into its keys. */
+/** How the columns of an index are encoded in its keys. */
 export const keyColumnsOf = (index: StoredIndex, types: SqlTypes): readonly KeyColumn[] =>
   layoutOf(index, types).columns;
 
@@ -27,7 +28,9 @@ interface KeyLayout {
   readonly columns: readonly KeyColumn[];
 }
 
-/** Loads make a key for each of a million rows. Descriptions of indexes do not change: a changed index has a new one. */
+/**
+ * Cached, because a load may encode a million keys. Index descriptors are immutable: a changed index gets a new one.
+ */
 const layouts = new WeakMap<StoredIndex, KeyLayout>();
 
 function layoutOf(index: StoredIndex, types: SqlTypes): KeyLayout {
@@ -49,7 +52,7 @@ export function rowKey(rows: StoredIndex, values: readonly SqlValue[], types: Sq
   return encodeKey(values, columns, types, prefix);
 }
 
-/** The key of a row in a table without a primary key. Numbers are given once. */
+/** The key of a row in a table without a primary key. Row numbers are never reused. */
 export function numberedRowKey(rows: StoredIndex, number: bigint): Uint8Array {
   const { storage } = rows;
   const high = Number(number >> 32n);
@@ -70,7 +73,10 @@ export interface EntryOfIndex {
   readonly isUnique: boolean;
 }
 
-/** The entry of one row. `values` are those of the index's columns and expressions, `included` the encoded columns of INCLUDE, if there are any. */
+/**
+ * The index entry of one row. `values`: the values of the index's columns and expressions. `included`: the encoded
+ * INCLUDE columns, if any.
+ */
 export function indexEntry(
   index: Index,
   values: readonly SqlValue[],
@@ -87,12 +93,12 @@ export function indexEntry(
   return { key, value: (included === undefined ? value : value.raw(included)).finish(), isUnique };
 }
 
-/** The key of the row that an entry's value names. */
+/** The key of the row that an entry's value points to. */
 export function rowOfEntry(rows: StoredIndex, value: Uint8Array): Uint8Array {
   return entryKey(storagePrefix(rows.storage), value.subarray(2, 2 + rowColumnsLength(value)));
 }
 
-/** What the keys of all entries with the same values begin with, in an index that is not unique. */
+/** The key prefix shared by all entries with the same values, in a non-unique index. */
 export function valuesOfEntry(key: Uint8Array, value: Uint8Array): Uint8Array {
   return key.subarray(0, key.length - rowColumnsLength(value));
 }

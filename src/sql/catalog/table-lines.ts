@@ -1,7 +1,8 @@
 /**
- * The rows of a table as lines of JSON, for readers without a session: the tasks of a job.
+ * The rows of a table as JSON lines, for readers without a session: the tasks of a job.
  *
- * T1. The definition of the table comes from the same snapshot as its rows. So ALTER, TRUNCATE and DROP change nothing for who has begun to read.
+ * T1. The table definition comes from the same snapshot as its rows. So ALTER, TRUNCATE and DROP do not affect a reader
+ *     that has already started.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
@@ -17,16 +18,22 @@ import { storagePrefix } from "../storage/row-keys.ts";
 
 export interface TableLines {
   readonly range: KeyRange;
-  /** A stored row as `row_to_json` writes it in UTC, but numeric as text, and bigint beyond 2^53 too: JavaScript would round them. */
+  /**
+   * Formats a stored row as `row_to_json` does in UTC, except that numeric values and bigints beyond 2^53 are strings,
+   * because JavaScript would round them.
+   */
   readonly lineOf: (stored: Uint8Array) => string;
 }
 
 export interface TablePorts extends Pick<SqlEnvironment, "timeZones" | "random" | "kernels"> {
-  /** All from one snapshot. */
+  /** All scans must read one snapshot. */
   readonly scan: (range: KeyRange) => AsyncIterable<readonly Row[]>;
 }
 
-/** `name`: `orders`, `shop.orders` or `database.shop.orders`, as the catalog spells them. Fails with NOT_FOUND or REQUEST_INVALID. */
+/**
+ * `name`: `orders`, `shop.orders` or `database.shop.orders`, as the catalog spells them. Fails with NOT_FOUND or
+ * REQUEST_INVALID.
+ */
 export async function tableLines({ scan, ...ports }: TablePorts, name: string): Promise<TableLines> {
   const [own = "", schema = "public", database = "althing", ...more] = name.split(".").reverse();
   const catalog = more.length > 0 ? undefined : await catalogIn(scan, database);
@@ -63,13 +70,13 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
   };
   const prefix = storagePrefix(table.rows.storage);
   return {
-    range: { from: successor(prefix), to: prefixRange(prefix).to }, // the prefix alone is a lock, and no row
+    range: { from: successor(prefix), to: prefixRange(prefix).to }, // the bare prefix is a lock key, not a row
     lineOf(stored) {
       reader.open(stored);
       const members = columns.map(
         ({ front, type }, i) => front + exact(toJsonText(reader.value(i), type, environment), type),
       );
-      return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`; // a value of json keeps the line ends of its author
+      return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`; // a json value keeps its original line breaks
     },
   };
 }

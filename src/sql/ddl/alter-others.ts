@@ -1,4 +1,4 @@
-/** ALTER VIEW and ALTER INDEX, and ALTER TABLE if it names something else than a table. */
+/** ALTER VIEW, ALTER INDEX, and ALTER TABLE on a relation that is not a table. */
 import type { AlterTableCmd, AlterTableStmt } from "@pgsql/types";
 import type { Sequence, View } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
@@ -25,7 +25,7 @@ export function alterRelation(ddl: DdlContext, found: View | Sequence, statement
   ddl.change.put(relation);
 }
 
-/** False: the statement names no index. */
+/** Returns false if the statement does not name an index. */
 export function alterIndex(ddl: DdlContext, statement: AlterTableStmt): boolean {
   const { relname = "", schemaname } = statement.relation ?? {};
   const found = ddl.change.catalog.index(relname, schemaname === undefined ? ddl.path : [schemaname]);

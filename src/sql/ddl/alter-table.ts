@@ -1,6 +1,7 @@
 /**
- * ALTER TABLE: each command changes the description, and the rows follow once at the end.
- * Source  PostgreSQL 15, ATExecCmd() and its like in src/backend/commands/tablecmds.c, for the rules and the messages.
+ * ALTER TABLE: each command changes the table descriptor, and the rows are updated once at the end.
+ * Source  PostgreSQL 15, ATExecCmd() and related functions in src/backend/commands/tablecmds.c, for the rules and the
+ *         messages.
  */
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
@@ -27,9 +28,12 @@ import { integers, isWider } from "./wider-types.ts";
 
 /** For a statement that adds only checks, or one unique key. */
 export interface Online {
-  /** If the table has more rows, these are only announced, and `publishChecks` or `publishKey` has to follow. */
+  /**
+   * If the table has more rows than this, the constraints are only announced, and `publishChecks` or `publishKey` must
+   * follow.
+   */
   readonly fewRows: number;
-  /** For a key. */
+  /** Takes the claim for a unique key. */
   readonly claim?: () => Promise<number>;
 }
 
@@ -59,7 +63,7 @@ export async function alterTable(
     alterRelation(ddl, found, statement);
     return { tag };
   }
-  // Writers keep a constraint that is NOT VALID, so they may go on while it is validated.
+  // Writers already enforce a NOT VALID constraint, so they may continue while it is validated.
   const onlyValidates = ddl.rows.seesCopies && commands.every(({ subtype }) => subtype === "AT_ValidateConstraint");
   const locksLater = !onlyValidates && beside !== undefined && found.changeLog !== undefined; // in `changeRows`
   if (onlyValidates || locksLater) ddl.change.checkNotRefused(found.rows);
@@ -88,7 +92,9 @@ export async function alterTable(
   return { tag, announced: announced.id };
 }
 
-/** Checks the rows for what was announced, without the lock of the table. False: it has been withdrawn. */
+/**
+ * Validates the rows against the announced checks, without the table lock. Returns false if the checks were withdrawn.
+ */
 export async function publishChecks(ddl: DdlContext, id: number): Promise<boolean> {
   const found = announcedTables(ddl.change.catalog).find(({ announced }) => announced?.id === id);
   if (found?.announced === undefined) return false;
@@ -101,7 +107,7 @@ export async function publishChecks(ddl: DdlContext, id: number): Promise<boolea
   return true;
 }
 
-/** Each row has its entry, so the index becomes that of a key. False: it has been dropped or withdrawn. */
+/** Attaches the backfilled index to its key constraint. Returns false if the index was dropped or withdrawn. */
 export async function publishKey(ddl: DdlContext, announced: AnnouncedIndex): Promise<boolean> {
   const published = publishIndex(ddl, announced);
   if (published === undefined) return false;
@@ -116,7 +122,10 @@ const withValidated = (table: Table, oids: readonly Oid[], isValidated: boolean)
   constraints: table.constraints.map((it) => (oids.includes(it.oid) ? { ...it, isValidated } : it)),
 });
 
-/** The parts of one statement happen in this order, however they are written: what goes, types, new columns, keys, and what may need them. */
+/**
+ * The commands of one statement run in this order, however they are written: drops, type changes, new columns, keys,
+ * and commands that may depend on those.
+ */
 function passOf({ subtype, def }: AlterTableCmd): number {
   switch (subtype) {
     case "AT_DropColumn":
@@ -254,7 +263,7 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
     throw ddl.error("42P16", `composite type ${table.name} cannot be made a member of itself`);
   }
   checkGenerated(ddl, { ...table, columns: [...table.columns, column] }, column);
-  if (sequence !== undefined) ddl.change.put(sequence); // its column's default names it
+  if (sequence !== undefined) ddl.change.put(sequence); // the column's default refers to it
   const filled = await withInitialValue(ddl, table, column, work);
   checkRowTypeUnused(ddl, table, filled.missing === undefined && !work.values.has(number));
   let changed: Table = { ...table, columns: [...table.columns, filled], columnNumberNext: number + 1 };
@@ -263,7 +272,10 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
   return changed;
 }
 
-/** A constant, or `now()`, stands once in the catalog for all rows that exist. Volatile defaults are computed for each of them. */
+/**
+ * A constant default, or `now()`, is stored once in the catalog for all existing rows. Volatile defaults are computed
+ * per row.
+ */
 async function withInitialValue(ddl: DdlContext, table: Table, column: Column, work: Work): Promise<Column> {
   const expression = column.default ?? column.generated;
   if (column.sequence !== undefined) work.values.set(column.number, `nextval(${column.sequence}::regclass)`);
@@ -279,7 +291,7 @@ async function withInitialValue(ddl: DdlContext, table: Table, column: Column, w
   return value === null ? column : { ...column, missing: encodeConstant(value, bound.type, plan.catalog.types) };
 }
 
-/** Whether values of a type have rows of the table in them. */
+/** Whether values of a type contain the table's row type. */
 function containsRow(ddl: DdlContext, type: number, table: Table): boolean {
   if (type === table.rowType || type === table.rowArrayType) return true;
   for (const object of ddl.change.catalog.objects()) {
@@ -371,7 +383,7 @@ function changeType(ddl: DdlContext, table: Table, name: string, definition: Col
   return withColumn(table, changed);
 }
 
-/** `USING a::bigint`, as migrators write it. */
+/** Recognizes `USING a::bigint`, as migration tools write it. */
 function isCastOf(ddl: DdlContext, using: Node, column: Pick<Column, "name" | "type" | "typmod">): boolean {
   const cast = as(using, "TypeCast");
   const fields = as(cast?.arg, "ColumnRef")?.fields;
@@ -380,7 +392,10 @@ function isCastOf(ddl: DdlContext, using: Node, column: Pick<Column, "name" | "t
   return type.oid === column.type && typmod === column.typmod;
 }
 
-/** When all columns have their new types: the types of index columns follow, and checks and references have to be true again. */
+/**
+ * Runs after all columns have their new types: updates the types of index columns, and schedules checks and foreign
+ * keys for revalidation.
+ */
 function withNewTypes(ddl: DdlContext, table: Table, work: Work): Table {
   const plan = { ...ddl.plan, catalog: ddl.change.catalog };
   for (const constraint of table.constraints) {
@@ -389,7 +404,7 @@ function withNewTypes(ddl: DdlContext, table: Table, work: Work): Table {
     if ([...work.newTypes.keys()].some(isConcerned)) work.newConstraints.push(constraint);
   }
   for (const [number, isSameValue] of work.newTypes) checkReferencesOf(ddl, table, number, isSameValue, work);
-  // `a + 1` has another type too.
+  // The type of an expression such as `a + 1` changes too.
   const retyped = (part: IndexPart): IndexPart => {
     const column = table.columns.find(({ number }) => number === part.column);
     if (column !== undefined) return { ...part, type: column.type };
@@ -400,7 +415,10 @@ function withNewTypes(ddl: DdlContext, table: Table, work: Work): Table {
   return { ...table, indexes: table.indexes.map((index) => ({ ...index, key: index.key.map(retyped) })) };
 }
 
-/** References from and to a column with a new type: both sides have to fit, and have to be looked at again if values may have changed. */
+/**
+ * For foreign keys from and to a retyped column: both sides must be compatible, and need revalidation if values may
+ * have changed.
+ */
 function checkReferencesOf(ddl: DdlContext, table: Table, number: number, isSameValue: boolean, work: Work): void {
   const { catalog } = ddl.change;
   const tableOf = (oid: number): Table | undefined => {

@@ -1,5 +1,5 @@
 /**
- * Columns and their constraints as CREATE TABLE and ALTER TABLE ADD COLUMN write them.
+ * Column definitions and their constraints in CREATE TABLE and ALTER TABLE ADD COLUMN.
  * Source  PostgreSQL 15, transformColumnDefinition() in src/backend/parser/parse_utilcmd.c.
  */
 import type { ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
@@ -17,7 +17,7 @@ import { relationText } from "./stored-names.ts";
 
 export interface ColumnResult {
   readonly column: Column;
-  /** Those that concern the table: keys, checks, references. Their columns are filled in. */
+  /** The table-level constraints (keys, checks, foreign keys), with their columns filled in. */
   readonly constraints: readonly ConstraintNode[];
   readonly sequence: Sequence | undefined;
 }
@@ -208,7 +208,10 @@ function withAttribute(constraint: ConstraintNode, attribute: string): Constrain
   }
 }
 
-/** The expression has the column's type or can be assigned to it, and names no column. Its errors come now and not with the first row. */
+/**
+ * Checks that the expression is assignable to the column's type and references no column. Errors are reported now
+ * rather than at the first insert.
+ */
 export function checkDefault(
   ddl: DdlContext,
   table: Table,
@@ -220,7 +223,10 @@ export function checkDefault(
   planTableExpression(context, table, { node, text: ddl.text }, use);
 }
 
-/** For a column that had the type `old`. A literal in its default keeps that type: `numeric DEFAULT '1.5'` gives 2 as an integer. */
+/**
+ * Adapts the default of a column whose type was `old`. A literal keeps that type: `numeric DEFAULT '1.5'` gives 2 as an
+ * integer.
+ */
 export function withOldDefault(ddl: DdlContext, table: Table, old: number, column: Column): Column {
   const context = { ...ddl.plan, catalog: ddl.change.catalog };
   const [from, to] = [old, column.type].map((oid) => context.catalog.types.byOid(oid));
@@ -237,7 +243,7 @@ export function withOldDefault(ddl: DdlContext, table: Table, old: number, colum
   return { ...column, default: kept };
 }
 
-/** The expression of a generated column, when all columns of the table are known. */
+/** Checks the expression of a generated column, once all columns of the table are known. */
 export function checkGenerated(ddl: DdlContext, table: Table, column: Column): void {
   if (column.generated === undefined) return;
   const context = { ...ddl.plan, catalog: ddl.change.catalog };

@@ -1,6 +1,7 @@
 /**
- * Keys, checks and references of tables.
- * Source  PostgreSQL 15, transformIndexConstraint(), ATAddForeignKeyConstraint() and ChooseConstraintName(), for rules, names and messages.
+ * Table constraints: keys, checks and foreign keys.
+ * Source  PostgreSQL 15, transformIndexConstraint(), ATAddForeignKeyConstraint() and ChooseConstraintName(), for rules,
+ *         names and messages.
  */
 import type { Constraint as ConstraintNode } from "@pgsql/types";
 import type { Column, Constraint, ForeignKey, Index, IndexPart, ReferenceAction, Table } from "../catalog/relation.ts";
@@ -22,7 +23,7 @@ export interface ConstraintResult {
   readonly index: Index | undefined;
 }
 
-/** Adds one constraint to the description of a table. Its rows are the caller's business. */
+/** Adds one constraint to a table descriptor. The caller handles the existing rows. */
 export async function addConstraint(ddl: DdlContext, table: Table, node: ConstraintNode): Promise<ConstraintResult> {
   const given = node.conname;
   if (given !== undefined && table.constraints.some(({ name }) => name === given)) {
@@ -68,7 +69,10 @@ const isConstraintTaken =
   (name: string): boolean =>
     table.constraints.some((constraint) => constraint.name === name) || isNameTaken(ddl, table, name);
 
-/** Also by an index or the like that the statement has just added to the table, and not by one that it has dropped. */
+/**
+ * Counts the names that the statement has just added to the table, such as of indexes, but not those that it has
+ * dropped.
+ */
 export function isNameTaken(ddl: DdlContext, table: Table, name: string): boolean {
   const schema = ddl.change.catalog.objectOf(table.schema);
   const isOwnIndex =
@@ -159,7 +163,7 @@ async function adoptIndex(
     throw ddl.error("42809", message, node.location);
   }
   const name = node.conname ?? found.name;
-  const isFilledAgain = node.deferrable === true; // its entries have other keys then
+  const isFilledAgain = node.deferrable === true; // deferrable entries have different keys
   if (isFilledAgain && isReferenced(ddl, table, found))
     throw notSupported("a deferrable key over an index that a foreign key uses");
   const storage = isFilledAgain ? await ddl.change.newStorage() : found.storage;
@@ -174,7 +178,7 @@ const isReferenced = (ddl: DdlContext, table: Table, { oid }: Index): boolean =>
     (child) => child.kind === "table" && referencesOf(child).some(({ parentIndex }) => parentIndex === oid),
   );
 
-/** 42704, as PostgreSQL says it of a type without an operator class for btree. */
+/** Fails with 42704, as PostgreSQL does for a type without a btree operator class. */
 export function checkIndexable(ddl: DdlContext, type: number): void {
   const found = ddl.change.catalog.types.byOid(type);
   if (found?.isComparable !== false) return;
@@ -264,13 +268,13 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
     onDelete: actions[node.fk_del_action ?? "a"] ?? "no-action",
   };
   if (columns.some(({ generated }) => generated !== undefined)) checkWritesNothing(ddl, reference);
-  // Whoever deletes a parent without knowing of this reference has to be done before the children are looked at.
+  // Transactions that delete parents without knowing this foreign key must end before the children are validated.
   if (!isOwn) await ddl.change.lockTable(parent.rows);
   const constraint: Constraint = { oid: ddl.change.newOid(), name, ...common(node), ...reference };
   return { table: { ...table, constraints: [...table.constraints, constraint] }, constraint, index: undefined };
 }
 
-/** No action can set a generated column. */
+/** No referential action may set a generated column. */
 function checkWritesNothing(ddl: DdlContext, { onUpdate, onDelete }: ForeignKey): void {
   const sets = (action: ReferenceAction): boolean => action === "set-null" || action === "set-default";
   const event = sets(onUpdate) || onUpdate === "cascade" ? "UPDATE" : sets(onDelete) ? "DELETE" : undefined;
@@ -278,7 +282,7 @@ function checkWritesNothing(ddl: DdlContext, { onUpdate, onDelete }: ForeignKey)
     throw ddl.error("42601", `invalid ON ${event} action for foreign key constraint containing generated column`);
 }
 
-/** Values of both columns have to be comparable by their keys: the same type, or one that casts to it. */
+/** Both columns must be comparable by key: the same type, or one that casts to the parent's. */
 export function checkTypes(ddl: DdlContext, name: string, column: Column, parent: Column): void {
   const { types } = ddl.change.catalog;
   const [child, other] = [types.byOid(column.type), types.byOid(parent.type)];

@@ -1,4 +1,7 @@
-/** CREATE TABLE. The rows of a table are the entries of its primary key; without one they have a hidden number. */
+/**
+ * CREATE TABLE. The rows of a table are the entries of its primary key. Without one, they are keyed by a hidden row
+ * number.
+ */
 import type { Constraint as ConstraintNode, CreateStmt, Node } from "@pgsql/types";
 import type { Index, Sequence, Table } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
@@ -39,7 +42,8 @@ export async function createTable(ddl: DdlContext, statement: CreateStmt): Promi
   const { constraints, sequences, models, ...made } = await readElements(ddl, empty, elements);
   let { table } = made;
   for (const column of table.columns) checkGenerated(ddl, table, column);
-  // Keys come first, because a reference to the table itself needs them. A table without rows keeps each constraint, also one that is NOT VALID.
+  // Keys come first, because a self-referencing foreign key needs them. An empty table satisfies every constraint, even
+  // a NOT VALID one.
   for (const node of distinctKeys(constraints)) ({ table } = await addConstraint(ddl, table, node));
   for (const model of models) table = await model.withRules(table);
   for (const node of constraints.filter((constraint) => !isKey(constraint))) {
@@ -50,7 +54,7 @@ export async function createTable(ddl: DdlContext, statement: CreateStmt): Promi
 }
 
 interface Elements {
-  /** With its columns. */
+  /** The table with its columns. */
   readonly table: Table;
   readonly constraints: readonly ConstraintNode[];
   readonly sequences: readonly Sequence[];
@@ -90,7 +94,7 @@ async function readElements(ddl: DdlContext, empty: Table, elements: readonly No
 
 const isKey = ({ contype }: ConstraintNode): boolean => contype === "CONSTR_PRIMARY" || contype === "CONSTR_UNIQUE";
 
-/** `id int PRIMARY KEY UNIQUE` makes one key. It takes the name of its twin if it has none. */
+/** `id int PRIMARY KEY UNIQUE` creates one key. An unnamed key takes the name of its duplicate. */
 function distinctKeys(constraints: readonly ConstraintNode[]): readonly ConstraintNode[] {
   const isPrimary = ({ contype }: ConstraintNode): boolean => contype === "CONSTR_PRIMARY";
   const shapeOf = (key: ConstraintNode): string =>
@@ -121,11 +125,14 @@ export async function emptyTable(ddl: DdlContext, schema: number, name: string):
   };
 }
 
-/** The primary key, unless it is deferrable: then the rows have hidden numbers, because two of them may have the same values for a while. */
+/**
+ * The primary key, unless it is deferrable. Two rows may then have the same values temporarily, so rows get hidden
+ * numbers.
+ */
 export const keyOfRows = ({ indexes }: Table): Index | undefined =>
   indexes.find(({ isPrimary, isUnique }) => isPrimary && isUnique);
 
-/** The table whose rows are the entries of its primary key, if it has one. */
+/** Returns the table with its rows stored in its primary key, if it has one. */
 export function withRows(table: Table): Table {
   const primary = keyOfRows(table);
   return primary === undefined ? table : { ...table, rows: { storage: primary.storage, key: primary.key } };

@@ -1,4 +1,4 @@
-/** What a statement of DDL works with. */
+/** The context of a DDL statement. */
 import type { RangeVar, RoleSpec, TypeName } from "@pgsql/types";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
 import type { Constraint, Index, Oid, Schema, Sequence, Table, View } from "../catalog/relation.ts";
@@ -11,52 +11,59 @@ import { positionOf } from "../syntax/parse-statement.ts";
 import type { SqlNotice } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 
-/** What DDL needs to have done to stored rows. The statement holds the lock of the table (L5 of `catalog-change.ts`), unless it checks what writers keep already. */
+/**
+ * The operations that DDL needs on stored rows. The statement holds the table lock (L5 of `catalog-change.ts`), unless
+ * it validates constraints that writers already enforce.
+ */
 export interface RowChanges {
-  /** Whether rows that were copied can be read by the same transaction: not above READ COMMITTED. */
+  /** Whether the transaction can read the rows that it has copied. False above READ COMMITTED. */
   readonly seesCopies: boolean;
-  /** Whether the table has more rows than that. */
+  /** Whether the table has more than `count` rows. */
   hasMoreRows(table: Table, count: number): Promise<boolean>;
   /** Adds an entry for each row. 23505 if two rows have the same key of a unique index. */
   fillIndex(table: Table, index: Index): Promise<void>;
-  /** 23502, 23514 or 23503 for the first row that does not fit. */
+  /** Fails with 23502, 23514 or 23503 for the first violating row. */
   checkRows(table: Table, checks: RowChecks): Promise<void>;
   /**
-   * Copies the rows into the storages of `to`, whose indexes are filled as well, and checks them on the way. Columns have the same numbers. `values`:
-   * new values for some of them, as SQL over the old row, or over the new one for generated columns.
+   * Copies the rows into the storages of `to`, filling its indexes and validating the rows along the way. Columns keep
+   * their numbers. `values`: new values for some columns, as SQL over the old row, or over the new row for generated
+   * columns.
    */
   copyRows(from: Table, to: Table, values: ReadonlyMap<number, string>, checks: RowChecks): Promise<void>;
 }
 
-/** The rows of a table whose writers go on (ADR 49). */
+/** The rows of a table with concurrent writers (ADR 49). */
 export interface RowsInUse {
-  /** Works at one snapshot, without the lock of the table. It checks no references. */
+  /** Works at one snapshot, without the table lock. Does not check foreign keys. */
   readonly rows: RowChanges;
-  /** Does the same for what writers have changed since. It ends with the locks of the table and of `others`. */
+  /** Catches up with the changes since that snapshot. On return, the table and `others` are locked. */
   finish(others: readonly Table[]): Promise<void>;
 }
 
-/** For a statement that is alone in its transaction. undefined: the table is small, so its writers wait. */
+/**
+ * Starts an online change, for a statement that is alone in its transaction. Returns undefined if the table is small,
+ * in which case its writers wait.
+ */
 export type Beside = (table: Table) => Promise<RowsInUse | undefined>;
 
 export interface RowChecks {
-  /** Numbers of columns that must have values. */
+  /** The numbers of the columns that must not be null. */
   readonly notNull: readonly number[];
   readonly constraints: readonly Constraint[];
-  /** Parents are read at the snapshot of the children, and are not locked. Whoever changes either side later keeps the references. */
+  /** Read parents at the children's snapshot, without locks. Later writers of either side enforce the foreign keys. */
   readonly isAtOneMoment?: boolean;
 }
 
 export interface DdlOptions {
   readonly change: CatalogChange;
-  /** For names of types, and for expressions. Its catalog is that of the statement's start. */
+  /** For type names and expressions. Has the catalog as of the statement's start. */
   readonly plan: PlanContext;
-  /** What positions in the tree refer to. */
+  /** The SQL text that parse tree positions refer to. */
   readonly text: string;
   readonly user: string;
   readonly userNames: UserNames;
   readonly rows: RowChanges;
-  /** For values of defaults. */
+  /** For evaluating defaults. */
   readonly execution: Execution;
   readonly notice: (notice: SqlNotice) => void;
 }
@@ -82,7 +89,7 @@ export class DdlContext {
     this.#notice = notice;
   }
 
-  /** Whom OWNER TO or AUTHORIZATION names. 42704 unless `pg_roles` has it. */
+  /** Resolves the role of OWNER TO or AUTHORIZATION. Fails with 42704 unless it is in `pg_roles`. */
   owner(role: RoleSpec | undefined): string {
     const name = role?.roletype === "ROLESPEC_PUBLIC" ? "public" : (role?.rolename ?? this.user);
     const owners = Array.from(this.change.catalog.objects(), ({ owner }) => owner);
@@ -98,7 +105,7 @@ export class DdlContext {
     this.#notice({ severity: "NOTICE", sqlState, message });
   }
 
-  /** For a statement that runs again, and has given its notices before. */
+  /** Suppresses notices, for a retry of a statement that has already sent them. */
   mute(): void {
     this.#notice = () => undefined;
   }
@@ -107,7 +114,7 @@ export class DdlContext {
     return new SqlError(sqlState, message, location === undefined ? {} : { position: positionOf(this.text, location) });
   }
 
-  /** With the catalog as it is now. */
+  /** Returns a binding with the current catalog. */
   binding(): Binding {
     return new Binding({ ...this.plan, catalog: this.change.catalog }, this.text, binders);
   }
@@ -154,20 +161,20 @@ export class DdlContext {
     return relation;
   }
 
-  /** `other.public.t` is in another database. */
+  /** Rejects a name in another database, such as `other.public.t`. */
   checkDatabase(name: RangeVar | undefined): void {
     if (name?.catalogname === undefined || name.catalogname === this.plan.database) return;
     const message = `cross-database references are not implemented: "${name.catalogname}.${nameOfRange(name)}"`;
     throw this.error("0A000", message, name.location);
   }
 
-  /** 42809 unless the relation is what the statement calls it. */
+  /** Fails with 42809 unless the relation is of the kind that the statement names. */
   checkKind({ kind, name }: Table | View | Sequence, objectType: string | undefined): void {
     const noun = (objectType ?? "").replace("OBJECT_", "").toLowerCase().replace("_", " ");
     if (noun !== kind) throw this.error("42809", `"${name}" is not ${noun === "index" ? "an" : "a"} ${noun}`);
   }
 
-  /** A table or a view brings a type of its name. */
+  /** A table or view implicitly defines a type with its name. */
   checkNoType(schema: Schema, name: string): void {
     if (this.change.catalog.userType(name, [schema.name]) !== undefined)
       throw this.error("42710", `type "${name}" already exists`);
@@ -177,7 +184,7 @@ export class DdlContext {
     return this.error("42P01", `relation "${nameOfRange(name)}" does not exist`, name?.location);
   }
 
-  /** A relation or an index of this name would be in the way. */
+  /** Whether a relation or an index already has this name. */
   isTaken(schema: Schema, name: string): boolean {
     const { catalog } = this.change;
     return catalog.relation(name, [schema.name]) !== undefined || catalog.index(name, [schema.name]) !== undefined;
@@ -191,7 +198,7 @@ export const nameOfRange = (name: RangeVar | undefined): string =>
 
 type UserNames = (() => readonly string[]) | undefined;
 
-/** Roles are the users of the cluster, two that are always there, and `others`. */
+/** The roles are the cluster's users, two built-in roles, and `others`. */
 export function checkRole(name: string, others: readonly string[], userNames: UserNames): void {
   if (["althing", "pg_database_owner", ...others, ...(userNames?.() ?? [])].includes(name)) return;
   throw new SqlError("42704", `role "${name}" does not exist`, {

@@ -1,11 +1,11 @@
-/** What hangs on a part of a table or on a sequence, and goes with it or keeps it. */
+/** Objects that depend on a part of a table or on a sequence, and either are dropped with it or prevent the drop. */
 import type { Column, Oid, Table, View } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { objectsIn } from "./stored-names.ts";
 import { needsColumn } from "./view-columns.ts";
 
-/** 2BP01 without CASCADE; with it the client is told. `what`: as in messages, `column a of table t`. */
+/** Fails with 2BP01 without CASCADE, and sends a notice with it. `what`: as in messages, `column a of table t`. */
 function tellOrRefuse(ddl: DdlContext, what: string, dependents: readonly string[], isCascade: boolean): void {
   if (dependents.length === 0) return;
   if (!isCascade) {
@@ -22,7 +22,10 @@ function tellOrRefuse(ddl: DdlContext, what: string, dependents: readonly string
   );
 }
 
-/** References to keys, and views, that need a part of a table which goes. 2BP01, or with CASCADE they go too. */
+/**
+ * Handles the foreign keys and views that depend on a dropped part of a table: 2BP01, or with CASCADE they are dropped
+ * too.
+ */
 export function dropDependents(
   ddl: DdlContext,
   part: {
@@ -40,7 +43,7 @@ export function dropDependents(
   const noteReferences = (other: Table, kept: Table): void => {
     for (const constraint of other.constraints) {
       if (kept.constraints.includes(constraint)) continue;
-      // A reference goes with its own columns, and nobody has to say CASCADE for that.
+      // A foreign key is dropped with its own columns, without CASCADE.
       if (column !== undefined && other === table && "columns" in constraint && constraint.columns.includes(column))
         continue;
       dependents.push(`constraint ${constraint.name} on table ${other.name} depends on ${what}`);
@@ -64,7 +67,7 @@ export function dropDependents(
   ddl.change.drop(...views.map(({ oid }) => oid));
 }
 
-/** Also for the table that loses the indexes: it may refer to itself. */
+/** Also applies to the table that loses the indexes, which may reference itself. */
 export const withoutReferences = (table: Table, indexes: ReadonlySet<Oid>): Table => ({
   ...table,
   constraints: table.constraints.filter((it) => !(it.type === "foreign-key" && indexes.has(it.parentIndex))),
@@ -78,7 +81,10 @@ export function withoutDefault({ default: _, sequence: __, ...column }: Column):
   return column;
 }
 
-/** Sequences go with the column that has them. Other columns that take their values from there lose their defaults: those of `table` in the result. */
+/**
+ * Drops the sequences of a dropped column. Other columns that use them lose their defaults; for `table`, in the
+ * returned descriptor.
+ */
 export function dropSequences(
   ddl: DdlContext,
   table: Table,

@@ -1,5 +1,5 @@
 /**
- * DROP, and what goes with a dropped object.
+ * DROP, including dependent objects.
  * Source  PostgreSQL 15, reportDependentObjects() in src/backend/catalog/dependency.c, for the messages.
  */
 import type { DropStmt, Node, RangeVar } from "@pgsql/types";
@@ -104,7 +104,7 @@ async function dropIndex(
   ddl.change.put(withoutReferences(rest, indexes));
 }
 
-/** Everything that has to go with the objects: views over tables, sequences of columns, tables of a schema. */
+/** Drops the objects with their dependents: views on tables, sequences of columns, tables of a schema. */
 async function dropObjects(ddl: DdlContext, objects: readonly CatalogObject[], isCascade: boolean): Promise<void> {
   const gone = new Map<Oid, CatalogObject>();
   const named = new Set(objects.map(({ oid }) => oid));
@@ -129,7 +129,7 @@ async function dropObjects(ddl: DdlContext, objects: readonly CatalogObject[], i
       else if (other.kind === "table") parts.push(...partsThatNeed(ddl, other, object));
     }
   }
-  // A table loses the column or the default, and stays.
+  // These tables lose a column or a default, but are not dropped.
   const lost = parts.filter(({ table }) => !gone.has(table.oid));
   for (const { isIdentity, title, because } of lost) {
     if (!isIdentity) continue;
@@ -180,18 +180,18 @@ async function dropObjects(ddl: DdlContext, objects: readonly CatalogObject[], i
       ddl.change.discardStorage(...storagesOf(object));
     } else if (object.kind === "sequence") ddl.change.discardStorage(object.storage);
   }
-  // What names something goes before it, so that each version of the catalog is whole.
+  // Drop dependents first, so that every catalog version is consistent.
   const order = { view: 0, sequence: 1, table: 2, composite: 3, enum: 3, schema: 4 } as const;
   const oids = [...gone.values()].sort((a, b) => order[a.kind] - order[b.kind]).map(({ oid }) => oid);
   ddl.change.drop(...oids);
 }
 
-/** A column whose type goes, or a default that takes its values from a sequence which goes. */
+/** A column whose type is dropped, or a default that uses a dropped sequence. */
 interface TablePart {
   readonly table: Table;
   readonly column: Column;
   readonly isDefault: boolean;
-  /** It cannot be without its sequence. */
+  /** An identity column cannot exist without its sequence. */
   readonly isIdentity: boolean;
   readonly title: string;
   readonly because: CatalogObject;
@@ -230,7 +230,7 @@ async function loseParts(ddl: DdlContext, oid: Oid, parts: readonly TablePart[])
   let after = before;
   for (const { column, isDefault } of parts) {
     const current = after.columns.find(({ number }) => number === column.number);
-    if (current === undefined) continue; // it went with another column
+    if (current === undefined) continue; // it was dropped with another column
     after = isDefault
       ? { ...after, columns: after.columns.map((it) => (it === current ? withoutDefault(it) : it)) }
       : dropColumn(ddl, after, current, true);
@@ -238,7 +238,7 @@ async function loseParts(ddl: DdlContext, oid: Oid, parts: readonly TablePart[])
   await changeRows(ddl, before, after, noWork());
 }
 
-/** What is left must not name a type that goes: nobody could write to such a table any more. */
+/** The remaining objects must not use a dropped type: such a table could no longer be written. */
 function refuseUses(ddl: DdlContext, gone: ReadonlyMap<Oid, CatalogObject>, isCascade: boolean): void {
   const refuse = (object: CatalogObject | undefined, user: string): never => {
     const what = object === undefined ? "it" : titleOf(object);
@@ -277,7 +277,7 @@ function dependsOn(ddl: DdlContext, other: CatalogObject, object: CatalogObject)
   if (object.kind === "schema") return other.schema === object.oid;
   if (other.kind !== "view") return false;
   if (other.reads.includes(object.oid)) return true;
-  // Types and sequences stand only in its text. Most views are spared the parser.
+  // Types and sequences appear only in the view's text. A substring test avoids parsing most views.
   const mayNameIt = other.query.sql.includes(object.name) || !/^\w+$/.test(object.name);
   return mayNameIt && objectsIn(ddl.change.catalog, other.query, "query").has(object.oid);
 }

@@ -32,8 +32,8 @@ export async function createIndex(ddl: DdlContext, statement: IndexStmt, beside?
 }
 
 /**
- * The first step of CREATE INDEX CONCURRENTLY: once this is committed, whoever writes the table keeps the index too. The lock of the table waits for those
- * who began before that, and is gone with the commit. undefined: there is such an index already.
+ * The first step of CREATE INDEX CONCURRENTLY: once it commits, every writer of the table maintains the index. The
+ * table lock waits for earlier writers, and is released at commit. Returns undefined if the index already exists.
  */
 export async function announceIndex(ddl: DdlContext, statement: IndexStmt): Promise<AnnouncedIndex | undefined> {
   const made = await newIndex(ddl, statement, "write-only");
@@ -44,7 +44,7 @@ export async function announceIndex(ddl: DdlContext, statement: IndexStmt): Prom
   return { table: table.oid, index: index.oid, name: index.name };
 }
 
-/** The last step: each row has its entry, so queries may use them. undefined: it has been dropped. */
+/** The last step: the backfill is complete, so queries may use the index. Returns undefined if it was dropped. */
 export function publishIndex(ddl: DdlContext, announced: AnnouncedIndex): NewIndex | undefined {
   const found = ddl.change.catalog.relationOf(announced.table);
   const before = found?.kind === "table" ? found.indexes.find(({ oid }) => oid === announced.index) : undefined;
@@ -138,7 +138,7 @@ function valueOfPart(
   return { expression, type: bound.type.oid };
 }
 
-/** What PostgreSQL's hash indexes cannot do. */
+/** Rejects the features that PostgreSQL's hash indexes do not support. */
 function checkHash({ unique, indexIncludingParams }: IndexStmt, elements: readonly IndexElem[]): void {
   const [{ ordering = "SORTBY_DEFAULT", nulls_ordering: nulls = "SORTBY_NULLS_DEFAULT" } = {}] = elements;
   const asked = {
@@ -160,7 +160,7 @@ function whereOf(ddl: DdlContext, table: Table, { whereClause }: IndexStmt): Pic
   return { where };
 }
 
-/** As in a select list, or `expr`. */
+/** The name that the expression would have in a select list, or `expr`. */
 export function columnNameOf(node: IndexElem["expr"]): string {
   const name = node === undefined ? "?column?" : columnName(node);
   return name === "?column?" ? "expr" : name;

@@ -1,6 +1,8 @@
 /**
- * CREATE TABLE … (LIKE …): columns, and what INCLUDING names. Foreign keys are never copied, and the new table does not depend on the old one.
- * Source  PostgreSQL 15, transformTableLikeClause() and expandTableLikeClause() in src/backend/parser/parse_utilcmd.c, for what is copied and its names.
+ * CREATE TABLE … (LIKE …): columns, and what INCLUDING names. Foreign keys are never copied, and the new table does not
+ * depend on the old one.
+ * Source  PostgreSQL 15, transformTableLikeClause() and expandTableLikeClause() in src/backend/parser/parse_utilcmd.c,
+ *         for what is copied and its names.
  */
 import type { TableLikeClause } from "@pgsql/types";
 import type { Column, Constraint, Index, Sequence, StoredExpression, Table } from "../catalog/relation.ts";
@@ -13,7 +15,7 @@ import { columnNameOf, distinctNames } from "./indexes.ts";
 import { columnNames, freeName } from "./object-names.ts";
 import { rewritten } from "./stored-names.ts";
 
-/** Bits of TableLikeOption in parsenodes.h. Compression and extended statistics do not exist here, so nothing of them is left to copy. */
+/** Bits of TableLikeOption in parsenodes.h. Althing has no column compression or extended statistics to copy. */
 const bits = { comments: 1, constraints: 4, defaults: 8, generated: 16, identity: 32, indexes: 64, storage: 256 };
 
 export class LikeTable {
@@ -35,12 +37,15 @@ export class LikeTable {
     return (this.#options & bits[what]) !== 0;
   }
 
-  /** With its comment only if comments are wanted. */
+  /** Keeps the object's comment only with INCLUDING COMMENTS. */
   #noted<T extends { readonly comment?: string }>({ comment, ...rest }: T): Omit<T, "comment"> {
     return comment !== undefined && this.#includes("comments") ? { ...rest, comment } : rest;
   }
 
-  /** The next column of `table`. An identity column gets a sequence of its own, while a serial column shares the old one through its default. */
+  /**
+   * The next column of `table`. An identity column gets a sequence of its own, while a serial column shares the old one
+   * through its default.
+   */
   async column(
     table: Table,
     old: Column,
@@ -78,7 +83,7 @@ export class LikeTable {
     return { column: { ...column, identity, sequence: sequence.oid }, sequence };
   }
 
-  /** Checks keep their names, and indexes get those that they would get without one. */
+  /** Copies checks and indexes. Checks keep their names, and indexes get default names. */
   async withRules(table: Table): Promise<Table> {
     const { constraints, indexes } = this.#source;
     let changed = table;
@@ -150,7 +155,10 @@ function sourceOf(
   };
 }
 
-/** `CHECK (t.a > 0)` becomes `CHECK (a > 0)`. 0A000 for the whole row of `t`, which has another type than a row of the new table. */
+/**
+ * `CHECK (t.a > 0)` becomes `CHECK (a > 0)`. Fails with 0A000 for a whole-row reference to `t`, whose type differs from
+ * the new table's row type.
+ */
 const withoutTable = (columns: readonly Column[], expression: StoredExpression): StoredExpression =>
   rewritten(expression, "expression", (node) => {
     const reference = as(node, "ColumnRef");

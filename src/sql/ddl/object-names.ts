@@ -1,10 +1,10 @@
 /**
- * Names that PostgreSQL gives to constraints, indexes and sequences without one: `users_email_key`.
+ * PostgreSQL's default names for constraints, indexes and sequences: `users_email_key`.
  * Source  PostgreSQL 15, makeObjectName() and ChooseRelationName() in src/backend/commands/indexcmds.c.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 
-/** Longer names are cut, with a notice. */
+/** Longer names are truncated, with a notice. */
 const NAME_BYTES_MAX = 63;
 
 /** Both parts are shortened, the longer one first, until the whole fits. */
@@ -25,7 +25,7 @@ export function freeName(first: string, second: string, label: string, isTaken: 
   }
 }
 
-/** Names of columns in the name of an index: `a_b_c`, no longer than a name can be. */
+/** Joins column names for an index name (`a_b_c`), truncated to the maximum name length. */
 export function columnNames(names: readonly string[]): string {
   let text = "";
   for (const name of names) {
@@ -36,7 +36,7 @@ export function columnNames(names: readonly string[]): string {
   return text;
 }
 
-/** Not in the middle of a character. */
+/** Truncates at a character boundary. */
 function cut(bytes: Uint8Array, length: number): string {
   let end = Math.min(length, bytes.length);
   while (end > 0 && end < bytes.length && ((bytes[end] as number) & 0xc0) === 0x80) end--;

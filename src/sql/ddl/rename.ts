@@ -2,7 +2,7 @@
  * ALTER … RENAME, SET SCHEMA, OWNER TO, and COMMENT.
  * Source  PostgreSQL 15, src/backend/commands/alter.c, for the messages.
  *
- * Stored expressions are text, so a column that gets another name gets it there too.
+ * Stored expressions are SQL text, so renaming a column rewrites them too.
  */
 import type { AlterObjectSchemaStmt, AlterOwnerStmt, CommentStmt, Node, RenameStmt } from "@pgsql/types";
 import type { CatalogObject, StoredExpression, Table, View } from "../catalog/relation.ts";
@@ -142,7 +142,7 @@ function renameColumn(ddl: DdlContext, table: Table | View, before: string, name
     throw ddl.error("42701", `column name "${name}" conflicts with a system column name`);
   const withName = <T extends { readonly name: string }>(it: T): T => (it.name === before ? { ...it, name } : it);
   if (table.kind === "view") return { ...table, columns: table.columns.map(withName) };
-  // Expressions of a table name its columns alone or behind the table's name.
+  // A table's expressions refer to its columns either unqualified or qualified with the table name.
   const renamed = (expression: StoredExpression): StoredExpression =>
     rewritten(expression, "expression", (node) => {
       const last = as(as(node, "ColumnRef")?.fields?.at(-1), "String");
@@ -215,7 +215,8 @@ export function changeOwner(ddl: DdlContext, statement: AlterOwnerStmt): string 
 export function comment(ddl: DdlContext, { objtype, object, comment: text }: CommentStmt): string {
   const { change } = ddl;
   const noted = <T extends { readonly comment?: string }>({ comment: _, ...it }: T): T =>
-    (text === undefined || text === "" ? it : { ...it, comment: text }) as T; // the same without its comment, or with another
+    // The same object with its comment removed or replaced
+    (text === undefined || text === "" ? it : { ...it, comment: text }) as T;
   const names = namesOf(as(object, "List")?.items ?? as(object, "TypeName")?.names);
   switch (objtype) {
     case "OBJECT_TABLE":

@@ -1,4 +1,4 @@
-/** Which statement of DDL is done where. */
+/** Dispatches DDL statements. */
 import type { Node } from "@pgsql/types";
 import { notSupported } from "../sql-error.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
@@ -19,7 +19,9 @@ export function isDdl(node: Node): boolean {
   return ddlTags.has(tagOf(node));
 }
 
-/** With what errors call them. `%` is the kind of object that the statement names. */
+/**
+ * The DDL node tags, with their names in error messages. `%` stands for the kind of object that the statement names.
+ */
 const ddlTags: ReadonlyMap<string, string> = new Map([
   ["CreateStmt", "CREATE TABLE"],
   ["IndexStmt", "CREATE INDEX"],
@@ -50,7 +52,7 @@ export function nameOfDdl(node: Node): string {
   return (ddlTags.get(tagOf(node)) ?? "DDL").replace("%", noun);
 }
 
-/** Runs DDL, and then sees to it that stored texts will always mean what they meant when they were written. */
+/** Runs DDL, then rewrites stored SQL texts so that they keep their original meaning. */
 export async function keepingMeanings<T>(ddl: DdlContext, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
   const before = ddl.change.catalog;
   const result = await work(ddl);
@@ -59,7 +61,7 @@ export async function keepingMeanings<T>(ddl: DdlContext, work: (ddl: DdlContext
   return result;
 }
 
-/** Changes the catalog and what hangs on it. Returns the command tag. */
+/** Changes the catalog and the data that depends on it. Returns the command tag. */
 export async function runDdl(ddl: DdlContext, node: Node): Promise<string> {
   if ("CreateStmt" in node) return await createTable(ddl, node.CreateStmt);
   if ("IndexStmt" in node) return await createIndex(ddl, node.IndexStmt);

@@ -22,7 +22,7 @@ const numberOf = (node: Node | undefined): bigint => {
   return integer === undefined ? BigInt(as(node, "Float")?.fval ?? "0") : BigInt(integer.ival ?? 0);
 };
 
-/** The numbers of a sequence after its options; `before`: those of the sequence that is altered. */
+/** Computes a sequence's parameters from its options. `before`: the sequence being altered. */
 export function sequenceNumbers(ddl: DdlContext, options: readonly Node[], before?: Sequence): Numbers {
   const given = new Map<string, DefElem>();
   for (const option of options) {
@@ -48,7 +48,7 @@ export function sequenceNumbers(ddl: DdlContext, options: readonly Node[], befor
   ): bigint => {
     const option = given.get(name);
     if (option?.arg !== undefined) return numberOf(option.arg);
-    // A bound that was that of the old type moves to that of the new one.
+    // A bound that equals the old type's limit moves to the new type's limit.
     const isExtreme = isNewType && old !== undefined && kept === String(old[name === "minvalue" ? 0 : 1]);
     return option !== undefined || kept === undefined ? fallback : isExtreme ? extreme : BigInt(kept);
   };
@@ -128,7 +128,7 @@ export async function alterSequence(ddl: DdlContext, statement: AlterSeqStmt): P
   return "ALTER SEQUENCE";
 }
 
-/** With RESTART it gets a new storage, which begins at the start. */
+/** With RESTART the sequence gets a new storage, which starts over. */
 export async function alteredSequence(
   ddl: DdlContext,
   sequence: Sequence,
@@ -148,7 +148,7 @@ export async function alteredSequence(
   return { ...plain, storage: await ddl.change.newStorage(), ...(at === undefined ? {} : { restartAt: at }) };
 }
 
-/** OWNED BY. undefined: the statement does not say. */
+/** Resolves OWNED BY. Returns undefined if the statement has no such clause. */
 function ownerOf(ddl: DdlContext, options: readonly Node[]): Sequence["ownedBy"] | "none" {
   const option = options.map((node) => as(node, "DefElem")).find((element) => element?.defname === "owned_by");
   const names = namesOf(as(option?.arg, "List")?.items);

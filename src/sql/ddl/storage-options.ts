@@ -1,9 +1,10 @@
 /**
- * What a statement says about how PostgreSQL should store something: storage parameters, tablespaces, collations, operator classes.
+ * PostgreSQL's physical storage options: storage parameters, tablespaces, collations, operator classes.
  * Source  PostgreSQL 15, src/backend/access/common/reloptions.c, for names, ranges and messages.
  *
- * None of them changes how rows are stored here. Each is checked and kept in the catalog, so `\d` and `pg_dump` show it again, or it is refused.
- * The check matters: the schema mirror has to accept whatever is kept.
+ * None of them affects how Althing stores rows. Each is either rejected, or validated and recorded in the catalog so
+ * that `\d` and `pg_dump` show it. Validation matters because the schema mirror must accept everything that is
+ * recorded.
  */
 import type { AlterTableCmd, Node } from "@pgsql/types";
 import type { Column, StorageParameters, Table } from "../catalog/relation.ts";
@@ -47,7 +48,10 @@ const rules: Readonly<Record<Kind, Readonly<Record<string, Rule>>>> = {
 const laterParameters =
   /^(toast\.|autovacuum_\w*freeze|log_autovacuum_|vacuum_index_cleanup$|user_catalog_table$|check_option$|oids$)/;
 
-/** `before` with the parameters of `WITH (…)` or `SET (…)`. Empty if there is none, for spreading into an object. */
+/**
+ * Merges the parameters of `WITH (…)` or `SET (…)` into `before`. Returns an object for spreading, empty if there are
+ * none.
+ */
 export function withParameters(
   kind: Kind,
   nodes: readonly Node[] | undefined,
@@ -103,7 +107,7 @@ export function alterParameters<T extends { readonly parameters?: StorageParamet
   return { ...object, parameters: Object.fromEntries(left) };
 }
 
-/** There is one place for everything. */
+/** Only the default tablespace exists. */
 export function checkTablespace(name: string | undefined): void {
   if (name === undefined || name === "pg_default") return;
   throw new SqlError("42704", `tablespace "${name}" does not exist`);
@@ -113,7 +117,7 @@ export function checkAccessMethod(name: string | undefined): void {
   if (name !== undefined && name !== "heap") throw new SqlError("42704", `access method "${name}" does not exist`);
 }
 
-/** Text compares by bytes, which PostgreSQL calls "C"; `default` is that too. */
+/** Text compares bytewise, which PostgreSQL calls "C". `default` means the same. */
 export function collationOf(
   ddl: DdlContext,
   names: readonly Node[] | undefined,
@@ -132,7 +136,10 @@ export function collationOf(
 const operatorClasses =
   /^(?:(text|varchar|bpchar)(?:_pattern)?|(int[248]|float[48]|numeric|date|timestamp|timestamptz|uuid|bool|bytea|oid|name|time|timetz|interval|jsonb|enum|array|record))_ops$/;
 
-/** `text_pattern_ops` and its like order by bytes, which is what ours always do. undefined: it is the default of its type. */
+/**
+ * `text_pattern_ops` and similar classes order bytewise, as our indexes always do. Returns undefined for the type's
+ * default class.
+ */
 export function operatorClassOf(names: readonly Node[] | undefined, type: SqlType): string | undefined {
   const name = namesOf(names).at(-1);
   if (name === undefined) return undefined;
@@ -160,7 +167,7 @@ export function alterColumnStorage(ddl: DdlContext, column: Column, { subtype, d
   throw new SqlError("0A000", `column data type ${type.sqlName} can only have storage PLAIN`);
 }
 
-/** The commands of ALTER TABLE that are about storage, or ask for what is so anyway. 0A000 for any other. */
+/** The ALTER TABLE commands that concern storage or are no-ops here. Fails with 0A000 for any other. */
 export function alterTableStorage(ddl: DdlContext, table: Table, command: AlterTableCmd): Table {
   const { subtype, name } = command;
   switch (subtype) {

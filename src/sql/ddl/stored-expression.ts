@@ -1,4 +1,4 @@
-/** Checks of expressions before the catalog stores them. */
+/** Validates expressions before the catalog stores them. */
 import type { Column, StoredExpression, Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression, type TableExpressionUse } from "../query/table-expressions.ts";

@@ -1,7 +1,8 @@
 /**
- * Literals in stored expressions and views. PostgreSQL stores their values, and we store text, which is read again for each plan. So the text has to
- * mean the same in every session: `'2020-01-01'` as a timestamptz is stored as `'2020-01-01 00:00:00+00'`, and `'now'` as the moment of the statement.
- * Otherwise sessions in two time zones would not agree on which rows a partial index has.
+ * Literals in stored expressions and views. PostgreSQL stores their values, but we store SQL text that is parsed again
+ * for each plan. So the text must mean the same in every session: `'2020-01-01'` as a timestamptz is stored as
+ * `'2020-01-01 00:00:00+00'`, and `'now'` as the time of the statement. Otherwise sessions in different time zones
+ * would disagree on which rows a partial index contains.
  */
 import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
@@ -18,10 +19,10 @@ import type { DdlContext } from "./ddl-context.ts";
 import { valueUse } from "./stored-expression.ts";
 import { mapExpressions, putChanged, rewritten } from "./stored-names.ts";
 
-/** Another text for a literal, or undefined if it stays. */
+/** Returns a literal's replacement text, or undefined to keep it. */
 type Replace = (literal: Literal, text: string) => string | undefined;
 
-/** Where an expression stands. Without a table it is the query of a view. */
+/** The context of an expression. Without a table it is the query of a view. */
 interface Place {
   readonly table?: Table;
   readonly column?: Column | undefined;
@@ -36,13 +37,13 @@ function bind(context: PlanContext, text: string, node: Node | undefined, { tabl
   planTableExpression(context, table, { node: value, text }, use);
 }
 
-/** Those that have got a type, by their location. None if the expression cannot be read with this catalog. */
+/** Returns the typed literals by location. Empty if the expression cannot be bound with this catalog. */
 function literalsOf(context: PlanContext, stored: StoredExpression, place: Place): ReadonlyMap<number, Literal> {
   const literals = new Map<number, Literal>();
   if (!stored.sql.includes("'")) return literals;
   const text = place.table === undefined ? stored.sql : `select ${stored.sql}`;
   const noteLiteral = (literal: Literal): void => {
-    if (literal.statement === text) literals.set(literal.location, literal); // not those of the views that it reads
+    if (literal.statement === text) literals.set(literal.location, literal); // skip the literals of views that it reads
   };
   try {
     bind({ ...context, searchPath: stored.searchPath, noteLiteral }, text, parseStatements(text)[0]?.node, place);
@@ -71,7 +72,7 @@ function withLiterals(
   });
 }
 
-/** Writes dates and times out in the expressions that are new since `before`. */
+/** Rewrites date and time literals in explicit form, in the expressions added since `before`. */
 export function settleTimes(ddl: DdlContext, before: Catalog): void {
   const context: PlanContext = { ...ddl.plan, catalog: ddl.change.catalog };
   const { environment } = context;
@@ -111,7 +112,10 @@ function isInsideComposite(type: SqlType, oid: Oid): boolean {
   return isComposite(inner) && inner.fields.some(has);
 }
 
-/** Literals of the enum `oid`, and arrays of it, follow a label that had another name in `before`. Texts that only look like the label stay. */
+/**
+ * Renames a label in literals of the enum `oid` and of its array type. `before` has the old label. Strings that merely
+ * look like the label are unchanged.
+ */
 export function followLabel(ddl: DdlContext, before: Catalog, oid: Oid, names: { from: string; to: string }): void {
   const old: PlanContext = { ...ddl.plan, catalog: before };
   const replace: Replace = ({ type, value }, text) => {

@@ -1,5 +1,6 @@
 /**
- * Names in stored expressions and views. They are text, so what gets another name gets it there too, and what is dropped is looked for there.
+ * Names in stored expressions and views. These are SQL text, so a rename rewrites them, and a drop searches them for
+ * dependencies.
  */
 import type { Node, RangeVar } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
@@ -13,10 +14,10 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
-/** `column`: the one that gets the value of the expression. */
+/** `column`: the column that receives the expression's value. */
 type MapExpression = (expression: StoredExpression, column?: Column) => StoredExpression;
 
-/** The table with each of its expressions changed: defaults, generated columns, checks, parts and conditions of indexes. */
+/** Maps all expressions of a table: defaults, generated columns, checks, index expressions and index predicates. */
 export function mapExpressions(table: Table, map: MapExpression): Table {
   return {
     ...table,
@@ -36,10 +37,10 @@ export function mapExpressions(table: Table, map: MapExpression): Table {
   };
 }
 
-/** Says whether it has changed the node. `ctes`: names that WITH defines somewhere in the text. */
+/** Returns whether it changed the node. `ctes`: the names that WITH defines anywhere in the text. */
 type ChangeNode = (node: Node, ctes: ReadonlySet<string>) => boolean;
 
-/** The text after `change` has seen all its nodes; the same object if nothing has changed. */
+/** Applies `change` to all nodes and returns the new text, or the same object if nothing changed. */
 export function rewritten(
   stored: StoredExpression,
   kind: "expression" | "query",
@@ -61,7 +62,7 @@ export function rewritten(
   return changes > 0 ? { ...stored, sql: textOfNode(node) } : stored;
 }
 
-/** The tree was just parsed, so nobody else has it. */
+/** The tree is freshly parsed and not shared, so `work` may mutate it. */
 export function visit(value: unknown, work: (node: Node) => void): void {
   if (typeof value !== "object" || value === null) return;
   if (!Array.isArray(value)) work(value as Node); // fields of nodes are harmless: they have no tag
@@ -69,15 +70,15 @@ export function visit(value: unknown, work: (node: Node) => void): void {
 }
 
 export interface ViewText {
-  /** Just parsed, so nobody else has it. */
+  /** Freshly parsed and not shared. */
   readonly node: Node;
-  /** Where it names relations, and not queries of WITH. */
+  /** The references to relations, excluding those to WITH queries. */
   readonly ranges: readonly (readonly [RangeVar, Oid])[];
-  /** The columns that it needs, also through other views. */
+  /** The columns that the view uses, including through other views. */
   readonly columns: readonly { readonly tableOid: Oid; readonly columnNumber: number }[];
 }
 
-/** What the names in the query of a view mean. undefined: it cannot be read with this catalog. */
+/** Resolves the names in a view's query. Returns undefined if it cannot be bound with this catalog. */
 export function readView(context: PlanContext, { sql, searchPath }: StoredExpression): ViewText | undefined {
   const node = parseStatements(sql)[0]?.node;
   const select = as(node, "SelectStmt");
@@ -92,7 +93,7 @@ export function readView(context: PlanContext, { sql, searchPath }: StoredExpres
       noteColumn: (column) => void columns.push(column),
     });
   } catch (error) {
-    // One that is only too complex may be read again, and then its names must be right.
+    // A view that is merely too complex may be bound successfully later, and its names must be correct then.
     if (!(error instanceof SqlError) || error.sqlState === "54001") throw error;
     return undefined;
   }
@@ -105,7 +106,7 @@ export function readView(context: PlanContext, { sql, searchPath }: StoredExpres
   return { node, ranges, columns };
 }
 
-/** Fields of nodes have no tag. This is how a TypeName is known among them. */
+/** Nodes in typed fields have no tag, so a TypeName is recognized by these fields. */
 interface TypeNameFields {
   names?: Node[];
   readonly typemod?: number;
@@ -116,7 +117,9 @@ const typeNameIn = (node: Node): TypeNameFields | undefined => {
   return Array.isArray(fields.names) && "typemod" in fields ? (fields as TypeNameFields) : undefined;
 };
 
-/** The text that names a relation: `'s'` and `'s'::regclass` as the argument of nextval and its like. */
+/**
+ * Finds the string that names a relation: `'s'` or `'s'::regclass` as the argument of nextval and related functions.
+ */
 function relationTextIn(node: Node): { sval?: string } | undefined {
   const call = as(node, "FuncCall");
   if (!["nextval", "currval", "setval"].includes(namesOf(call?.funcname).at(-1) ?? "")) return undefined;
@@ -125,7 +128,7 @@ function relationTextIn(node: Node): { sval?: string } | undefined {
   return constant?.sval;
 }
 
-/** `"a b".c` as its parts, the last one first. */
+/** Splits `"a b".c` into its parts, last part first. */
 function partsOf(text: string): readonly string[] {
   const parts = text.match(/"(?:[^"]|"")*"|[^".]+/g) ?? [];
   return parts
@@ -135,10 +138,10 @@ function partsOf(text: string): readonly string[] {
 
 const quotedName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 
-/** As an argument of nextval. */
+/** Formats a relation name as an argument of nextval. */
 export const relationText = (schema: string, name: string): string => `${quotedName(schema)}.${quotedName(name)}`;
 
-/** The user's type or row type that a TypeName means. */
+/** Resolves a TypeName to a user-defined type or row type. */
 function typeOfName(catalog: Catalog, names: readonly string[], path: readonly string[]): CatalogObject | undefined {
   const [name = "", schema] = names.toReversed();
   const where = schema === undefined ? path : [schema];
@@ -177,8 +180,8 @@ export function objectsIn(
 type Find = (catalog: Catalog, path: readonly string[]) => CatalogObject | undefined;
 
 /**
- * Follows what has another name or schema than in `before`, in the expressions of tables and in views. A view goes on to call a table by its old name
- * within its text: `FROM t` becomes `FROM public.u t`.
+ * Rewrites table expressions and views for objects whose name or schema differs from `before`. A view keeps the old
+ * table name as an alias: `FROM t` becomes `FROM public.u t`.
  */
 export function followRenames(
   ddl: DdlContext,
@@ -187,7 +190,7 @@ export function followRenames(
 ): void {
   const after = ddl.change.catalog;
   const schemaNow = (name: string): string => after.schemaOf(before.schema(name)?.oid ?? 0)?.name ?? name;
-  /** Schema and name, if they are new, or if the text would now find something else. */
+  /** Returns the schema and name if they changed, or if the text would now resolve to another object. */
   const nowOf = (find: Find, path: readonly string[]): readonly [string, string] | undefined => {
     const found = find(before, path);
     const now = found && after.objectOf(found.oid);
@@ -256,18 +259,22 @@ export function followRenames(
   );
 }
 
-/** A new table, sequence or type may hide one of its name further back in a search path. Texts that mean the old one get its schema. */
+/**
+ * A new table, sequence or type may shadow one with the same name later in a search path. References to the old one
+ * become schema-qualified.
+ */
 export function followHidden(ddl: DdlContext, before: Catalog): void {
   const objects = [...ddl.change.catalog.objects()].filter((object) => object.kind !== "schema");
   const added = objects.filter(({ oid }) => before.objectOf(oid) === undefined);
   const names = new Set(added.map(({ name }) => name));
   if (!objects.some(({ oid, name }) => names.has(name) && before.objectOf(oid) !== undefined)) return;
-  // With a schema for each customer, names repeat all the time. Only texts that look into the same schema are parsed.
+  // With one schema per tenant, names repeat constantly. Parse only the texts whose search path includes the same
+  // schema.
   const schemas = new Set(added.map(({ schema }) => ddl.schemaName(schema)));
   followRenames(ddl, before, ({ searchPath }) => searchPath.some((name) => schemas.has(name)));
 }
 
-/** Stores each table and view of which an expression is another one now. */
+/** Stores each table and view in which an expression has changed. */
 export function putChanged(
   ddl: DdlContext,
   map: (expression: StoredExpression, table: Table, column: Column | undefined) => StoredExpression,

@@ -1,6 +1,6 @@
 /**
- * What happens to the rows of a table after its description has changed, and the description without a column. For ALTER TABLE, and for DROP with what
- * it takes along.
+ * Updates a table's rows after its descriptor has changed, and removes a column from a descriptor. Used by ALTER TABLE
+ * and by cascading DROP.
  */
 import { withoutLog } from "../catalog/announced-checks.ts";
 import type { Column, Constraint, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
@@ -12,16 +12,16 @@ import type { Beside, DdlContext } from "./ddl-context.ts";
 import { dropDependents, dropSequences } from "./dependents.ts";
 import { putWithViews } from "./view-columns.ts";
 
-/** What the commands ask to have done with the rows. */
+/** The work on rows that the commands require. */
 export interface Work {
   /** Columns whose rows get new values: an expression over the old row, or over the new one for generated columns. */
   readonly values: Map<number, string>;
   readonly newIndexes: Index[];
   readonly newConstraints: Constraint[];
   readonly newNotNull: number[];
-  /** Columns with a new type, and whether their values are certainly the same. */
+  /** Columns with a new type, and whether their values are known to be unchanged. */
   readonly newTypes: Map<number, boolean>;
-  /** References of other tables to columns that have new values. */
+  /** Foreign keys of other tables that reference columns with new values. */
   readonly fromChildren: { readonly child: Oid; readonly constraint: Constraint }[];
 }
 
@@ -34,7 +34,7 @@ export const noWork = (): Work => ({
   fromChildren: [],
 });
 
-/** To see which columns an expression reads. */
+/** Used only to find the columns that an expression reads. */
 const anyUse = { clause: "UPDATE" } as const;
 
 export const readsColumn = (ddl: DdlContext, table: Table, expression: StoredExpression, column: number): boolean =>
@@ -42,7 +42,10 @@ export const readsColumn = (ddl: DdlContext, table: Table, expression: StoredExp
     column,
   );
 
-/** The table without a column, and without the indexes and constraints that need it. 2BP01 for what goes only with CASCADE. */
+/**
+ * Returns the table without a column and its dependent indexes and constraints. Fails with 2BP01 for dependents that
+ * need CASCADE.
+ */
 export function dropColumn(ddl: DdlContext, start: Table, column: Column, isCascade: boolean): Table {
   const { number, name } = column;
   const what = `column ${name} of table ${start.name}`;
@@ -84,8 +87,8 @@ export function dropColumn(ddl: DdlContext, start: Table, column: Column, isCasc
 }
 
 /**
- * Stores the new description. Rows are copied if their keys or values change; otherwise only what is new is filled and checked. With `beside`, the statement need
- * not have locked the table yet.
+ * Stores the new descriptor. Rewrites the table if keys or values change; otherwise only backfills new indexes and
+ * validates new constraints. With `beside`, the statement need not hold the table lock yet.
  */
 export async function changeRows(
   ddl: DdlContext,
@@ -106,7 +109,7 @@ export async function changeRows(
   const references = work.newConstraints.filter(({ type }) => type === "foreign-key");
   const checks = { notNull, constraints: work.newConstraints.filter(({ type }) => type !== "foreign-key") };
   const readsRows = isCopied || work.newIndexes.length + checks.notNull.length + checks.constraints.length > 0;
-  // A reference depends on two tables, and a change log is about one.
+  // A foreign key involves two tables, but a change log covers only one.
   const isNew = ({ oid }: Constraint): boolean => !before.constraints.some((old) => old.oid === oid);
   const hasReferences = references.length + work.fromChildren.length > 0 || referencesOf(table).some(isNew);
   const inUse = readsRows && !hasReferences ? await beside?.(before) : undefined;
@@ -120,7 +123,7 @@ export async function changeRows(
   const rows = inUse?.rows ?? ddl.rows;
   if (isCopied) {
     table = await withNewStorage(ddl, table);
-    // The old rows have the constants of new columns too.
+    // The old rows also have the constant defaults of new columns.
     const added = table.columns.filter(
       ({ number, missing }) => number >= before.columnNumberNext && missing !== undefined,
     );
@@ -139,13 +142,14 @@ export async function changeRows(
     await inUse.finish(children);
     await lock();
   }
-  // References come last: the parent may be this table, and its key an index that was just made.
+  // Foreign keys come last: the parent may be this table, and its key a newly built index.
   await checkReferences(ddl, table, work, isCopied);
 }
 
 /**
- * Other tables that refer to this one. Whoever writes a child locks the key of its parent, and not the parent's table. In a copy the parent has another key,
- * where that lock would protect nothing. So these writers have to end first (F1 of `change/change-work.ts`).
+ * Returns the other tables that reference this one. A writer of a child locks the parent's key, not the parent's table.
+ * After a rewrite the parent row has another key, which that lock would not protect. So these writers have to end first
+ * (F1 of `dml/change-work.ts`).
  */
 const childrenOf = (ddl: DdlContext, { oid }: Table): readonly Table[] =>
   [...ddl.change.catalog.objects()].filter(
@@ -158,7 +162,7 @@ async function checkReferences(ddl: DdlContext, table: Table, work: Work, isCopi
   if (!ddl.rows.seesCopies && (isCopied || work.newIndexes.length > 0)) {
     throw notSupported("a foreign key for rows that the same statement writes, above READ COMMITTED,");
   }
-  // With new values a reference that exists is looked at again, and its parent is not locked.
+  // With new values an existing foreign key is revalidated, and its parent table is not locked.
   const isAtOneMoment = ddl.rows.seesCopies && work.newTypes.size === 0;
   if (references.length > 0) await ddl.rows.checkRows(table, { notNull: [], constraints: references, isAtOneMoment });
   for (const { child, constraint } of work.fromChildren) {

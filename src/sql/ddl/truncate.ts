@@ -1,5 +1,5 @@
 /**
- * TRUNCATE: the table gets new storage, so it takes as long as one write. The old rows go in the background.
+ * TRUNCATE: the table gets a new storage, so it costs one write. The old rows are removed in the background.
  * Source  PostgreSQL 15, ExecuteTruncate() and heap_truncate_check_FKs(), for the messages.
  */
 import type { TruncateStmt } from "@pgsql/types";
@@ -27,7 +27,7 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
         });
       }
       ddl.notice("00000", `truncate cascades to table "${child.name}"`);
-      tables.set(child.oid, child); // the loop reaches it too
+      tables.set(child.oid, child); // the loop visits it too
     }
   }
   for (const table of tables.values()) {

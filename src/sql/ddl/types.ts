@@ -6,7 +6,7 @@ import { as, namesOf } from "../syntax/node-tag.ts";
 import { type DdlContext, isSystemSchema } from "./ddl-context.ts";
 import { followLabel } from "./stored-literals.ts";
 
-/** As PostgreSQL's names. */
+/** PostgreSQL's limit for names. */
 const LABEL_BYTES_MAX = 63;
 
 function newType(ddl: DdlContext, names: readonly string[]): Omit<UserType, "kind"> {
@@ -68,7 +68,7 @@ export function alterEnum(ddl: DdlContext, statement: AlterEnumStmt): string {
   }
   const isAfter = newValNeighbor === undefined || newValIsAfter === true;
   const [before, after] = isAfter ? [sorted[at], sorted[at + 1]] : [sorted[at - 1], sorted[at]];
-  // Stored rows have the number, so the others keep theirs: between 1 and 2 comes 1.5.
+  // Stored rows contain the sort order, so existing labels keep theirs: a label between 1 and 2 gets 1.5.
   const order =
     before === undefined
       ? (after?.order ?? 2) - 1

@@ -1,7 +1,9 @@
 /**
- * Columns in the text of views. A view goes on to call a column by the name that it had: after `RENAME b TO c`, `FROM t` becomes `FROM t t(a, b)`. So no name
- * in the text changes its meaning, also not in USING or NATURAL. Such a list goes by places, so it follows dropped and new columns too.
- * Source  set_relation_column_names() in src/backend/utils/adt/ruleutils.c of PostgreSQL 15, which writes views with such lists.
+ * Column names in the text of views. A view keeps a column's old name as an alias: after `RENAME b TO c`, `FROM t`
+ * becomes `FROM t t(a, b)`. So no name in the text changes its meaning, even in USING or NATURAL. The alias list is
+ * positional, so it is also updated for dropped and added columns.
+ * Source  set_relation_column_names() in src/backend/utils/adt/ruleutils.c of PostgreSQL 15, which prints views with
+ *         such lists.
  */
 import type { Node, RangeVar } from "@pgsql/types";
 import type { Column, Table, View } from "../catalog/relation.ts";
@@ -13,14 +15,14 @@ import { readView, visit } from "./stored-names.ts";
 
 type Columns = readonly Pick<Column, "number" | "name">[];
 
-/** A view that cannot be read may need any column of its tables. */
+/** A view that cannot be bound may need any column of its tables. */
 export function needsColumn(ddl: DdlContext, view: View, { oid }: Table, number: number): boolean {
   if (!view.reads.includes(oid)) return false;
   const text = readView({ ...ddl.plan, catalog: ddl.change.catalog }, view.query);
   return text?.columns.some(({ tableOid, columnNumber }) => tableOid === oid && columnNumber === number) ?? true;
 }
 
-/** Stores the table or view, and the views that read it as they have to be for its columns. */
+/** Stores the table or view, and adapts the views that read it to its new columns. */
 export function putWithViews(ddl: DdlContext, relation: Table | View): void {
   const { change } = ddl;
   const { catalog } = change;
@@ -41,7 +43,7 @@ export function putWithViews(ddl: DdlContext, relation: Table | View): void {
     if (now !== view) change.put(now);
     readers.push(now);
   }
-  // `(t).b` names a field of the row's type, which no list can rename.
+  // `(t).b` names a field of the row type, which an alias list cannot rename.
   const broken = readers.find(({ query }) => readView({ ...ddl.plan, catalog: change.catalog }, query) === undefined);
   if (broken === undefined) return;
   throw notSupported(`this change of the columns of ${relation.name} under the view ${broken.name}`).with({
@@ -49,7 +51,7 @@ export function putWithViews(ddl: DdlContext, relation: Table | View): void {
   });
 }
 
-/** Gives `range` the list that it needs for the columns `after`. False: it has that list. */
+/** Gives `range` the alias list that it needs for the columns `after`. Returns false if it already has that list. */
 function keepNames(query: Node, range: RangeVar, before: Columns, after: Columns): boolean {
   const listed = namesOf(range.alias?.colnames);
   const known = new Map(before.map(({ number, name }, i) => [number, listed[i] ?? name]));
@@ -72,7 +74,7 @@ function keepNames(query: Node, range: RangeVar, before: Columns, after: Columns
   return true;
 }
 
-/** Names of columns that stand without their table. `any`: a NATURAL join looks at all. */
+/** Returns the unqualified column names, or `any` if there is a NATURAL join, which uses all columns. */
 function bareNames(query: Node): ReadonlySet<string> | "any" {
   const names = new Set<string>();
   const natural: Node[] = [];

@@ -71,7 +71,7 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
 
 const commented = (comment: string | undefined): Pick<View, "comment"> => (comment === undefined ? {} : { comment });
 
-/** Columns that a table gets later do not become columns of the view. */
+/** Expands `*`, so that columns added to a table later do not become columns of the view. */
 function withoutStars<T>(node: T, stars: ReadonlyMap<object, readonly StarColumn[]>): T {
   if (Array.isArray(node)) {
     return node.flatMap((item: unknown) => {

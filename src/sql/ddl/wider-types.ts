@@ -1,4 +1,4 @@
-/** Changes of a column's type after which each stored value and key is the same, so that no row has to be written. */
+/** Column type changes that leave every stored value and key unchanged, and so need no table rewrite. */
 import { precisionAndScale } from "../values/numeric-text.ts";
 
 interface ColumnType {
@@ -6,7 +6,7 @@ interface ColumnType {
   readonly typmod: number;
 }
 
-/** int2, int4, int8: rows and keys have a number in as few bytes as it needs, whatever its type. */
+/** int2, int4, int8: rows and keys use the same variable-length integer encoding for all three. */
 export const integers: readonly number[] = [21, 23, 20];
 const TEXT = 25;
 const VARCHAR = 1043;

@@ -1,15 +1,17 @@
 /**
- * Writes many entries of storages that nobody else knows yet: a new index, the copy of a table, or a load into a new one. They are committed in parts,
- * without regard to the limits of one transaction. If the statement fails, they lie in storages that no table names.
+ * Bulk writes into storages that no other transaction knows yet: a new index, a table copy, or a load into a new table.
+ * Entries are committed in batches, so the transaction size limits do not apply. If the statement fails, they remain in
+ * storages that no table references.
  *
- * B1. No unique entry replaces another one. Keys that rise cannot meet: so one look at a storage is enough for all parts whose keys come after everything
- *     in it. Only for other parts the transaction looks at each key.
+ * B1. No unique entry overwrites another. Ascending keys cannot collide, so one check of a storage suffices for all
+ *     batches whose keys sort after everything in it. Only the other batches check each key.
  *
- * B2. A part whose commit has failed, or may have, is written again. It has the same values, and nobody else writes there; a late first copy is refused,
- *     because its timestamp is below that of the second one.
+ * B2. A batch whose commit failed, or may have, is retried. It has the same values, and no other transaction writes
+ *     there. A delayed first attempt is rejected, because its timestamp is below that of the second.
  *
- * Example: a storage has the keys 1 to 100, from an earlier load. Parts with 101 to 300 and 301 to 500 are written without a look at their keys, and at the
- * same time. Then comes a part with 250 to 350: it waits for both, and each of its keys is looked up.
+ * Example: a storage has the keys 1 to 100 from an earlier load. Batches with 101 to 300 and 301 to 500 are written
+ * concurrently, without key checks. A following batch with 250 to 350 waits for both, and each of its keys is looked
+ * up.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
@@ -19,28 +21,31 @@ import { PREFIX_BYTES } from "../storage/row-keys.ts";
 import { outcomeError } from "../storage/storage-errors.ts";
 import type { EntryOfIndex } from "../catalog/table-entries.ts";
 
-/** About a thousand rows: each step of their commit takes a few milliseconds of the thread that sends the heartbeats. */
+/** About a thousand rows: each step of their commit blocks the thread that sends heartbeats for a few milliseconds. */
 const PART_BYTES = 128 * 1024;
-/** A tablet looks up each key of a part that goes between stored keys, which takes several times as long. So these parts are smaller. */
+/**
+ * A tablet looks up each key of a batch that falls between stored keys, which is several times slower. So these batches
+ * are smaller.
+ */
 const SCATTERED_SHARE = 1 / 4;
-/** Parts that are on their way. The log writes several of them with one sync. */
+/** The maximum number of batches in flight. The log writes several of them with one sync. */
 const PENDING_MAX = 4;
-/** Each of them takes some seconds if the tablet has no leader. */
+/** Each attempt takes a few seconds if the tablet has no leader. */
 const ATTEMPTS_MAX = 5;
 
 export interface BulkEntry extends EntryOfIndex {
   readonly index: Pick<Index, "storage">;
 }
 
-/** What was given for one storage. */
+/** The write state of one storage. */
 interface Storage<E> {
   part: E[];
   bytes: number;
-  /** The last key of all parts that were sent; undefined: none was. */
+  /** The highest key of all batches sent so far, if any. */
   last: Uint8Array | undefined;
-  /** Nothing in the storage comes after `last`. */
+  /** No key in the storage sorts after `last`. */
   isOpenEnded: boolean;
-  /** The part that was sent last began before the end of the earlier ones. */
+  /** The last batch sent began before the end of the earlier ones. */
   isScattered: boolean;
 }
 
@@ -57,7 +62,10 @@ export class BulkWriter<E extends BulkEntry> {
     this.#partEntries = partEntries;
   }
 
-  /** A promise when a part is full. It has an entry whose key exists already, perhaps one that was added some calls ago. */
+  /**
+   * Returns a promise when a batch is full. It resolves to an entry with a duplicate key, if any, possibly from an
+   * earlier call.
+   */
   add(entry: E): Promise<E | undefined> | undefined {
     const { storage: number } = entry.index;
     let storage = this.#storages.get(number);
@@ -94,7 +102,7 @@ export class BulkWriter<E extends BulkEntry> {
     if (part.some(({ isUnique }) => isUnique)) {
       if (last === undefined) storage.isOpenEnded = await this.#isEmptyFrom(from.key);
       if (!isBehind || !storage.isOpenEnded) {
-        await this.#drain(0); // it may meet a key that is on its way
+        await this.#drain(0); // it may collide with a key in flight
         return await this.#commitNew(part);
       }
     }
@@ -113,7 +121,7 @@ export class BulkWriter<E extends BulkEntry> {
     return result.type === "rows" && result.rows.length === 0;
   }
 
-  /** Waits until at most so many parts are on their way. Fails if one of them has failed. */
+  /** Waits until at most `count` batches are in flight. Fails if one of them has failed. */
   async #drain(count: number): Promise<void> {
     while (this.#pending.size > count) await Promise.race(this.#pending);
     if (this.#failure !== undefined) throw this.#failure.error;
@@ -131,7 +139,7 @@ export class BulkWriter<E extends BulkEntry> {
     this.#pending.add(pending);
   }
 
-  /** Returns an entry whose key exists. */
+  /** Returns an entry whose key already exists, if any. */
   async #commitNew(part: readonly E[]): Promise<E | undefined> {
     const writes = part.map(({ key, value, isUnique }) => ({ key, value, ifAbsent: isUnique }));
     const transaction = this.#service.begin({ level: "read-committed" });
@@ -156,7 +164,7 @@ async function write(service: TransactionService, writes: readonly PlainWrite[])
   }
 }
 
-/** Removes entries of such storages. They need not exist. */
+/** Removes entries from such storages. The entries need not exist. */
 export async function removeInParts(
   service: TransactionService,
   keys: readonly Uint8Array[],
@@ -170,7 +178,7 @@ export async function removeInParts(
   }
 }
 
-/** Sorts a part in place by its keys, which mostly rise already. Returns an entry whose key is there twice. */
+/** Sorts a batch in place by key; it is usually sorted already. Returns an entry with a duplicate key, if any. */
 function sort<E extends BulkEntry>(part: E[]): E | undefined {
   let isSorted = true;
   for (let i = 1; i < part.length && isSorted; i++) isSorted = compareAt(part, i) < 0;

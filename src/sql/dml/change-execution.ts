@@ -1,4 +1,4 @@
-/** What a run of INSERT, UPDATE or DELETE works with, beside what every query has. */
+/** The execution context of INSERT, UPDATE or DELETE, which extends that of a query. */
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { Execution, TableLocks } from "../query/query-plan.ts";
@@ -17,25 +17,28 @@ export interface ChangeExecution extends Execution {
 /** What the write side needs from the session. */
 export interface ChangeSession extends TableLocks {
   readonly batchSizes: BatchSizes;
-  /** For rows without a primary key: never twice in a table. */
+  /** Returns a row number for a table without a primary key, unique within the table. */
   rowNumber(): bigint;
-  /** For the next entry of this transaction in a change log (`change-log.ts`). */
+  /** Returns the key of this transaction's next entry in a change log (`change-log.ts`). */
   logKey(log: number): Uint8Array;
   nextValue(sequence: number): bigint | Promise<bigint>;
-  /** The statement has changed a batch of rows. A promise, if the rest of the node should have a turn now. */
+  /** Accounts for a batch of changed rows. Returns a promise if the statement should yield to the event loop. */
   spend(rows: number): Promise<void> | undefined;
-  /** For many new rows of a table that only this transaction can see (`private-load.ts`). undefined: others see it, or a savepoint could take them back. */
+  /**
+   * Returns the service for a bulk load into a table that only this transaction can see (`private-load.ts`). undefined:
+   * other transactions see the table, or a savepoint could undo the rows.
+   */
   loadsInto(table: Table): TransactionService | undefined;
-  /** Another statement of the same transaction, which sees what this one has done. For the actions of foreign keys. */
+  /** Runs another statement in the same transaction, which sees this one's changes. Used for referential actions. */
   run(sql: string, parameters: readonly SqlValue[], types: readonly number[]): Promise<readonly SqlRow[]>;
   /**
-   * The same for a query over this table that sees what others have committed since the transaction's snapshot. undefined: it would see nothing more, or
-   * the commit will look itself (SERIALIZABLE).
+   * Like `run`, for a query on this table that also sees commits after the transaction's snapshot. undefined: it would
+   * see nothing more, or the commit validates the reads (SERIALIZABLE).
    */
   readonly runLatest:
     | ((table: Table, ...query: Parameters<ChangeSession["run"]>) => Promise<readonly SqlRow[]>)
     | undefined;
 }
 
-/** The session makes every execution, so this cast is safe wherever a plan of a change runs. */
+/** The session creates every execution, so this cast is safe wherever a DML plan runs. */
 export const changing = (execution: Execution): ChangeExecution => execution as ChangeExecution;

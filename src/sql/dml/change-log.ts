@@ -1,14 +1,19 @@
 /**
- * The change log of a table: while DDL reads the table beside its writers, each of them also writes down the keys of the rows that it changes (ADR 49).
+ * The change log of a table: during an online schema change, each writer also logs the keys of the rows that it changes
+ * (ADR 49).
  *
  *     60 · storage of the log · lane · number   →   the key of the row
  *
- * G1. A transaction that changes a row of a table with a log commits an entry with its key. A row that moves has two.
- * G2. Entries of one lane become visible in the order of their numbers: one transaction at a time has the lane, and hands it on only when its outcome is known.
+ * G1. A transaction that changes a row of a table with a log commits an entry with the row's key. A row whose key
+ *     changes gets two.
+ * G2. The entries of one lane become visible in numeric order: one transaction at a time owns the lane, and releases it
+ *     only when its outcome is known.
  *
- * So a reader remembers one place in each lane, and never reads an entry twice. Nothing is deleted, and writers do not meet each other here.
+ * So a reader keeps one position per lane, and never reads an entry twice. Nothing is deleted, and writers do not
+ * contend here.
  *
- * Why G2: T1 writes entry 5 and stays open. If T2 could write entry 6 of the same lane and commit, the reader would go on behind 6, and miss 5.
+ * Without G2: T1 writes entry 5 and stays open. If T2 could write entry 6 of the same lane and commit, the reader would
+ * continue after 6, and miss 5.
  */
 import { assert } from "../../base/assert.ts";
 import { compareBytes, concatBytes } from "../../base/bytes.ts";
@@ -18,13 +23,13 @@ import { keyName } from "../../txn/key-name.ts";
 import { PREFIX_BYTES, storagePrefix, storageRange } from "../storage/row-keys.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
 
-/** The number of the node, and random bytes: it may have run before. */
+/** A lane id is the node id plus random bytes, because the node may have restarted. */
 const LANE_BYTES = 12;
-/** Lanes whose transaction has an unknown outcome never become free. Forgetting a lane does no harm. */
+/** Lanes whose transaction has an unknown outcome are never released. Dropping a lane is harmless. */
 const LANES_MAX = 4_096;
 
 export interface LogWriter {
-  /** It has committed, or never will. */
+  /** True if the transaction has committed or never will. */
   readonly hasEnded: boolean;
 }
 
@@ -34,7 +39,7 @@ interface Lane {
   writer: LogWriter;
 }
 
-/** The lanes of one node, for all logs. It has as many as it had writers at the same time. */
+/** The lanes of one node, for all logs. Their number is the peak number of concurrent writers. */
 export class LogLanes {
   readonly #node: number;
   readonly #random: Random;
@@ -68,20 +73,23 @@ export class LogLanes {
   }
 }
 
-/** The entries between two looks at a log. */
+/** The entries between two reads of a log. */
 export interface LoggedChanges {
   readonly count: number;
-  /** Keys of rows, a portion at a time and each once in it. Another portion may have the same key again. May be called several times. */
+  /**
+   * Yields row keys in batches. Keys are distinct within a batch, but may repeat across batches. May be called several
+   * times.
+   */
   portions(reads: StatementReads): AsyncIterable<readonly Uint8Array[]>;
 }
 
-/** Follows a log. The cost of a look grows with the new entries and the lanes, and not with the entries before. */
+/** Tails a log. The cost of a poll grows with the new entries and the lanes, not with the earlier entries. */
 export class LogReader {
   readonly #range: KeyRange;
   readonly #portionRows: number;
   /** The last entry that was seen in each lane. */
   readonly #lasts = new Map<string, Uint8Array>();
-  /** What was seen and not taken: where it is in each lane, how much it is, and the keys of its rows if they are few. */
+  /** The entries seen but not yet taken: their range in each lane, their count, and their row keys if there are few. */
   #spans = new Map<string, KeyRange>();
   #count = 0;
   #keys: Uint8Array[] = [];
@@ -91,12 +99,14 @@ export class LogReader {
     this.#portionRows = portionRows;
   }
 
-  /** Entries that were seen and not taken. */
+  /** The number of entries seen but not yet taken. */
   get backlog(): number {
     return this.#count;
   }
 
-  /** Finds the entries that are new at the snapshot of `reads`, and returns their number. `pause` comes after each page. */
+  /**
+   * Finds the entries that are new at the snapshot of `reads`, and returns their count. Calls `pause` after each page.
+   */
   async look(reads: StatementReads, pause: () => Promise<void>): Promise<number> {
     const before = this.#count;
     for (const range of this.#unseen()) {
@@ -126,7 +136,7 @@ export class LogReader {
     if (++this.#count <= this.#portionRows) this.#keys.push(row);
   }
 
-  /** All that was seen since the last call. */
+  /** Returns all entries seen since the last call. */
   take(): LoggedChanges {
     const [spans, count, keys, portionRows] = [[...this.#spans.values()], this.#count, this.#keys, this.#portionRows];
     [this.#spans, this.#count, this.#keys] = [new Map<string, KeyRange>(), 0, []];

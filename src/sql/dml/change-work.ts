@@ -1,16 +1,18 @@
 /**
- * What is left to do when a statement has changed its rows: name the constraint of a duplicate, and keep foreign keys true.
+ * The work that remains after a statement has changed its rows: naming the constraint of a duplicate, and enforcing
+ * foreign keys.
  * Source  PostgreSQL 15, src/backend/utils/adt/ri_triggers.c, for what is checked when, and for the messages.
  *
  * F1. When a transaction commits, every child row has its parent.
  *
- * A child locks the key of its parent (KEY SHARE), a parent that goes locks its own key (UPDATE). So of two transactions the second waits, and then sees
- * what the first one did:
+ * Writing a child locks its parent's key (KEY SHARE), and removing a parent locks that key too (UPDATE). So the second
+ * of two transactions waits, and then sees the first one's changes:
  *
- *     T1 inserts a child of parent 7, and locks key 7.    T2 deletes parent 7: it waits for T1, and then finds the child.
+ *     T1 inserts a child of parent 7, and locks key 7.    T2 deletes parent 7: it waits for T1, and then finds the
+ *       child.
  *
- * At REPEATABLE READ the child may be newer than T2's snapshot. So T2 looks for children as they are now, and for everything else at its snapshot. At
- * SERIALIZABLE the commit of T2 fails, because T2 has looked for children and there is a new one.
+ * At REPEATABLE READ the child may be newer than T2's snapshot. So T2 reads the latest children, and everything else at
+ * its snapshot. At SERIALIZABLE the commit of T2 fails, because T2 has scanned for children and there is a new one.
  */
 import { keyName } from "../../txn/key-name.ts";
 import type { Constraint, ForeignKey, Index, Table } from "../catalog/relation.ts";
@@ -31,7 +33,7 @@ export interface ChildCheck {
   readonly values: readonly SqlValue[];
 }
 
-/** Parents that have lost a key. `to`: the new key; undefined: the row is gone. */
+/** A parent whose key was changed or deleted. `to`: the new key, or undefined if the row was deleted. */
 export interface ParentCheck {
   readonly type: "parent";
   readonly table: Table;
@@ -49,7 +51,7 @@ export interface KeyCheck {
   readonly table: Table;
   readonly index: Index;
   readonly constraint: Constraint;
-  /** What the keys of these entries begin with. undefined: the whole index, which only this transaction can see. */
+  /** The key prefix of these entries. undefined: the whole index, which only this transaction can see. */
   readonly values: Uint8Array | undefined;
   /** DDL has just filled the index. */
   readonly isNew?: boolean;
@@ -64,7 +66,7 @@ export interface UniqueEntry {
   readonly writer: TypedColumns;
 }
 
-/** Foreign keys that point to a table, each with the table that has it. */
+/** Returns the foreign keys that reference a table, each with its child table. */
 export type ReferencesTo = (table: Table) => readonly { readonly child: Table; readonly reference: Reference }[];
 
 /** The fields of an error that name a table. */
@@ -79,7 +81,7 @@ export const referencesOf = ({ constraints }: Table): readonly Reference[] =>
 export class ChangeWork {
   readonly #environment: SqlEnvironment;
   readonly #referencesTo: ReferencesTo;
-  /** These are made when something is noted: queries have a work too. */
+  /** Allocated lazily, because queries have a `ChangeWork` too. */
   #unique: Map<string, UniqueEntry> | undefined;
   #touched: Set<string> | undefined;
   #checks: ConstraintCheck[] = [];
@@ -89,7 +91,9 @@ export class ChangeWork {
     this.#referencesTo = referencesTo;
   }
 
-  /** Rows that the statement itself has inserted or changed, by name of the key: ON CONFLICT DO UPDATE must not meet them. */
+  /**
+   * The rows that the statement has inserted or changed, by key name. ON CONFLICT DO UPDATE must not affect them again.
+   */
   get touched(): Set<string> {
     return (this.#touched ??= new Set());
   }
@@ -98,7 +102,7 @@ export class ChangeWork {
     return this.#checks.length;
   }
 
-  /** What `references.ts` and `deferrable-keys.ts` have to look at after the statement. */
+  /** Returns the checks that `references.ts` and `deferrable-keys.ts` have to run after the statement. */
   takeChecks(): readonly ConstraintCheck[] {
     const checks = this.#checks;
     this.#checks = [];
@@ -110,19 +114,19 @@ export class ChangeWork {
     this.#unique.set(keyName(key), { table, index, values, writer });
   }
 
-  /** Nothing happens for an index that is not deferrable. */
+  /** No-op for an index that is not deferrable. */
   noteDeferrable(table: Table, index: Index, what: Pick<KeyCheck, "values" | "isNew">): void {
     if (index.isDeferrable !== true) return;
     const constraint = table.constraints.find((one) => "index" in one && one.index === index.oid);
     if (constraint !== undefined) this.#checks.push({ type: "key", table, index, constraint, ...what });
   }
 
-  /** The statement has added this entry of a unique index. */
+  /** Whether the statement has inserted this entry of a unique index. */
   hasInserted(key: Uint8Array): boolean {
     return this.#unique?.has(keyName(key)) === true;
   }
 
-  /** 23505 for the entry that exists. */
+  /** Returns the 23505 error for an existing entry. */
   duplicateOf(key: Uint8Array): SqlError {
     const entry = this.#unique?.get(keyName(key));
     return entry === undefined
@@ -166,13 +170,13 @@ export class ChangeWork {
   }
 
   #needParent(table: Table, reference: Reference, values: readonly SqlValue[], _writer: TypedColumns): void {
-    // MATCH FULL refuses a mixture of nulls and values only when it is checked, which may be at the commit.
+    // MATCH FULL rejects a mix of nulls and values only at check time, which may be the commit.
     if (reference.match === "full" ? values.some((value) => value !== null) : !values.includes(null))
       this.#checks.push({ type: "child", table, reference, values });
   }
 }
 
-/** A duplicate, as it is told of an index that cannot be made. */
+/** Rewords a duplicate-key error for a failed index build. */
 export function couldNotCreate(index: Index, { fields }: SqlError): SqlError {
   return new SqlError("23505", `could not create unique index "${index.name}"`, {
     ...fields,
@@ -180,7 +184,9 @@ export function couldNotCreate(index: Index, { fields }: SqlError): SqlError {
   });
 }
 
-/** Whether a child with these values needs a parent. 23503 for a mixture of nulls and values that MATCH FULL forbids. */
+/**
+ * Whether a child with these values needs a parent. 23503 for a mixture of nulls and values that MATCH FULL forbids.
+ */
 export function isReferring(table: Table, reference: Reference, values: readonly SqlValue[], types: SqlTypes): boolean {
   if (!values.includes(null)) return true;
   if (reference.match === "simple" || values.every((value) => value === null)) return false;
@@ -199,7 +205,7 @@ export function columnValues(table: Table, columns: readonly number[], row: SqlR
   return columns.map((number) => row[table.columns.findIndex((column) => column.number === number)] ?? null);
 }
 
-/** `asText`: they also have to look the same. A parent that goes from 1.0 to 1.00 takes its children along. */
+/** `asText`: their text output must match too. A parent that changes from 1.0 to 1.00 cascades to its children. */
 function isSameKey(
   table: Table,
   columns: readonly number[],

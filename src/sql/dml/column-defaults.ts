@@ -1,4 +1,4 @@
-/** What a column has if a statement gives it no value. */
+/** Column defaults, for columns that a statement gives no value. */
 import type { Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";

@@ -1,15 +1,17 @@
 /**
- * Unique and primary keys that are DEFERRABLE. Until they are checked two rows may have the same values, so their index has an entry for each row, as
- * one that is not unique has.
- * Source  PostgreSQL 15, UNIQUE_CHECK_PARTIAL in _bt_check_unique(), and unique_key_recheck(), for what is checked when.
+ * DEFERRABLE unique and primary keys. Until they are checked, two rows may have the same values, so their index has one
+ * entry per row, like a non-unique index.
+ * Source  PostgreSQL 15, UNIQUE_CHECK_PARTIAL in _bt_check_unique(), and unique_key_recheck(), for what is checked
+ *         when.
  *
  * U1. When a transaction commits, no two rows have the same values in such a key.
  *
- * The entries of equal values begin with the same bytes. Whoever adds one locks these bytes as a key, which nobody writes, and then counts the entries as
- * they are now. The lock stays until the commit, so of two transactions the second sees the entry of the first:
+ * Entries with equal values share a key prefix. A transaction that adds one locks this prefix, a key that is never
+ * written, and then counts the latest entries. It holds the lock until commit, so the second of two transactions sees
+ * the first one's entry:
  *
- *     T1 inserts 7, gets the lock, and counts one entry.     T2 inserts 7. The lock is taken, so its check stays open.
- *     T1 commits.                                            T2 waits for the lock at its commit, counts two entries, and fails.
+ *     T1 inserts 7, gets the lock, and counts one entry.     T2 inserts 7. The lock is held, so its check is pending.
+ *     T1 commits.                                            T2 waits for the lock at commit, counts two, and fails.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
@@ -25,11 +27,11 @@ import { TableWriter } from "./table-writer.ts";
 export interface KeyContext {
   readonly plan: PlanContext;
   readonly work: ChangeWork;
-  /** One scan looks for the entries of so many checks at most, and reads twice as many. */
+  /** The maximum number of checks that one scan serves. The scan reads up to twice as many entries. */
   readonly checksMax: number;
-  /** A new statement. `isLatest`: it sees what others have committed since the transaction's snapshot. */
+  /** Starts a statement. `isLatest`: it also sees commits after the transaction's snapshot. */
   statement(isLatest: boolean): SqlStatement;
-  /** Between parts of long work. Fails if the client has cancelled. */
+  /** Yields during long work. Fails if the client has cancelled. */
   pause(): Promise<void>;
 }
 
@@ -45,7 +47,7 @@ export async function checkKeys(checks: readonly KeyCheck[], context: KeyContext
     let error: SqlError | undefined;
     if (check.values === undefined) error = await firstDuplicate(check, context);
     else if (entries !== undefined) {
-      // Somebody may be deleting one of them.
+      // Another transaction may be deleting one of them.
       const statement = context.statement(true);
       const keys = entries.map(([key]) => key);
       const [, second] = (await statement.getLocked(keys, "share")).filter((value) => value !== undefined);
@@ -55,12 +57,12 @@ export async function checkKeys(checks: readonly KeyCheck[], context: KeyContext
   }
 }
 
-/** For deferred keys: waits for nobody, and returns the checks that have to be done again later. */
+/** For deferred keys: never waits, and returns the checks that have to be repeated later. */
 export async function openChecks(checks: readonly KeyCheck[], context: KeyContext): Promise<readonly KeyCheck[]> {
   const some = checks.filter(hasValues);
   const keys = some.map(({ values }) => values);
   const statement = context.statement(true);
-  await statement.get(keys.slice(0, 1)); // a lock compares with the snapshot, so there has to be one
+  await statement.get(keys.slice(0, 1)); // locking checks for changes since the snapshot, so one must exist
   const states = await statement.lock(keys, "update", "skip");
   const locked = some.filter((_, i) => states[i] !== "busy");
   const doubled = await withSeveralEntries(locked, context);
@@ -73,11 +75,14 @@ export async function openChecks(checks: readonly KeyCheck[], context: KeyContex
 
 const hasValues = (check: KeyCheck): check is ValuesCheck => check.values !== undefined;
 
-/** All in the same order, so that two checks do not wait for each other. */
+/** Sorted, so that two checks cannot deadlock. */
 const lockKeys = (checks: readonly ValuesCheck[]): readonly Uint8Array[] =>
   checks.map(({ values }) => values).sort(compareBytes);
 
-/** U1. The values are locked. As long as neighbours among the checks are neighbours in the index, a scan serves twice as many as the one before. */
+/**
+ * U1. The values must be locked. While adjacent checks are also adjacent in the index, each scan serves twice as many
+ *     checks as the previous one.
+ */
 async function withSeveralEntries(
   checks: readonly ValuesCheck[],
   context: KeyContext,
@@ -86,7 +91,7 @@ async function withSeveralEntries(
   const sorted = checks.toSorted((a, b) => compareBytes(a.values, b.values));
   const doubled = new Map<KeyCheck, readonly StoredRow[]>();
   for (let at = 0, count = 1; at < sorted.length; ) {
-    const first = sorted[at] as ValuesCheck; // by the bound
+    const first = sorted[at] as ValuesCheck; // in bounds
     const part = sorted.slice(at, at + count).filter(({ index }) => index.oid === first.index.oid);
     const range = { from: first.values, to: prefixRange((part.at(-1) ?? first).values).to };
     const limit = count === 1 ? Number.POSITIVE_INFINITY : 2 * count;
@@ -112,7 +117,7 @@ async function withSeveralEntries(
   return doubled;
 }
 
-/** In a whole index that only this transaction can see. */
+/** Scans a whole index that only this transaction can see. */
 async function firstDuplicate(check: KeyCheck, context: KeyContext): Promise<SqlError | undefined> {
   let before: Uint8Array = new Uint8Array(0);
   let hasNull = false;
@@ -131,7 +136,10 @@ async function firstDuplicate(check: KeyCheck, context: KeyContext): Promise<Sql
   return undefined;
 }
 
-/** `entry`: the value of one of several entries with equal values. undefined: there is a null among them, which equals nothing. */
+/**
+ * `entry`: the value of one of several entries with equal values. Returns undefined if the values include a null, which
+ * equals nothing.
+ */
 async function duplicateOf(check: KeyCheck, entry: Uint8Array, context: KeyContext): Promise<SqlError | undefined> {
   const now = context.plan.catalog.relationOf(check.table.oid); // names may have changed
   const table = now?.kind === "table" ? now : check.table;

@@ -1,4 +1,4 @@
-/** The rows of UPDATE and DELETE, locked before anything happens to them. */
+/** Locks the target rows of UPDATE and DELETE before they are changed. */
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { BATCH_BYTES } from "../budget/budget.ts";
 import { rowChanged, type TargetRows } from "../query/query-plan.ts";
@@ -8,10 +8,11 @@ import { type ChangeExecution, changing } from "./change-execution.ts";
 import type { ChangeRun } from "./planned-change.ts";
 
 /**
- * `change` gives the row as RETURNING sees it.
- * The run fails with RowChanged if a row has changed since the statement has read it: the session runs it again.
- * It locks the remaining rows first, so that none of them can cause a further attempt.
- * A row that another part of the statement has changed is left out: `WITH u AS (UPDATE t …) UPDATE t …` changes each row once.
+ * `change` returns the row as RETURNING sees it.
+ * The run fails with RowChanged if a row has changed since the statement read it, and the session retries. It locks the
+ * remaining rows first, so that none of them can cause another retry.
+ * A row that another part of the statement has changed is skipped: `WITH u AS (UPDATE t …) UPDATE t …` changes each row
+ * once.
  */
 export function changeLocked(
   targets: TargetRows,
@@ -61,7 +62,7 @@ export function changeLocked(
   };
 }
 
-/** The keys of the rows, in their order, divided where the strength changes. */
+/** Splits the row keys, in order, into runs with the same lock strength. */
 function runsOf(
   rows: readonly SqlRow[],
   strengthOf: LockStrength | ((row: SqlRow) => LockStrength),

@@ -2,7 +2,8 @@
  * ON CONFLICT. A key that does not exist is locked, so that no other transaction can insert it meanwhile. If it exists,
  * DO NOTHING keeps no lock, and DO UPDATE locks only the row: UPDATE and DELETE lock a row before its index entries, so
  * waiting for the row while holding an entry could deadlock.
- * Source  PostgreSQL 15, infer_arbiter_indexes() in src/backend/optimizer/util/plancat.c, and its documentation of INSERT.
+ * Source  PostgreSQL 15, infer_arbiter_indexes() in src/backend/optimizer/util/plancat.c, and its documentation of
+ *         INSERT.
  */
 import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
 import { equalBytes } from "../../base/bytes.ts";
@@ -20,7 +21,10 @@ import { tableFields } from "./change-work.ts";
 import { assignedKeys, assignments } from "./plan-update.ts";
 import { type Entry, isKey, type TableWriter } from "./table-writer.ts";
 
-/** Writes the rows, and returns those that were inserted or updated, as they are now. An updated one has its `xmax` behind its columns. */
+/**
+ * Writes the rows, and returns the new values of those that were inserted or updated. An updated row has its `xmax`
+ * appended.
+ */
 export type ConflictRun = (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
 
 export function planConflict(
@@ -59,7 +63,7 @@ export function planConflict(
       }
       const { key, before } = found;
       const values = await update.evaluate([...before, ...row], execution);
-      if (values === undefined) continue; // WHERE says no
+      if (values === undefined) continue; // rejected by WHERE
       const after = await assign(before, values, execution);
       await writer.update(key, before, after, execution);
       execution.work.touched.add(keyName(key));
@@ -69,7 +73,7 @@ export function planConflict(
   };
 }
 
-/** The low 31 bits of `txid_current()`, because programs write `xmax::text::int > 0`. Never 0. */
+/** The low 31 bits of `txid_current()`, because applications write `xmax::text::int > 0`. Never 0. */
 const transactionId = ({ environment }: ChangeExecution): number =>
   Math.max(1, Number(BigInt.asUintN(31, environment.transactionTimestamp)));
 
@@ -93,7 +97,7 @@ async function arbiterEntries(
   return wanted.some(({ key }) => execution.work.hasInserted(key)) ? "own" : wanted;
 }
 
-/** The first of the entries that exists, and the key of its row. undefined: none does, and all are locked. */
+/** Returns the first entry that exists, with its row's key. undefined: none exists, and all are locked. */
 async function findConflict(
   entries: readonly Entry[],
   { rows }: Table,

@@ -17,7 +17,7 @@ import type { PlannedChange } from "./planned-change.ts";
 export interface StatementChange extends PlannedChange {
   readonly verb: "INSERT 0" | "UPDATE" | "DELETE";
   readonly parameterTypes: readonly SqlType[];
-  /** As of a query. */
+  /** As in `QueryPlan`. */
   readonly reads: QueryPlan["reads"];
 }
 
@@ -35,7 +35,7 @@ function planWhole({ node, text, more }: ParsedStatement, context: PlanContext):
   return { ...planned, run, verb, parameterTypes: parameterTypesOf(change.binding), reads: [...change.binding.reads] };
 }
 
-/** The statement with the first rows, and then with the others, which are planned when it is their turn. */
+/** Runs the statement with the first rows and then with the rest, planning each batch just before it runs. */
 function withMoreRows(
   first: PlannedChange,
   more: MoreRows,
@@ -74,7 +74,7 @@ function planAlone(node: Node, change: ChangeBinding, context: PlanContext): Pla
 export function changesInWith(text: string): ChangePlanner {
   return {
     plan: (statement, binding): ChangePlan => {
-      const node = statement as Node; // the parser's, as the contract says
+      const node = statement as Node; // a parser node, by contract
       const { binding: inner } = binding as { readonly binding: { readonly context: PlanContext } };
       const change = new ChangeBinding(inner.context, text, statementOf(node), binding);
       return planNode(node, change, inner.context);

@@ -35,8 +35,8 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
     statement.returningClause === undefined
       ? undefined
       : change.returning(statement.returningClause.exprs ?? [], relation);
-  // What foreign keys have to check would fill the memory. A statement that locks rows may have to run again, which a
-  // load cannot (R1 of `session/statement-runner.ts`).
+  // Pending foreign key checks would exhaust memory. A statement that locks rows may need a retry, which a bulk load
+  // does not allow (R1 of `session/statement-runner.ts`).
   const mayLoad = referencesOf(table).length === 0 && !change.binding.locksRows;
   const allDefaults = columns.map(() => DEFAULT_VALUE);
   return {
@@ -49,7 +49,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
       const given: QueryRows = source?.run(execution) ?? onlyOnce([allDefaults]);
       const { budget } = execution.environment;
       let count = 0;
-      /** Rows that were left out of a batch, because its defaults and generated columns are large. */
+      /** Rows postponed from a batch because its defaults and generated columns are large. */
       let rest: readonly SqlRow[] | undefined;
       try {
         for (;;) {
@@ -95,12 +95,15 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   };
 }
 
-/** Where new rows go: into the statement's writes, or, if they are many and nobody else can see their table, into its storages at once. */
+/**
+ * The destination of new rows: the statement's write buffer, or a bulk load if there are many and no other transaction
+ * can see the table.
+ */
 class RowSink {
   readonly #writer: TableWriter;
   readonly #execution: ChangeExecution;
   readonly #load: PrivateLoad | undefined;
-  /** The first rows, while there may be few. */
+  /** The first rows, buffered until it is clear whether a bulk load is needed. */
   #waiting: SqlRow[] = [];
   #waitingBytes = 0;
 
@@ -139,7 +142,7 @@ class RowSink {
 
   #insertFrom(rows: readonly SqlRow[], from: number): Soon<void> {
     for (let i = from; i < rows.length; i++) {
-      const inserted = this.#writer.insert(rows[i] as SqlRow, this.#execution); // by the bound
+      const inserted = this.#writer.insert(rows[i] as SqlRow, this.#execution); // in bounds
       if (inserted instanceof Promise) return inserted.then(() => this.#insertFrom(rows, i + 1));
     }
   }
@@ -178,10 +181,13 @@ function listedColumns({ cols = [] }: InsertStmt, change: ChangeBinding, table: 
   return columns;
 }
 
-/** From a row of the listed columns to a whole one. A promise only if a default or a check needs one: a load has a million rows. */
+/**
+ * Expands a row of the listed columns to a full row. Returns a promise only if a default or a check needs one, because
+ * a load may have a million rows.
+ */
 export type RowCompletion = (given: SqlRow, execution: ChangeExecution) => SqlRow | Promise<SqlRow>;
 
-/** Defaults, generated columns, checks. Also for COPY. */
+/** Applies defaults, generated columns and checks. Also used by COPY. */
 export function rowCompletion(
   writer: TableWriter,
   columns: readonly Column[],
@@ -205,7 +211,7 @@ export function rowCompletion(
       }
     };
     for (let i = 0; i < places.length; i++) {
-      const place = places[i] as number; // by the bound
+      const place = places[i] as number; // in bounds
       const value = given[i] ?? null;
       const column = table.columns[place] as Column; // they come from this table
       if (value === DEFAULT_VALUE || (isUserIgnored && column.identity !== undefined)) {

@@ -20,7 +20,7 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
   const writer = new TableWriter(context, table);
   const assign = assignments(writer, assigned, context);
   const width = table.columns.length;
-  // As in PostgreSQL the values decide, because many applications assign every column.
+  // As in PostgreSQL, the lock strength depends on the values, because many applications assign every column.
   const keys = assignedKeys(writer, assigned);
   const strengthOf = (row: SqlRow): LockStrength =>
     keys.some(
@@ -89,7 +89,7 @@ export function assignments(
   };
   return (before, values, execution) => {
     const after: SqlValue[] = [...before];
-    for (let i = 0; i < places.length; i++) after[places[i] as number] = values[i] ?? null; // by the bound
+    for (let i = 0; i < places.length; i++) after[places[i] as number] = values[i] ?? null; // in bounds
     if (byDefault.length === 0) return writer.complete(after, execution);
     return setDefaults(after, execution).then(() => writer.complete(after, execution));
   };

@@ -1,4 +1,4 @@
-/** What planning INSERT, UPDATE or DELETE gives. Types only. */
+/** The result of planning INSERT, UPDATE or DELETE. Types only. */
 import type { Table } from "../catalog/relation.ts";
 import type { ChangePlan } from "../query/query-plan.ts";
 import type { ResultColumn } from "../values/sql-row.ts";

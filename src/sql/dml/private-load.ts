@@ -1,6 +1,7 @@
 /**
- * Many rows for a table that this transaction has made or emptied. Nobody else can see its storages before the commit, so the rows are written at once, in
- * parts and without limit: for COPY, INSERT … SELECT and CREATE TABLE … AS.
+ * Bulk load into a table that this transaction has created or truncated. No other transaction can see its storages
+ * before the commit, so rows are written immediately, in batches and without a size limit. Used by COPY, INSERT …
+ * SELECT and CREATE TABLE … AS.
  */
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { storagesOf } from "../catalog/catalog-store.ts";
@@ -24,19 +25,19 @@ export class PrivateLoad {
     this.#bulk = new BulkWriter(service, { partEntries: execution.session.batchSizes.bulkEntries });
   }
 
-  /** Something is written that a later attempt of the statement would write again. */
+  /** True once something is written that a retry of the statement would write again. */
   get hasBegun(): boolean {
     return this.#hasBegun;
   }
 
-  /** Before the first row. */
+  /** Call before the first row. */
   async begin(): Promise<void> {
     if (this.#hasBegun) return;
     await claimStorages(this.#service, this.#execution.writes, [...storagesOf(this.#writer.table)]);
     this.#hasBegun = true;
   }
 
-  /** The row must be complete. A promise only now and then. Fails with 23505, perhaps for a row that came some calls ago. */
+  /** The row must be complete. Usually synchronous. Fails with 23505, possibly for a row from an earlier call. */
   add(row: SqlRow): Promise<void> | undefined {
     const execution = this.#execution;
     execution.work.noteInserted(this.#writer.table, row, this.#writer);
@@ -44,10 +45,10 @@ export class PrivateLoad {
     return entries instanceof Promise ? entries.then((all) => this.#add(all, 0)) : this.#add(entries, 0);
   }
 
-  /** A promise while a part is full. */
+  /** Returns a promise if a batch is full. */
   #add(entries: readonly Entry[], from: number): Promise<void> | undefined {
     for (let i = from; i < entries.length; i++) {
-      const full = this.#bulk.add(entries[i] as Entry); // by the bound
+      const full = this.#bulk.add(entries[i] as Entry); // in bounds
       if (full === undefined) continue;
       return full.then((duplicate) => {
         this.#refuse(duplicate);

@@ -1,6 +1,6 @@
 /**
- * Keeps foreign keys true after a statement, or at the commit for deferred ones (F1 of `change-work.ts`).
- * The actions of a reference are statements of their own, as in PostgreSQL: they lock, check and cascade like any other.
+ * Enforces foreign keys after a statement, or at commit for deferred ones (F1 of `change-work.ts`).
+ * As in PostgreSQL, referential actions are separate statements: they lock, check and cascade like any other.
  */
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
@@ -31,11 +31,11 @@ export interface ReferenceContext {
   readonly catalog: Catalog;
   readonly environment: SqlEnvironment;
   readonly session: ChangeSession;
-  /** A statement that sees what the one before has written. */
+  /** A new statement, which sees the previous one's writes. */
   readonly writes: StatementWrites;
 }
 
-/** Actions other than NO ACTION never wait for the commit, also if the constraint is deferred. */
+/** Actions other than NO ACTION are never deferred, even if the constraint is. */
 export const canWait = (check: ReferenceCheck): boolean => check.type === "child" || actionOf(check) === "no-action";
 
 const actionOf = ({ reference, to }: ParentCheck): ForeignKey["onDelete"] =>
@@ -49,7 +49,7 @@ export async function checkReferences(checks: readonly ReferenceCheck[], context
     const check = asItIsNow(old, context.catalog);
     if (check === undefined) continue;
     if (check.type === "child") children.push(check);
-    // A parent that changed twice has lost its first key once.
+    // A parent that changed twice lost its original key only once.
     else parents.set(nameOfKey(check, check.from, context), check);
   }
   for (const check of inOrder(parents, context)) await checkParent(check, context);
@@ -57,7 +57,7 @@ export async function checkReferences(checks: readonly ReferenceCheck[], context
   for (let at = 0; at < children.length; at += size) await checkChildren(children.slice(at, at + size), context);
 }
 
-/** The same for equal values, and only for those. */
+/** Returns a string that is equal exactly for equal values. */
 function nameOfKey({ table, reference }: ParentCheck, values: readonly SqlValue[], context: ReferenceContext): string {
   const types = columnTypes(context, table, reference.parentColumns);
   const columns = types.map((type) => ({ type, isDescending: false, areNullsFirst: false }));
@@ -65,8 +65,9 @@ function nameOfKey({ table, reference }: ParentCheck, values: readonly SqlValue[
 }
 
 /**
- * Children follow their parent to a key only when the children of its last owner have left it. After `SET id = id + 1` those of 2 go to 3, and then
- * those of 1 to 2. If parents have exchanged their keys there is no such order: 23505, as in PostgreSQL, which finds the duplicate on the way.
+ * Orders cascades so that children move to a key only after the children of its previous owner have left it. After `SET
+ * id = id + 1`, the children of 2 move to 3, and then those of 1 move to 2. If parents swapped keys, no such order
+ * exists: 23505, as in PostgreSQL, which hits the duplicate along the way.
  */
 function* inOrder(parents: ReadonlyMap<string, ParentCheck>, context: ReferenceContext): Generator<ParentCheck> {
   const done = new Set<ParentCheck>();
@@ -101,7 +102,10 @@ function exchangedKeys({ table, reference }: ParentCheck, { catalog }: Reference
   });
 }
 
-/** With the tables and the reference of this catalog: they may have other names or storages than at the time of the change. undefined: they are gone. */
+/**
+ * Resolves the check's tables and foreign key in this catalog, because their names or storages may have changed.
+ * Returns undefined if they were dropped.
+ */
 function asItIsNow(check: ReferenceCheck, catalog: Catalog): ReferenceCheck | undefined {
   const table = catalog.relationOf(check.table.oid);
   const child = check.type === "parent" ? catalog.relationOf(check.child.oid) : table;
@@ -120,7 +124,10 @@ const columnTypes = ({ catalog }: ReferenceContext, table: Table, columns: reado
 const textOf = (values: readonly SqlValue[], types: readonly SqlType[], { environment }: ReferenceContext): string =>
   values.map((value, i) => (value === null ? "null" : (types[i]?.textOf(value, environment) ?? ""))).join(", ");
 
-/** `stored`: the children are stored rows that DDL looks at, so nobody has removed them meanwhile. Parents are read from its `parents` without locks. */
+/**
+ * `stored`: the children are stored rows that DDL is validating, so none has been removed meanwhile. Parents are read
+ * from `stored.parents` without locks.
+ */
 export async function checkChildren(
   checks: readonly ChildCheck[],
   context: ReferenceContext,
@@ -137,10 +144,10 @@ export async function checkChildren(
   const found = new Set(keys.filter((_, i) => values[i] !== undefined));
   for (const { check, parent, key } of wanted) {
     if (key !== undefined && found.has(key)) continue;
-    // An action of another reference, or a later statement of the transaction, may have removed or changed the child again.
+    // Another referential action, or a later statement of the transaction, may have removed or changed the child again.
     if (stored === undefined && !(await hasChild(check, context))) continue;
     const { reference, table } = check;
-    isReferring(table, reference, check.values, context.catalog.types); // a mixture has an error of its own
+    isReferring(table, reference, check.values, context.catalog.types); // a mix of nulls and values has its own error
     const names = reference.columns.map(
       (number) => table.columns.find((column) => column.number === number)?.name ?? "",
     );
@@ -158,7 +165,7 @@ export async function checkChildren(
 }
 
 /**
- * The values of the keys, under `key-share`. The row of an index entry is locked before the entry, in the order of
+ * Reads the keys under `key-share` locks. The row of an index entry is locked before the entry, in the same order as
  * UPDATE and DELETE.
  */
 async function lockParents(
@@ -181,7 +188,9 @@ async function lockParents(
   return await writes.getLocked(keys, "key-share");
 }
 
-/** The key of the parent's row, or of its entry in the unique index that the reference names. undefined: no parent can have such a value. */
+/**
+ * The key of the parent row, or of its entry in the referenced unique index. undefined: no parent can have this value.
+ */
 function parentKey(
   { reference, values, table }: ChildCheck,
   parent: Table,
@@ -191,7 +200,7 @@ function parentKey(
   const index = parent.indexes.find(({ oid }) => oid === reference.parentIndex);
   if (index === undefined) throw new SqlError("XX000", `the index of the foreign key "${reference.name}" is gone`);
   const childTypes = columnTypes(context, table, reference.columns);
-  // In the order of the index, and as values of its types: an int4 finds an int8.
+  // Reorder the values as in the index, and cast them to its types, so that an int4 finds an int8.
   const ordered: SqlValue[] = [];
   for (const part of index.key) {
     const at = reference.parentColumns.indexOf(part.column ?? 0);
@@ -204,7 +213,7 @@ function parentKey(
         assert(cast !== undefined, "the type of a child casts to that of its parent", { reference: reference.name });
         ordered.push(cast.convert(context.environment, value, -1, false));
       } catch (error) {
-        if (error instanceof SqlError) return undefined; // 5000000000 is no int4
+        if (error instanceof SqlError) return undefined; // 5000000000 does not fit an int4
         throw error;
       }
     }
@@ -222,7 +231,7 @@ function nameOf(table: Table, { catalog }: ReferenceContext): string {
 
 const BPCHAR = 1042;
 
-/** `types`: of the parameters. A parent of type `char(n)` decides that spaces at the end do not count. */
+/** `types`: the parameter types. If the parent is `char(n)`, trailing spaces are ignored. */
 function whereChild(
   child: Table,
   { columns }: Reference,
@@ -267,7 +276,7 @@ async function checkParent(check: ParentCheck, context: ReferenceContext): Promi
       const value = action === "set-null" ? "NULL" : "DEFAULT";
       const sets = names.map((column) => `${column} = ${value}`).join(", ");
       await context.session.run(`UPDATE ${name} SET ${sets} WHERE ${where}`, from, types);
-      // The default may be the key that has just gone. Then the update has changed nothing, and has checked nothing.
+      // The default may be the key that was just removed. The update has then changed nothing, and so checked nothing.
       if (action === "set-default") await refuseChildren(check, context, where, types);
       return await refuseLater(check, context, where, types);
     }
@@ -277,7 +286,7 @@ async function checkParent(check: ParentCheck, context: ReferenceContext): Promi
   }
 }
 
-/** 40001 if there is a child that the action has not reached, because the transaction's snapshot is older. */
+/** Fails with 40001 if the action missed a child that is newer than the transaction's snapshot. */
 async function refuseLater(
   { child, from }: ParentCheck,
   context: ReferenceContext,
@@ -295,7 +304,7 @@ async function refuseLater(
 const firstChild = (child: Table, where: string, context: ReferenceContext): string =>
   `SELECT 1 FROM ${nameOf(child, context)} WHERE ${where} LIMIT 1 FOR KEY SHARE`;
 
-/** 23503 if there is a child with the old key. `isLatest`: also if it is newer than the transaction's snapshot. */
+/** Fails with 23503 if a child has the old key. `isLatest`: even a child newer than the transaction's snapshot. */
 async function refuseChildren(
   check: ParentCheck,
   context: ReferenceContext,

@@ -1,7 +1,7 @@
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 
-/** NULL is the same as NULL here: nothing has changed then. */
+/** NULL equals NULL here, because the value has not changed. */
 export const isSame = (type: SqlType | undefined, a: SqlValue, b: SqlValue): boolean =>
   a === null || b === null ? a === b : (type?.equals(a, b) ?? a === b);
 

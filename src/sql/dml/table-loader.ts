@@ -1,6 +1,6 @@
 /**
- * Rows of COPY into one table. Into a table that this transaction has made or emptied, they are written in parts and without limit, because nobody else
- * can see its storage before the commit.
+ * Loads the rows of COPY into one table. If this transaction created or truncated the table, they are written in
+ * batches and without a size limit, because no other transaction can see its storage before the commit.
  */
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { Column, Table } from "../catalog/relation.ts";
@@ -14,18 +14,18 @@ import { type RowCompletion, rowCompletion } from "./plan-insert.ts";
 import { PrivateLoad } from "./private-load.ts";
 import { TableWriter } from "./table-writer.ts";
 
-/** A few milliseconds of work: then other work of the node comes. */
+/** A few milliseconds of work, after which the loader yields. */
 const ROWS_AT_ONCE = 512;
 
 export interface TableLoaderOptions {
   readonly table: Table;
-  /** Those that the statement names, in its order; none: all. */
+  /** The statement's column list, in order. Empty means all columns. */
   readonly names: readonly string[];
   readonly context: PlanContext;
   readonly execution: ChangeExecution;
   readonly service: TransactionService;
   readonly isPrivate: boolean;
-  /** Writes what the statement has so far, and keeps foreign keys. */
+  /** Flushes the statement's writes so far, and enforces foreign keys. */
   readonly finish: () => Promise<void>;
 }
 
@@ -48,7 +48,7 @@ export class TableLoader {
         : names.map((name) => columnOf(table, name));
     this.#writer = new TableWriter(context, table);
     this.types = this.columns.flatMap((column) => context.catalog.types.byOid(column.type) ?? []);
-    // COPY may write identity columns, as if OVERRIDING SYSTEM VALUE stood there.
+    // COPY may write identity columns, as with OVERRIDING SYSTEM VALUE.
     this.#complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context);
     this.#execution = execution;
     this.#load = isPrivate ? new PrivateLoad(this.#writer, execution, service) : undefined;
@@ -68,7 +68,8 @@ export class TableLoader {
         await execution.pause?.();
       }
     }
-    // There may be more rows than the memory of the node can remember. Parents in the table itself may still come.
+    // Run the pending checks before they exhaust memory, unless the table references itself: its parents may come
+    // later.
     const isDue = execution.work.checkCount > execution.session.batchSizes.loadChecks;
     if (this.#load !== undefined && isDue && !this.#hasOwnParents) await this.#end();
     execution.check?.();
@@ -78,7 +79,7 @@ export class TableLoader {
     return referencesOf(this.table).some(({ parent }) => parent === this.table.oid);
   }
 
-  /** The number of rows. */
+  /** Returns the number of rows. */
   async finish(): Promise<number> {
     await this.#load?.finish();
     await this.#end();

@@ -1,12 +1,14 @@
 /**
- * Writes rows of one table: the row, and its entries in all indexes.
- * Owns    what a row has to fulfil by itself: NOT NULL, CHECK, generated columns; the keys of its entries.
- * Leaves  uniqueness to the transaction, which refuses an entry that exists; deferrable keys to `deferrable-keys.ts`; references to `references.ts`.
+ * Writes the rows of one table, with their entries in all indexes.
+ * Owns    per-row constraints (NOT NULL, CHECK, generated columns), and the keys of index entries.
+ * Leaves  uniqueness to the transaction, which rejects an existing entry; deferrable keys to `deferrable-keys.ts`;
+ *         foreign keys to `references.ts`.
  *
- * W1. After a statement each row has exactly one entry in each index, unless a condition of the index leaves it out.
- * W2. While a unique index is being filled, two rows may want one entry, and one of them has none. Only the row that has it changes or removes it. So the
- *     one that fills the index meets the entry, and refuses to go on.
- * W3. A row without an entry gets one when its primary key changes. The one that fills the index may have passed its new place already.
+ * W1. After a statement each row has exactly one entry in each index, unless the index predicate excludes it.
+ * W2. While a unique index is being backfilled, two rows may map to one entry, and one of them has none. Only the row
+ *     that owns the entry changes or removes it. So the backfill finds the entry, and fails.
+ * W3. A row without an entry gets one when its primary key changes, because the backfill may already have passed its
+ *     new position.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import type { Column, Index, Table } from "../catalog/relation.ts";
@@ -32,7 +34,7 @@ interface IndexWriter {
   readonly index: Index;
   readonly parts: readonly IndexPartWriter[];
   readonly where: TableExpression | undefined;
-  /** Columns of INCLUDE, by their place in the row. */
+  /** The positions of the INCLUDE columns in the row. */
   readonly included: readonly number[];
   readonly includedColumns: readonly StoredColumn[];
 }
@@ -52,7 +54,7 @@ export class TableWriter {
   readonly #keyPositions: readonly number[];
   readonly #primary: Index;
   readonly #indexes: readonly IndexWriter[];
-  /** Entries of some index need more than columns. */
+  /** True if the entries of some index need expression evaluation. */
   readonly #hasExpressions: boolean;
   readonly #checks: readonly { readonly name: string; readonly expression: TableExpression }[];
   readonly #generated: readonly { readonly position: number; readonly expression: TableExpression }[];
@@ -114,12 +116,15 @@ export class TableWriter {
     );
   }
 
-  /** For rows that the caller opens one after the other. */
+  /** Returns a reader for decoding rows one at a time. */
   reader(): RowReader {
     return new RowReader(this.storedColumns, this.#types);
   }
 
-  /** Computes generated columns in place, and checks the row. Fails with 23502 or 23514. A promise only if an expression needs one. */
+  /**
+   * Computes generated columns in place, and checks the row. Fails with 23502 or 23514. A promise only if an expression
+   * needs one.
+   */
   complete(values: SqlValue[], execution: ChangeExecution): Soon<SqlRow> {
     if (this.#generated.length + this.#checks.length > 0) return this.#evaluate(values, execution);
     this.#checkNulls(values, execution);
@@ -148,7 +153,7 @@ export class TableWriter {
   #checkNulls(values: SqlRow, execution: ChangeExecution): void {
     const { columns, announced } = this.table;
     for (let i = 0; i < columns.length; i++) {
-      const column = columns[i] as Column; // by the bound
+      const column = columns[i] as Column; // in bounds
       const isNotNull = column.isNotNull || announced?.notNull.includes(column.number) === true;
       if (isNotNull && (values[i] ?? null) === null) throw this.#nullError(column, values, execution);
     }
@@ -167,7 +172,7 @@ export class TableWriter {
     });
   }
 
-  /** `(1, null, abc)`: each value is cut after 64 bytes. */
+  /** `(1, null, abc)`: each value is truncated after 64 bytes. */
   #textOf(values: SqlRow, { environment }: ChangeExecution): string {
     const texts = this.columnTypes.map((type, i) => {
       const value = values[i] ?? null;
@@ -208,7 +213,10 @@ export class TableWriter {
     return entries instanceof Promise ? entries.then(insertAll) : insertAll(entries);
   }
 
-  /** `before` are the values of the stored row, which the statement has locked. A promise only if the table has other indexes. */
+  /**
+   * `before` are the values of the stored row, which the statement has locked. A promise only if the table has other
+   * indexes.
+   */
   update(key: Uint8Array, before: SqlRow, after: SqlRow, execution: ChangeExecution): Soon<void> {
     const { writes, work } = execution;
     const newKey = this.table.rows.key.length === 0 ? key : this.keyOf(after, execution);
@@ -244,7 +252,7 @@ export class TableWriter {
       if (previous !== undefined && equalBytes(previous.key, entry.key)) {
         if (equalBytes(previous.value, entry.value)) continue;
         if (await this.#owns(previous, execution)) {
-          // Foreign keys and upserts lock the entries of keys without holding the lock of their row.
+          // Foreign keys and upserts lock key entries without holding the row lock.
           if (!writes.update(entry.key, entry.value, "no-key-update", isKey(entry.index)))
             throw work.duplicateOf(entry.key);
         } else if (!equalBytes(key, newKey)) this.#insertEntry(entry, execution); // W3
@@ -256,7 +264,7 @@ export class TableWriter {
       }
       if (entry.index.state !== "delete-only") this.#insertEntry(entry, execution);
     }
-    await this.#removeEntries(old.values(), execution); // the condition of the index leaves the row out now
+    await this.#removeEntries(old.values(), execution); // the index predicate now excludes the row
     work.noteUpdated(this.table, before, after, this);
   }
 
@@ -278,7 +286,7 @@ export class TableWriter {
     return this.#entries(values, key, execution);
   }
 
-  /** Entries of a new index alone, for rows that exist. */
+  /** Returns an existing row's entry in one new index. */
   async entryFor(
     index: Index,
     values: SqlRow,
@@ -296,7 +304,7 @@ export class TableWriter {
   ): readonly Entry[] | Promise<readonly Entry[]> {
     const key = this.keyOf(values, execution);
     const value = stored ?? encodeRow(values, this.storedColumns, this.#types);
-    // Hidden numbers of rows never collide, so nobody has to look whether they exist.
+    // Hidden row numbers never collide, so they need no existence check.
     const isUnique = this.table.rows.key.length > 0;
     const row = { key, value, isUnique, index: this.#primary, values: this.#keyValues(values) };
     const entries = this.#entries(values, key, execution);
@@ -307,7 +315,7 @@ export class TableWriter {
     const { index, key, value, values } = entry;
     if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
       execution.work.noteDeferrable(this.table, index, { values: valuesOfEntry(key, value) });
-    if (!entry.isUnique) return execution.writes.add(entry.key, entry.value); // its key has that of the row
+    if (!entry.isUnique) return execution.writes.add(entry.key, entry.value); // its key includes the row's key
     execution.work.noteUnique(entry.key, this.table, entry.index, entry.values, this);
     if (!execution.writes.insert(entry.key, entry.value)) throw execution.work.duplicateOf(entry.key);
   }
@@ -319,7 +327,7 @@ export class TableWriter {
     }
   }
 
-  /** A promise only while the index is being filled. */
+  /** Returns a promise only while the index is being backfilled. */
   #removeEntry(entry: Entry, execution: ChangeExecution): Promise<void> | undefined {
     const remove = (): void => execution.writes.remove(entry.key, entry.isUnique || entry.index.isDeferrable === true);
     if (mayBeShared(entry)) return this.#owns(entry, execution).then((isOwn) => (isOwn ? remove() : undefined));
@@ -388,7 +396,7 @@ export class TableWriter {
   }
 }
 
-/** No two committed rows have the same values in it. */
+/** Whether no two committed rows can have the same values in the index. */
 export const isKey = ({ isUnique, isDeferrable }: Index): boolean => isUnique || isDeferrable === true;
 
 const NO_ENTRIES: readonly Entry[] = [];
@@ -396,7 +404,10 @@ const NO_ENTRIES: readonly Entry[] = [];
 /** W2: another row may have this entry. */
 const mayBeShared = ({ index, isUnique }: Entry): boolean => isUnique && index.state !== "public";
 
-/** The index that the rows of a table are. Without a primary key they never collide, so nobody sees it then. */
+/**
+ * The index that stores a table's rows. Without a primary key it is synthetic, and never visible because rows cannot
+ * collide.
+ */
 function rowsAsIndex(table: Table): Index {
   const found = table.indexes.find((index) => index.storage === table.rows.storage);
   return (
