@@ -1,6 +1,6 @@
 /**
- * The reading half of INSERT, UPDATE and DELETE.
- * Source  PostgreSQL 15, src/backend/parser/analyze.c and parse_target.c, for what may be assigned and for the messages.
+ * Plans the read side of INSERT, UPDATE and DELETE.
+ * Source  PostgreSQL 15, src/backend/parser/analyze.c and parse_target.c, for the assignment rules and the messages.
  */
 import type {
   DeleteStmt,
@@ -42,17 +42,17 @@ import {
 import { returningRows, rowExpression } from "./row-expressions.ts";
 import { mapInOrder, type Operator, start } from "./run/operator.ts";
 
-/** One statement that changes rows. All its parts share the types of parameters, so they are planned with one of these. */
+/** Binds one DML statement. All its parts share the parameter types, so they use one instance. */
 export class ChangeBinding {
   readonly binding: Binding;
   readonly scope: Scope;
   /** The columns that INSERT lists. */
   #targets: readonly Node[] = [];
   readonly #finish: (node: QueryNode) => QueryNode;
-  /** WITH as a plan of its own, with one row, if it cannot stand around the rows that the statement reads. */
+  /** A separate one-row plan for WITH, used if the CTEs must outlive the statement's source rows. */
   readonly #outside: Operator | undefined;
 
-  /** `outer`: what `ChangePlanner.plan` got, for a statement in WITH. */
+  /** `outer`: the binding passed to `ChangePlanner.plan`, for a statement inside WITH. */
   constructor(context: PlanContext, text: string, statement: InsertStmt | UpdateStmt | DeleteStmt, outer?: unknown) {
     const given = outer as { readonly binding: Binding; readonly scope: Scope } | undefined;
     this.binding = given?.binding ?? new Binding(context, text, binders);
@@ -68,7 +68,7 @@ export class ChangeBinding {
       around !== undefined && isOutside ? planNode(this.binding, around({ type: "one-row" }), []) : undefined;
   }
 
-  /** The run of the whole statement, during which the queries of its WITH can be read. */
+  /** Wraps the execution of the whole statement so that its CTEs stay readable throughout. */
   within(run: ChangePlan["run"]): ChangePlan["run"] {
     const outside = this.#outside;
     if (outside === undefined) return run;
@@ -83,7 +83,7 @@ export class ChangeBinding {
     };
   }
 
-  /** The table that a statement names. 42809 for views. */
+  /** Resolves the target table. Fails with 0A000 for a view and 42809 for a sequence. */
   table({ schemaname, relname = "", location }: RangeVar): Table {
     const relation = findRelation(this.binding, schemaname, relname, location);
     if (relation.kind === "table") return relation as Table;
@@ -112,7 +112,7 @@ export class ChangeBinding {
     const range = relation ?? {};
     const table = this.table(range);
     const { ctes } = scope;
-    scope.ctes = new Map(); // a CTE never hides the table that is changed
+    scope.ctes = new Map(); // a CTE never shadows the target table
     const target = bindTable(binding, scope, range);
     scope.ctes = ctes;
     const scan = target.node;
@@ -149,7 +149,7 @@ export class ChangeBinding {
       })),
     ];
     node = { type: "project", input: node, outputs };
-    // a row with several partners in FROM is changed once
+    // a row with several matches in FROM is changed once
     if (others !== undefined) node = { type: "distinct", input: node, on: [variableOf(identity.key)] };
     const operator = planNode(
       binding,
@@ -206,7 +206,7 @@ export class ChangeBinding {
     return [...found.values()];
   }
 
-  /** VALUES or a query as rows for these columns. `isListed`: the statement names them, so all need a value. */
+  /** Plans VALUES or a query as rows for these columns. `isListed`: the statement lists them, so each needs a value. */
   insert({ selectStmt, cols = [] }: InsertStmt, columns: readonly Column[], isListed: boolean): InsertRows {
     const { binding } = this;
     this.#targets = cols;
@@ -252,7 +252,7 @@ export class ChangeBinding {
     if (rows.some((row) => row.length !== width)) {
       throw binding.error("42601", "VALUES lists must all be the same length", undefined);
     }
-    // columns that the statement does not give have their defaults
+    // omitted columns get their defaults
     const full = rows.map((row) => columns.map((column, i) => row[i] ?? byDefault(column)));
     const variables = columns.map((column) => variableFor(binding, column));
     return { query: { type: "values", variables, rows: full }, variables };
@@ -304,7 +304,10 @@ export class ChangeBinding {
     };
   }
 
-  /** The indexes that `ON CONFLICT (…) WHERE …` means: the same columns and expressions, and a condition that follows from the given one. */
+  /**
+   * Infers the arbiter indexes of `ON CONFLICT (…) WHERE …`: they have the same columns and expressions, and the given
+   * predicate implies theirs.
+   */
   inferred(
     { indexElems = [], whereClause, location }: InferClause,
     relation: RangeVar,
@@ -339,8 +342,8 @@ export class ChangeBinding {
   }
 
   /**
-   * RETURNING of INSERT: the row has the table's columns and then `xmax`, which programs compare with 0 to tell new rows from those that ON CONFLICT
-   * has updated.
+   * RETURNING of INSERT. The row has the table's columns and then `xmax`, which applications compare with 0 to
+   * distinguish inserted rows from rows that ON CONFLICT updated.
    */
   returning(list: readonly Node[], relation: RangeVar): ReturningRows {
     const { binding } = this;
@@ -422,7 +425,7 @@ function columnOf(binding: Binding, table: Table, name: string, location: number
   throw binding.error("42703", `column "${name}" of relation "${table.name}" does not exist`, location);
 }
 
-/** The value as the column keeps it. */
+/** Coerces a value to the column's type and typmod. */
 export function assign(binding: Binding, e: Expression, column: Column): Expression {
   const { type, typmod } = typeOfColumn(binding, column);
   const done = coerce(binding, e, type, { typmod, context: "assignment" });

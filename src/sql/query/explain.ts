@@ -1,6 +1,7 @@
 /**
- * EXPLAIN: the operators of a plan, as PostgreSQL shows them. With ANALYZE the query runs, and each line says what came out.
- * Source  chapter 14.1 of PostgreSQL's documentation, for the shape; the costs are our own.
+ * EXPLAIN: prints the operators of a plan in PostgreSQL's format. ANALYZE runs the query and adds actual results to
+ * each line.
+ * Source  chapter 14.1 of PostgreSQL's documentation, for the format; the costs are our own.
  */
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -19,19 +20,19 @@ interface Shape extends ExplainOptions {
   readonly environment: SqlEnvironment;
 }
 
-/** What is explained: a query, or the rows that a change writes. */
+/** The subject of EXPLAIN: a query, or the source rows of a DML statement. */
 export interface Explained {
   readonly operator: Operator;
   /** For ANALYZE. Default: the operator's rows are read. */
   readonly run?: (execution: Execution) => Promise<void>;
-  /** Where the rows of its tables are. */
+  /** The tablets and nodes that store its tables. */
   readonly places?: readonly TablePlace[];
 }
 
 export interface TablePlace {
   readonly table: string;
   readonly tablets: readonly number[];
-  /** Their replicas, of all tablets together. */
+  /** The nodes that have a replica of any of the tablets. */
   readonly nodes: readonly number[];
 }
 
@@ -112,7 +113,7 @@ function linesOf(
   ];
 }
 
-/** Several operators may stand for one line of the plan, such as a table and its select list: the outermost one counts. */
+/** Several operators may share one plan line, such as a scan and its projection. The outermost one is measured. */
 function measureOf(shown: Operator["shown"], measures: ReadonlyMap<object, Measure> | undefined): Measure | undefined {
   return measures?.get(shown);
 }

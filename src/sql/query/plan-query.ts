@@ -1,7 +1,7 @@
 /**
- * From a statement to a plan:
+ * Plans a query:
  *
- *     parse tree → `bind/` (names and types) → `plan/` (conditions moved down, joins ordered, algorithms chosen) → `run/` (operators)
+ *     parse tree → `bind/` (names and types) → `plan/` (pushdown, join order, algorithms) → `run/` (operators)
  */
 import type { SelectStmt } from "@pgsql/types";
 import { SqlError } from "../sql-error.ts";
@@ -24,13 +24,13 @@ import { type Place, Slots } from "./run/place.ts";
 /** As in PostgreSQL. The protocol counts columns with 16 bits. */
 const columnsMax = 1664;
 
-/** `text` is what positions in errors refer to. */
+/** Error positions refer to `text`. */
 export function planQuery(statement: SelectStmt, text: string, context: PlanContext): OperatorPlan {
   const binding = new Binding(context, text, binders);
   return withinSteps(() => planBound(binding, bindQuery(binding, undefined, statement, { consumer: "client" })));
 }
 
-/** With its operators, for EXPLAIN. */
+/** A plan that exposes its operators, for EXPLAIN. */
 export interface OperatorPlan extends QueryPlan {
   readonly operator: Operator;
 }
@@ -57,7 +57,7 @@ export function planNode(binding: Binding, node: QueryNode, columns: readonly Va
   return planner.ordered(operator, columns);
 }
 
-/** For expressions over rows of the given shape, outside of any plan. `ready` plans the queries in them. */
+/** Prepares for expressions over rows with these variables, outside any plan. `ready` plans their subqueries. */
 export function planReady(
   binding: Binding,
   variables: readonly Variable[],
@@ -79,7 +79,7 @@ export const resultColumn = ({ name, type, typmod, tableOid, columnNumber }: Var
   columnNumber,
 });
 
-/** 42P18 for a parameter that nothing gave a type. */
+/** Fails with 42P18 if the type of a parameter could not be inferred. */
 export function parameterTypesOf(binding: Binding): readonly SqlType[] {
   return binding.parameters.map((type, i) => {
     if (type !== undefined) return type;

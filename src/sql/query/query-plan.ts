@@ -1,8 +1,8 @@
 /**
- * What the query engine gives to sessions and to the statements that write. Types only: `plan-query.ts` makes plans of queries, `table-expressions.ts`
- * serves the catalog, `change-rows.ts` INSERT, UPDATE and DELETE.
+ * The query engine's interface to sessions and DML statements. Types only: `plan-query.ts` plans queries,
+ * `table-expressions.ts` serves the catalog, and `change-rows.ts` serves INSERT, UPDATE and DELETE.
  *
- * A plan never changes and keeps nothing of a session, so all sessions share it. It is valid for one version of the catalog.
+ * A plan is immutable and holds no session state, so all sessions share it. It is valid for one catalog version.
  */
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
@@ -16,7 +16,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { TemporaryFiles } from "./run/temporary-files.ts";
 
-/** What a statement is planned for. */
+/** A quoted literal, with the type and value that it was resolved to. */
 export interface Literal {
   /** The text that `location` refers to. */
   readonly statement: string;
@@ -27,31 +27,31 @@ export interface Literal {
 
 export interface PlanContext {
   readonly catalog: Catalog;
-  /** Schemas in which names are looked up, `pg_catalog` included where it stands. */
+  /** Schemas for name resolution, including `pg_catalog` at its position. */
   readonly searchPath: readonly string[];
-  /** For constants that are computed while planning. Plans do not keep it. */
+  /** For constant folding during planning. Plans do not retain it. */
   readonly environment: SqlEnvironment;
-  /** Types of $1, $2, … as the client declared them; 0 or missing: the statement decides. */
+  /** Types of $1, $2, … as the client declared them. 0 or missing: inferred from the statement. */
   readonly parameterTypes: readonly Oid[];
   /** A simple query has no parameters, so $1 is an error in it. Default: it may have some. */
   readonly hasParameters?: boolean;
   /** Functions that need the session, such as nextval and set_config. */
   readonly sessionFunctions?: ReadonlyMap<string, readonly SessionFunction[]>;
-  /** INSERT, UPDATE and DELETE in WITH. Without it they answer 0A000. */
+  /** Plans INSERT, UPDATE and DELETE in WITH. Without it they fail with 0A000. */
   readonly changes?: ChangePlanner;
-  /** Told what each `*` stands for, so that a view can be stored with the columns that its tables have now. */
+  /** Called with the expansion of each `*`, so that a view can be stored with the current columns of its tables. */
   readonly noteStar?: (star: object, columns: readonly StarColumn[]) => void;
-  /** Told where a relation is named, and which columns are, so that views can follow their tables. */
+  /** Called for each reference to a relation or column, so that views can follow changes to their tables. */
   readonly noteRelation?: (range: object, relation: Oid) => void;
   readonly noteColumn?: (column: { readonly tableOid: Oid; readonly columnNumber: number }) => void;
-  /** Told what each quoted literal has become. */
+  /** Called with the resolved value of each quoted literal. */
   readonly noteLiteral?: (literal: Literal) => void;
-  /** The user, for current_user and its like. */
+  /** The user, for current_user and related functions. */
   readonly user?: string;
   readonly database?: string;
-  /** Its number: another database may get its name later. */
+  /** The OID, because another database may reuse the name later. */
   readonly databaseOid?: Oid;
-  /** Becomes false when a constant is computed from settings or from the time: then the plan is good for one run. */
+  /** Set to false when a constant depends on settings or the current time. The plan is then valid for one execution. */
   readonly reuse?: { isPossible: boolean };
 }
 
@@ -61,7 +61,10 @@ export interface StarColumn {
   readonly name: string;
 }
 
-/** A function that may wait: it reads or changes something outside its arguments. Null arguments reach it only if it is not strict. */
+/**
+ * A possibly asynchronous function that reads or changes state outside its arguments. It receives null arguments only
+ * if it is not strict.
+ */
 export interface SessionFunction {
   readonly name: string;
   readonly argumentTypes: readonly SqlType[];
@@ -72,31 +75,31 @@ export interface SessionFunction {
   readonly evaluate: (execution: Execution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
 }
 
-/** One run of a statement. */
+/** One execution of a statement. */
 export interface Execution {
   readonly environment: SqlEnvironment;
   readonly parameters: readonly SqlValue[];
   readonly reads: StatementReads;
-  /** For FOR UPDATE and its like. Without it they answer 25006. */
+  /** For locking clauses such as FOR UPDATE. Without it they fail with 25006. */
   readonly writes?: StatementWrites;
-  /** Absent: nobody changes the shape of tables. */
+  /** Absent if there are no schema changes. */
   readonly session?: TableLocks;
-  /** Sorting, hash tables and materialized results together. */
+  /** The combined limit for sorts, hash tables and materialized results. */
   readonly memoryBytesMax: number;
-  /** For what does not fit. Without them, and where an operator cannot use them, the statement fails with 53200. */
+  /** For spilling. Without them, or if an operator cannot spill, the statement fails with 53200. */
   readonly temporaryFiles?: TemporaryFiles | undefined;
   /** Resolves when the next few milliseconds of work may begin. Called between batches. */
   readonly pause?: (() => Promise<void> | undefined) | undefined;
-  /** EXPLAIN ANALYZE: what has come out of each operator. */
+  /** For EXPLAIN ANALYZE: the measured output of each operator. */
   readonly measures?: Map<object, Measure>;
   /** Throws when the statement was cancelled or has run for too long. Called between batches. */
   readonly check?: () => void;
 }
 
 export interface TableLocks {
-  /** Before the first row of a table is written. */
+  /** Called before the first write to a table. */
   lockForWrites(table: Table): Soon<void>;
-  /** Locks rows that the statement has read, and the table with the first of them. */
+  /** Locks rows that the statement has read. Locks the table together with the first of them. */
   lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]>;
 }
 
@@ -109,20 +112,23 @@ export interface Measure {
 export interface QueryPlan {
   readonly columns: readonly ResultColumn[];
   readonly parameterTypes: readonly SqlType[];
-  /** Tables, views and sequences that it names, for rights and for `View.reads`. */
+  /** The referenced tables, views and sequences, for permission checks and `View.reads`. */
   readonly reads: readonly Oid[];
   /** It locks rows or contains INSERT, UPDATE or DELETE, so it needs `Execution.writes`. */
   readonly isWriting: boolean;
-  /** False: it contains a constant that depends on the time or on settings ('now'::timestamptz), so it is good for one run. */
+  /**
+   * False if a constant depends on the time or on settings ('now'::timestamptz), so the plan is valid for one
+   * execution.
+   */
   readonly isReusable: boolean;
-  /** It reads rows by their keys, once, and waits for nothing else. */
+  /** The plan is a single read by key, and waits for nothing else. */
   readonly isDirect: boolean;
   run(execution: Execution): QueryRows;
 }
 
 /**
- * Rows in batches, none of them empty; undefined at the end. `next` gives a promise only if it has to wait. `close` may be called at any time, also
- * after the end.
+ * A cursor over non-empty batches; undefined at the end. `next` returns a promise only if it has to wait. `close` may
+ * be called at any time, even after the end.
  */
 export interface QueryRows {
   /** `rowsWanted`: side effects happen for no more rows than this. The batch may still be larger. Default: all. */
@@ -130,28 +136,42 @@ export interface QueryRows {
   close(): void | Promise<void>;
 }
 
-/** A row to be locked was changed after the statement's snapshot. READ COMMITTED runs the statement again; the higher levels fail with 40001. */
+/**
+ * A row to be locked was changed after the statement's snapshot. READ COMMITTED retries the statement; higher isolation
+ * levels fail with 40001.
+ */
 export class RowChanged extends Error {
   override readonly name = "RowChanged";
 }
 
-/** One for all: on a hot row nearly each statement throws it, and making an error costs as much as reading the row. */
+/**
+ * A shared instance: on a hot row almost every statement throws it, and creating an error costs as much as reading the
+ * row.
+ */
 export const rowChanged: RowChanged = new RowChanged("a row has changed since the statement has read it");
 
-/** The write side, as WITH sees it. */
+/** Plans the data-modifying statements in WITH. */
 export interface ChangePlanner {
-  /** `statement` is the node of INSERT, UPDATE, DELETE or MERGE. `binding` knows the CTEs before it and the types of parameters. */
+  /**
+   * `statement` is an INSERT, UPDATE, DELETE or MERGE node. `binding` has the preceding CTEs and the parameter types.
+   */
   plan(statement: object, binding: unknown): ChangePlan;
 }
 
 export interface ChangePlan {
-  /** Of RETURNING; undefined: there is none, and nobody can select from it. */
+  /** The RETURNING columns. Undefined without RETURNING; the CTE then cannot be referenced. */
   readonly columns: readonly ResultColumn[] | undefined;
-  /** Makes the change, and says how many rows it has changed. `give` gets the rows of RETURNING as they are done. */
+  /**
+   * Executes the change and returns the number of affected rows. `give` receives the RETURNING rows as they are
+   * produced.
+   */
   readonly run: (execution: Execution, give: (rows: readonly SqlRow[]) => unknown) => Promise<number>;
 }
 
-/** An expression over rows of some shape. It gives a promise only if it has to wait: for a sub-query, or for a function such as nextval. */
+/**
+ * An expression over rows with a given layout. It returns a promise only if it has to wait for a subquery or a function
+ * such as nextval.
+ */
 export interface RowExpression {
   readonly type: SqlType;
   readonly typmod: number;
@@ -163,7 +183,7 @@ export interface TableExpression extends RowExpression {
   /** Numbers of the columns that it reads. */
   readonly columns: readonly number[];
   readonly isImmutable: boolean;
-  /** It may have another value for each row. `now()` is neither. */
+  /** The value may differ for each row. `now()` is neither volatile nor immutable. */
   readonly isVolatile: boolean;
 }
 
@@ -189,18 +209,21 @@ export interface Assigned {
 export interface TargetRows {
   readonly table: Table;
   readonly columnsAt: 2;
-  /** Where the first of the assigned values stands. */
+  /** The position of the first assigned value. */
   readonly assignedAt: number;
   readonly assigned: readonly Assigned[];
   readonly returning: ReturningRows | undefined;
-  /** They are read by their keys in one call, and no condition leaves one out. */
+  /** The rows are read by key in one call, and no predicate filters them. */
   readonly isByKey: boolean;
   /** The operator, for EXPLAIN. */
   readonly shown: unknown;
   run(execution: Execution): QueryRows;
 }
 
-/** Rows for INSERT: one value for each of the listed columns, cast to its type. Where the statement says DEFAULT, the value is `DEFAULT_VALUE`. */
+/**
+ * Rows for INSERT: one value for each of the listed columns, cast to its type. Where the statement says DEFAULT, the
+ * value is `DEFAULT_VALUE`.
+ */
 export interface InsertRows {
   /** The operator, for EXPLAIN. */
   readonly shown: unknown;
@@ -211,8 +234,8 @@ export interface InsertRows {
 export const DEFAULT_VALUE: SqlValue = new Uint8Array(0);
 
 /**
- * ON CONFLICT DO UPDATE. The row has the table's columns as they are stored, and behind them those of `excluded`. The result has one value for each of
- * `assigned`; undefined: WHERE says no.
+ * ON CONFLICT DO UPDATE. The row has the stored columns of the table, followed by those of `excluded`. The result has
+ * one value for each of `assigned`, or is undefined if WHERE rejects the row.
  */
 export interface ConflictUpdate {
   readonly assigned: readonly Assigned[];

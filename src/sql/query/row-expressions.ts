@@ -1,4 +1,4 @@
-/** Expressions that no operator runs: over rows that the statements which write have in their hands. */
+/** Expressions that DML statements evaluate directly on their rows, outside any operator. */
 import type { Binding } from "./bind/binding.ts";
 import { toKnown } from "./bind/coercion.ts";
 import type { Scope } from "./bind/scope.ts";
@@ -11,7 +11,7 @@ import { compileSoon } from "./run/compile-expression.ts";
 import { mapInOrder } from "./run/operator.ts";
 import { runtimeOf } from "./run/runtime.ts";
 
-/** `variables` say what the row has. */
+/** `variables` describe the layout of the row. */
 export function rowExpression(binding: Binding, e: Expression, variables: readonly Variable[]): RowExpression {
   const { place, ready } = planReady(binding, variables);
   const compute = compileSoon(ready(e), place);
@@ -20,7 +20,7 @@ export function rowExpression(binding: Binding, e: Expression, variables: readon
     typmod: e.typmod,
     evaluate: (row, execution) => {
       const runtime = runtimeOf(execution);
-      // The callers loop over rows, and count only those.
+      // Callers loop over rows and count only rows.
       const pause = runtime.budget.isDue ? runtime.spend(0) : undefined;
       return pause === undefined ? compute(row, runtime) : pause.then(() => compute(row, runtime));
     },

@@ -1,4 +1,4 @@
-/** Expressions that the catalog keeps: defaults, checks, generated columns, parts and conditions of indexes. */
+/** Expressions stored in the catalog: defaults, checks, generated columns, index expressions and index predicates. */
 import type { Node } from "@pgsql/types";
 import type { StoredExpression, Table } from "../catalog/relation.ts";
 import { findCast } from "../functions/casts.ts";
@@ -25,7 +25,7 @@ export interface TableExpressionUse {
   readonly column?: { readonly name: string; readonly type: SqlType; readonly typmod: number };
 }
 
-/** `text` is what positions of the node refer to. */
+/** The locations in the node refer to `text`. */
 export function planTableExpression(
   context: PlanContext,
   table: Table,
@@ -43,7 +43,10 @@ function planOverTable(binding: Binding, table: Table, node: Node, use: TableExp
   return { ...rowExpression(binding, expression, variables), columns, isImmutable, isVolatile: isVolatile(expression) };
 }
 
-/** The node itself, as PostgreSQL judges it. There the text of a floating-point number is immutable, and `'no. ' || id` is what its cast is. */
+/**
+ * Whether the node itself is not immutable, by PostgreSQL's rules: a cast from float to text is immutable, and `'no. '
+ * || id` has the volatility of its cast.
+ */
 function mayVary(e: Expression): boolean {
   const isFloatText = (from: SqlType, to: SqlType): boolean => from.name.startsWith("float") && to.category === "S";
   const varies = (cast: ResolvedCast | undefined): boolean =>

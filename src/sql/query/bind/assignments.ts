@@ -1,5 +1,6 @@
 /**
- * What SET may contain beside plain expressions: `SET (a, b) = (SELECT …)`, `SET a[2] = 5`, `SET a.field = 5` and `SET j['key'] = '5'`.
+ * Binds SET items other than plain expressions: `SET (a, b) = (SELECT …)`, `SET a[2] = 5`, `SET a.field = 5` and `SET
+ * j['key'] = '5'`.
  * Source  PostgreSQL 15, src/backend/parser/parse_target.c, and chapter 8.15.4 of its documentation.
  */
 import type { MultiAssignRef, Node } from "@pgsql/types";
@@ -21,8 +22,8 @@ import type { Scope } from "./scope.ts";
 import { fieldOf, fieldsOf, jsonbSubscript } from "./subscripts.ts";
 
 /**
- * One of several columns that a row or a query gives. `SetToDefault` comes back as it is. A query runs once for all of
- * its columns: the first adds it to `shared`, which the caller computes before the assignments.
+ * Binds one column of a multi-column assignment. `SetToDefault` is returned as "default". A subquery runs once for all
+ * of its columns: the first adds it to `shared`, which the caller evaluates before the assignments.
  */
 export function partOfRow(
   binding: Binding,
@@ -66,7 +67,7 @@ export function partOfRow(
   return { type: "field", argument, index: colno - 1, dataType: type, typmod };
 }
 
-/** The value of a column with another field, member or item. */
+/** Returns the column value with one field, member or array element replaced. */
 export function withPart(
   binding: Binding,
   scope: Scope,
@@ -161,7 +162,7 @@ function replaced(old: SqlArray | null, value: SqlValue, at: readonly (number | 
   const items = [...old.items];
   const [length, lower] = [old.lengths[0] as number, old.lowerBounds[0] as number]; // it is not empty
   if (rest.length === 0) {
-    // an array grows at both ends, and the gap is null
+    // an array grows at both ends, and the gap is filled with nulls
     const before = Math.max(0, lower - index);
     const after = Math.max(0, index - (lower + length - 1));
     checkItemCount(before + length + after);

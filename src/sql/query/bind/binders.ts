@@ -1,4 +1,4 @@
-/** The parts of binding together, see `Binders`. */
+/** Connects the mutually recursive parts of the binder; see `Binders`. */
 import type { Binders } from "./binding.ts";
 import { bindExpression } from "./expressions.ts";
 import { bindQuery } from "./select.ts";

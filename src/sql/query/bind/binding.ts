@@ -1,4 +1,14 @@
-/** What binding one statement knows and collects: types of parameters, numbers of variables, relations that it reads. */
+/**
+ * The binder resolves the names and types of a parse tree. A `Binding` holds its state for one statement: parameter
+ * types, variable ids, and the relations that the statement reads.
+ *
+ * Example: `SELECT name FROM users WHERE age > $1`, with `age int4` and no declared parameter types.
+ *   FROM     finds `users` on the search path, adds it to `reads`, and creates a variable for each column
+ *   name     resolves to one of these variables, through the `Scope`
+ *   $1       starts with the type `unknown`
+ *   >        resolves to `int4 > int4`, so coercion records int4 in `parameters[0]`
+ * The result is project(filter(scan)). The planner then chooses the access path.
+ */
 import { builtins } from "../../catalog/builtin-names.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { Oid } from "../../catalog/relation.ts";
@@ -11,20 +21,20 @@ import { spend } from "../bound/planning-steps.ts";
 import type { PlanContext } from "../query-plan.ts";
 import type { Scope } from "./scope.ts";
 
-/** More than the 65,535 that a client can send: as in PostgreSQL, Bind then says that some are missing. */
+/** Above the 65,535 that a client can send: as in PostgreSQL, Bind then reports the missing parameters. */
 const parametersMax = 2 ** 17;
 
-/** Views in views, and queries in queries: each takes a few frames of the stack. */
+/** Limits the nesting of views and queries. Each level uses a few stack frames. */
 const depthMax = 500;
 
 export interface SelectOptions {
-  /** Literals keep the type unknown, because UNION or INSERT give them another one than text. */
+  /** Literals keep the type `unknown`, because UNION or INSERT may resolve them to a type other than text. */
   readonly keepUnknown?: boolean;
-  /** Who reads the rows, if not another query. EXISTS ignores the columns, so the query may come without them. */
+  /** The consumer of the rows, if it is not another query. EXISTS ignores the columns, so they may be omitted. */
   readonly consumer?: "client" | "exists";
 }
 
-/** Expressions contain queries, and queries expressions. So each part gets the others from here. */
+/** Expressions and queries contain each other, so their binders call each other through this interface. */
 export interface Binders {
   expression(binding: Binding, scope: Scope, node: Node): Expression;
   query(binding: Binding, scope: Scope, statement: SelectStmt, options?: SelectOptions): BoundQuery;
@@ -32,7 +42,7 @@ export interface Binders {
 
 export interface BoundQuery {
   readonly node: QueryNode;
-  /** The columns of the result; rows of `node` may have more variables. */
+  /** The result columns. Rows of `node` may have more variables. */
   readonly columns: readonly Variable[];
 }
 
@@ -40,17 +50,17 @@ export class Binding {
   readonly binders: Binders;
   readonly context: PlanContext;
   readonly catalog: Catalog;
-  /** What positions in errors refer to. Changes while the text of a view is bound. */
+  /** The SQL text that error positions refer to. Changes while a view is bound. */
   text: string;
-  /** Schemas for names; a view has those of its author. */
+  /** Schemas for name resolution. A view uses the search path of its creator. */
   searchPath: readonly string[];
-  /** By index from 0; undefined: not known yet. */
+  /** Parameter types by zero-based index. Undefined: not inferred yet. */
   readonly parameters: (SqlType | undefined)[];
   readonly reads: Set<Oid> = new Set();
   isWriting = false;
-  /** It has FOR UPDATE or the like, or a change in WITH. */
+  /** The statement has a locking clause such as FOR UPDATE, or a data-modifying CTE. */
   locksRows = false;
-  /** False: a constant was computed from settings or from the time, so the plan is good for one run only. */
+  /** False if a constant depends on settings or the current time, so the plan is valid for one execution only. */
   isReusable = true;
   readonly #types = new Map<string, SqlType>();
   #variables = 0;
@@ -72,20 +82,20 @@ export class Binding {
     });
   }
 
-  /** Also said to those who plan a change, which has several bindings. */
+  /** Marks the plan as not reusable. Also informs the planner of a DML statement, which has several bindings. */
   isForOneRun(): void {
     this.isReusable = false;
     if (this.context.reuse !== undefined) this.context.reuse.isPossible = false;
   }
 
-  /** The statement names this column. */
+  /** Records a reference to this column. */
   named(column: Expression): Expression {
     spend();
     if (column.type === "variable") this.context.noteColumn?.(column.variable);
     return column;
   }
 
-  /** The same for a field of a row, if that is the row of a table. */
+  /** Records a reference to a field of a row, if the row type is that of a table. */
   namedField(row: SqlType, index: number): void {
     const { noteColumn } = this.context;
     if (noteColumn === undefined) return;
@@ -111,7 +121,7 @@ export class Binding {
     return { id: this.#variables++, name, type, typmod, tableName, tableOid, columnNumber };
   }
 
-  /** The same column once more, for another place in the plan. */
+  /** Copies a variable with a new id, for use elsewhere in the plan. */
   copy(variable: Variable): Variable {
     spend(5);
     return { ...variable, id: this.#variables++ };
@@ -122,7 +132,7 @@ export class Binding {
     throw this.error("42P02", `there is no parameter $${number}`, location);
   }
 
-  /** An error with the position that users see. */
+  /** Creates an error with a user-visible position. */
   error(
     sqlState: string,
     message: string,
@@ -142,12 +152,12 @@ export class Binding {
     }
   }
 
-  /** Nothing that an error is about stands at the first byte, so a missing location is an unknown one. */
+  /** No error refers to the first byte, so a missing location means an unknown one. */
   #position(location: number | undefined): number | undefined {
     return location === undefined ? undefined : positionOf(this.text, location);
   }
 
-  /** Guards recursion of our own: 54001 instead of a broken stack. */
+  /** Limits recursion: fails with 54001 instead of overflowing the stack. */
   nested<T>(work: () => T): T {
     if (this.#depth >= depthMax) {
       throw new SqlError("54001", "stack depth limit exceeded", { hint: "Write the statement with less nesting." });
@@ -161,7 +171,7 @@ export class Binding {
     }
   }
 
-  /** Binds text of the catalog: a view or a stored expression. */
+  /** Binds SQL text stored in the catalog: a view or an expression. */
   within<T>(text: string, searchPath: readonly string[], work: () => T): T {
     spend(200 + 4 * text.length); // it was parsed just now
     const before = [this.text, this.searchPath] as const;

@@ -1,5 +1,5 @@
 /**
- * Calls of functions: plain ones, sets, aggregates and window functions.
+ * Binds function calls: scalar, set-returning, aggregate and window functions.
  * Source  PostgreSQL 15, src/backend/parser/parse_func.c and parse_agg.c.
  */
 import type { FuncCall, GroupingFunc, Node } from "@pgsql/types";
@@ -113,7 +113,7 @@ export function bindGrouping(binding: Binding, scope: Scope, { args = [], locati
   return variableOf(variable, location);
 }
 
-/** A call that the grammar writes without one: current_date calls now(). */
+/** Binds a call that is implicit in the syntax: current_date calls now(). */
 export function namedCall(
   binding: Binding,
   scope: Scope,
@@ -230,7 +230,7 @@ function keyOfAggregate(call: Omit<AggregateCall, "variable">): string {
   return [call.aggregate.name, types, args, call.isDistinct, order, call.filter && keyOf(call.filter)].join("|");
 }
 
-/** An aggregate belongs to the innermost query whose columns it reads; without columns to the one around it. */
+/** An aggregate belongs to the innermost query whose columns it reads, or to the enclosing query if it reads none. */
 function ownerOf(scope: Scope, expressions: readonly Expression[]): Scope {
   const ids = new Set(expressions.flatMap((e) => [...variablesIn(e)]));
   if (ids.size === 0) return scope;
@@ -326,7 +326,7 @@ function bindWindowCall(
   return variableOf(variable, location);
 }
 
-/** `asValue`: in the select list several columns are one record. */
+/** `asValue`: in the select list, multiple columns form one record. */
 export function setFunction(
   binding: Binding,
   { call }: FoundRoutine & { readonly type: "set" },
@@ -352,7 +352,7 @@ function bindSet(binding: Binding, scope: Scope, set: SetFunction, location: num
   if (!["SELECT", "ORDER BY", "GROUP BY", "DISTINCT ON"].includes(scope.clause)) {
     throw binding.error("0A000", `set-returning functions are not allowed in ${scope.clause}`, location);
   }
-  // Equal calls give equal rows side by side. As one they are also the same for GROUP BY.
+  // Identical calls return identical rows in lockstep. Merging them also lets GROUP BY match them.
   const keyOfSet = ({ call, args }: SetFunction): string => `${call.name}(${args.map(keyOf).join()})`;
   const key = set.args.some(isVolatile) ? undefined : keyOfSet(set);
   const known = scope.sets.find((other) => keyOfSet(other) === key);

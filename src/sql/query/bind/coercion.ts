@@ -1,8 +1,8 @@
 /**
- * Conversions between types where an expression has one and its place needs another.
+ * Type coercion: converts an expression to the type that its context requires.
  * Source  PostgreSQL 15, src/backend/parser/parse_coerce.c, and chapter 10 of its documentation.
  *
- * Literals in quotes and parameters have no type of their own (`unknown`): the first place that needs one gives it to them.
+ * Quoted literals and parameters are untyped (`unknown`). The first context that requires a type determines it.
  */
 import { folded } from "../../values/folding.ts";
 import type { CastContext } from "../../functions/resolved-call.ts";
@@ -17,7 +17,7 @@ import { findCast } from "./resolution.ts";
 
 export const isUnknown = (e: Expression): boolean => e.dataType.name === "unknown";
 
-/** The expression as this type, or undefined if there is no such conversion. */
+/** Coerces the expression to this type. Returns undefined if there is no such cast. */
 export function coerce(
   binding: Binding,
   e: Expression,
@@ -49,7 +49,7 @@ export function coerce(
   });
 }
 
-/** The type `record` with known fields, so that `(r).name` finds one also outside of the query that has made the row. */
+/** The type `record` with known fields, so that `(r).name` also resolves outside the query that built the row. */
 export function recordOf(binding: Binding, fields: readonly CompositeField[]): SqlType {
   const type: CompositeType = { ...binding.type("record"), fields };
   return type;
@@ -75,7 +75,7 @@ function asComposite(
   return { ...row, args, names: to.fields.map(({ name }) => name), dataType: to };
 }
 
-/** What depends on the moment or on settings, so that the value is not the same next time. */
+/** Matches date literals whose value does not depend on the current time or on settings. */
 const fixedDate = /^\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d(\.\d+)?)?)?$/;
 
 function giveType(binding: Binding, e: Expression, to: SqlType, typmod: number): Expression | undefined {
@@ -108,7 +108,7 @@ function fit(e: Expression, typmod: number, isExplicit: boolean): Expression {
   return { type: "fit", argument: e, isExplicit, dataType: e.dataType, typmod, location: e.location };
 }
 
-/** An immutable conversion of a constant is done now. One that fails stays, because its place may never be reached. */
+/** Folds an immutable cast of a constant. A cast that fails stays in the tree, because it may never be evaluated. */
 function fold(binding: Binding, e: Expression & { readonly type: "cast" }): Expression {
   if (e.argument.type !== "constant" || e.cast.volatility !== "immutable") return e;
   if (e.argument.value === null) return { ...e.argument, dataType: e.dataType, typmod: e.typmod };
@@ -120,7 +120,7 @@ function fold(binding: Binding, e: Expression & { readonly type: "cast" }): Expr
     : { type: "constant", value, dataType: e.dataType, typmod: e.typmod, location: e.location };
 }
 
-/** As `coerce`, and 42804 with PostgreSQL's text if it cannot be done. */
+/** Like `coerce`, but fails with 42804 and PostgreSQL's message if there is no cast. */
 export function coerceTo(
   binding: Binding,
   e: Expression,
@@ -137,7 +137,7 @@ export function toBoolean(binding: Binding, e: Expression, place: string): Expre
   return coerceTo(binding, e, binding.type("bool"), `argument of ${place}`);
 }
 
-/** Literals that nothing gave a type are texts. */
+/** Resolves literals that are still untyped to text. */
 export function toKnown(binding: Binding, e: Expression): Expression {
   if (e.type === "row") {
     const args = e.args.map((arg) => toKnown(binding, arg));
@@ -149,7 +149,7 @@ export function toKnown(binding: Binding, e: Expression): Expression {
 }
 
 /**
- * The type for values that come from several places: CASE, UNION, VALUES, ARRAY.
+ * The common type of the branches or elements of CASE, UNION, VALUES and ARRAY.
  * Source  chapter 10.5 of the documentation, select_common_type().
  */
 export function commonType(binding: Binding, expressions: readonly Expression[], place: string): SqlType {
@@ -167,7 +167,7 @@ export function commonType(binding: Binding, expressions: readonly Expression[],
   return type.name === "record" ? binding.type("record") : type; // without fields: the others may have different ones
 }
 
-/** All of them as their common type. */
+/** Coerces all expressions to their common type. */
 export function unify(binding: Binding, expressions: readonly Expression[], place: string): readonly Expression[] {
   const type = commonType(binding, expressions, place);
   return expressions.map((e) => {
@@ -185,7 +185,7 @@ function mismatch(binding: Binding, place: string, a: SqlType, b: SqlType, locat
   return binding.error("42804", `${place} types ${a.sqlName} and ${b.sqlName} cannot be matched`, location);
 }
 
-/** The typmod that all have, or none. */
+/** The typmod that all expressions share, or −1. */
 export function commonTypmod(expressions: readonly Expression[]): number {
   const [first] = expressions;
   if (first === undefined) return -1;

@@ -1,5 +1,5 @@
 /**
- * The name of a column that has none.
+ * Derives the name of a result column that has no alias.
  * Source  PostgreSQL 15, src/backend/parser/parse_target.c, FigureColnameInternal().
  */
 import type { Node } from "@pgsql/types";
@@ -9,7 +9,7 @@ export function columnName(node: Node): string {
   return guess(node)?.name ?? "?column?";
 }
 
-/** `isStrong`: a cast does not replace it by the name of its type. */
+/** `isStrong`: a cast does not replace the name with that of its type. */
 function guess(node: Node | undefined): { readonly name: string; readonly isStrong: boolean } | undefined {
   const strong = (name: string): ReturnType<typeof guess> => ({ name, isStrong: true });
   if (node === undefined) return undefined;

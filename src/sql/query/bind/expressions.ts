@@ -1,5 +1,5 @@
 /**
- * The parse tree of an expression becomes a bound one.
+ * Binds the parse tree of an expression.
  * Source  PostgreSQL 15, src/backend/parser/parse_expr.c, for the rules and the messages.
  */
 import type { A_Const, ColumnRef, Node, SQLValueFunction, TypeCast } from "@pgsql/types";
@@ -45,7 +45,7 @@ function bindNode(binding: Binding, scope: Scope, node: Node): Expression {
     return { type: boolop === "AND_EXPR" ? "and" : "or", args: bound, dataType: bool, typmod: -1 };
   }
   if ("NullTest" in node) {
-    // `$1 IS NULL OR a = $1`: the other place says what $1 is
+    // `$1 IS NULL OR a = $1`: the other occurrence determines the type of $1
     const operand = bind(node.NullTest.arg as Node);
     const argument = operand.type === "parameter" ? operand : toKnown(binding, operand);
     const isNegated = node.NullTest.nulltesttype === "IS_NOT_NULL";
@@ -128,7 +128,7 @@ function featureOf(node: Node): string {
 
 const typeOfFirst = (args: readonly Expression[]): Expression["dataType"] => (args[0] as Expression).dataType;
 
-/** Sets are refused where they might not be computed. */
+/** Set-returning functions are rejected where evaluation is conditional. */
 function conditional<T>(scope: Scope, work: () => T): T {
   const before = scope.inside;
   scope.inside ??= "conditional";
@@ -141,7 +141,7 @@ function conditional<T>(scope: Scope, work: () => T): T {
 
 function bindColumn(binding: Binding, scope: Scope, { fields = [], location }: ColumnRef): Expression {
   if (fields.some((field) => "A_Star" in field)) {
-    // Outside of a list of columns, `t.*` is the row as one value.
+    // Outside a column list, `t.*` is a whole-row reference.
     const [table] = fields.length > 1 ? tablesOfStar(binding, scope, { fields, location: location ?? -1 }) : [];
     if (table === undefined) throw binding.error("42601", 'row expansion via "*" is not supported here', location);
     return { ...wholeRow(binding, table), location };
@@ -160,7 +160,7 @@ function bindColumn(binding: Binding, scope: Scope, { fields = [], location }: C
   const name = names.at(-2) as string; // there are two
   const table = findTable(binding, scope, names.at(-3), name, location);
   if (table === undefined) {
-    // (column).field without parentheses is not allowed, so only tables count
+    // (column).field requires the parentheses, so the qualifier must be a table
     throw missingTable(binding, scope, name, location);
   }
   const column = findQualified(binding, table, last, location);
@@ -168,11 +168,11 @@ function bindColumn(binding: Binding, scope: Scope, { fields = [], location }: C
   throw missingColumn(binding, scope, name, last, location);
 }
 
-/** `SELECT t FROM t`: the row as one value. */
+/** A whole-row reference: `SELECT t FROM t`. */
 export function wholeRow(binding: Binding, table: ScopeTable): Expression {
   const [only] = table.columns;
   if (table.isScalar === true && only !== undefined) return only.expression;
-  // the row of a table has a type of its own, whose fields have names
+  // a table has its own row type, with named fields
   const { relation } = table;
   const fields = table.columns.map(({ name, expression }) => ({
     name,
@@ -200,7 +200,7 @@ export function wholeRow(binding: Binding, table: ScopeTable): Expression {
   return { type: "case", branches: [{ when: isMissing, result: none }], otherwise: row, dataType, typmod: -1 };
 }
 
-/** Arguments of ROW and of a row in VALUES, where `t.*` stands for its columns. */
+/** Binds the arguments of ROW or of a VALUES row, expanding `t.*` to its columns. */
 export function expandRow(binding: Binding, scope: Scope, args: readonly Node[]): readonly Expression[] {
   return args.flatMap((arg) => {
     const star = as(arg, "ColumnRef");
@@ -265,14 +265,14 @@ function bindCast(binding: Binding, scope: Scope, { arg, typeName, location }: T
     array === undefined
       ? bindExpression(binding, scope, arg as Node)
       : bindArray(binding, scope, { A_ArrayExpr: array }, type);
-  // PostgreSQL shows the place of `::`, or the word CAST
+  // PostgreSQL reports the position of `::` or of the keyword CAST
   const at = location === undefined || location < 0 ? startOf(e) : location;
   const done = binding.at(at, () => coerce(binding, e, type, { typmod, context: "explicit" }));
   if (done !== undefined) return done === e ? { ...e } : done;
   throw binding.error("42846", `cannot cast type ${e.dataType.sqlName} to ${type.sqlName}`, at);
 }
 
-/** `wanted`: ARRAY[…]::int[] gives the items their type. */
+/** `wanted`: ARRAY[…]::int[] determines the element type. */
 function bindArray(
   binding: Binding,
   scope: Scope,
@@ -397,7 +397,7 @@ function bindSubquery(
     (variable): Expression => ({ type: "variable", variable, dataType: variable.type, typmod: variable.typmod }),
   );
   const name = operName === undefined ? "=" : nameOf(operName.at(-1));
-  // the test runs for each row of the query, so what it compares them with is computed before
+  // the test runs for each row of the subquery, so its left operands are evaluated first
   const computed = lefts.map((e) =>
     some(e, ({ type }) => type === "subquery" || type === "session-call") ? e : undefined,
   );

@@ -1,5 +1,5 @@
 /**
- * FROM: tables, views, CTEs, sub-queries, functions and their joins.
+ * Binds FROM: tables, views, CTEs, subqueries, functions and joins.
  * Source  PostgreSQL 15, src/backend/parser/parse_clause.c and parse_relation.c.
  */
 import type { Alias, JoinExpr, Node, RangeFunction, RangeSubselect, RangeVar } from "@pgsql/types";
@@ -24,7 +24,7 @@ export interface FromItem {
   readonly tables: readonly ScopeTable[];
 }
 
-/** Binds the whole clause; `scope` sees its tables afterwards. */
+/** Binds the whole clause and adds its tables to `scope`. */
 export function bindFrom(binding: Binding, scope: Scope, items: readonly Node[]): QueryNode {
   let node: QueryNode | undefined;
   for (const item of items) {
@@ -40,7 +40,7 @@ export function join(kind: JoinKind, left: QueryNode, right: QueryNode, conditio
   return { type: "join", kind, left, right, condition, isLateral: readsFrom(right, left) };
 }
 
-/** Whether a query reads variables of another one beside it. */
+/** Whether `node` references variables of its sibling `other`. */
 function readsFrom(node: QueryNode, other: QueryNode): boolean {
   const ids = new Set(variablesOf(other).map(({ id }) => id));
   let found = false;
@@ -71,7 +71,7 @@ function bindItem(binding: Binding, scope: Scope, item: Node, left: readonly Sco
   });
 }
 
-/** What an entry of FROM sees: the outer queries, and with LATERAL the entries before it. */
+/** The scope of a FROM item: the outer queries and, with LATERAL, the preceding items. */
 function insideOf(scope: Scope, left: readonly ScopeTable[], isLateral: boolean, clause: Clause = "FROM"): Scope {
   const inside = new Scope(scope.parent);
   inside.ctes = scope.ctes;
@@ -152,7 +152,7 @@ type BoundView = Pick<View, "oid" | "name" | "query"> & {
   readonly columns: readonly { readonly number: number; readonly name: string }[];
 };
 
-/** A sequence read as a table has one row, which `pg_dump` asks for. */
+/** A sequence can be read as a table with one row. `pg_dump` does this. */
 const sequenceView = (oid: number, name: string): BoundView => ({
   oid,
   name,
@@ -186,7 +186,7 @@ function bindView(binding: Binding, view: BoundView, alias: Alias | undefined, s
   return withPresence(binding, node, [alias === undefined ? { ...table, schema } : table]);
 }
 
-/** Adds a column that is null only where an outer join has found no row. */
+/** Adds a column that is null only where an outer join found no match. */
 function withPresence(binding: Binding, input: QueryNode, tables: readonly ScopeTable[]): FromItem {
   const presence = binding.variable("presence", binding.type("bool"));
   const outputs = [
@@ -196,7 +196,7 @@ function withPresence(binding: Binding, input: QueryNode, tables: readonly Scope
   return { node: { type: "project", input, outputs }, tables: tables.map((table) => ({ ...table, presence })) };
 }
 
-/** The names of an entry: its alias, and the columns' own. */
+/** The scope entry of a FROM item, with its table and column aliases applied. */
 function tableOf(
   binding: Binding,
   alias: Alias | undefined,
@@ -216,7 +216,7 @@ function tableOf(
   return { name: shown, columns, hasPlainColumns: true };
 }
 
-// Sub-queries and functions
+// Subqueries and functions
 
 function bindDerived(
   binding: Binding,
@@ -234,7 +234,7 @@ function bindDerived(
   }
   const inside = insideOf(scope, left, lateral === true);
   const { node, columns } = binding.binders.query(binding, inside, select);
-  // new variables carry the name that messages show
+  // the new variables have the table name that messages show
   const outputs = columns.map((column) => ({
     variable: { ...binding.copy(column), tableName: alias.aliasname },
     expression: variableOf(column),
@@ -404,7 +404,7 @@ function bindJoin(binding: Binding, scope: Scope, node: JoinExpr, outside: reado
   return { node: join(kind, left.node, right.node, condition), tables };
 }
 
-/** One column for both sides: that of the side which always has a row. */
+/** Merges a USING column. It takes the value of the side that always has a row. */
 function mergeColumn(
   binding: Binding,
   kind: JoinKind,

@@ -1,6 +1,7 @@
 /**
- * GROUP BY with its grouping sets, and the rule that nothing else may read single rows of a group.
- * Source  PostgreSQL 15, src/backend/parser/parse_agg.c, parseCheckAggregates(), and parse_clause.c, transformGroupClause().
+ * Binds GROUP BY and grouping sets, and rejects references to ungrouped columns.
+ * Source  PostgreSQL 15, src/backend/parser/parse_agg.c, parseCheckAggregates(), and parse_clause.c,
+ *         transformGroupClause().
  */
 import type { Node, SelectStmt } from "@pgsql/types";
 import type { SqlError } from "../../sql-error.ts";
@@ -21,15 +22,15 @@ import { checkSortable } from "./sort-keys.ts";
 const groupingSetsMax = 4096;
 
 export interface Grouping {
-  /** What GROUP BY names. */
+  /** The GROUP BY expressions. */
   readonly expressions: readonly Expression[];
-  /** An expression over rows becomes one over groups. Throws 42803 for a column that is not the same in the whole group. */
+  /** Rewrites an expression over rows into one over groups. Throws 42803 for an ungrouped column. */
   readonly map: (e: Expression) => Expression;
-  /** The aggregation. It shares its list of keys with `map`, which may still add some. */
+  /** Builds the aggregate node. It shares its key list with `map`, which may still add keys. */
   readonly over: (input: QueryNode) => QueryNode;
 }
 
-/** undefined: the query has no groups. */
+/** Returns undefined if the query is not grouped. */
 export function groupBy(
   binding: Binding,
   scope: Scope,
@@ -74,7 +75,7 @@ function groupExpression(binding: Binding, scope: Scope, node: Node, outputs: re
     return refuseAggregates(binding, scope, atPosition(binding, constant, outputs, "GROUP BY").expression);
   const column = as(node, "ColumnRef");
   const name = column?.fields?.length === 1 ? as(column.fields[0], "String")?.sval : undefined;
-  // a column of FROM goes before a name of the select list, as the standard wants it
+  // a FROM column takes precedence over a select-list alias, as the standard requires
   if (name !== undefined && findColumn(binding, scope, name, column?.location) === undefined) {
     spend(outputs.length >> 2);
     const found = outputs.filter(({ variable }) => variable.name === name);
@@ -89,7 +90,7 @@ function groupExpression(binding: Binding, scope: Scope, node: Node, outputs: re
   return toKnown(binding, binding.binders.expression(binding, scope, node));
 }
 
-/** A position or a name may stand for an aggregate. */
+/** Rejects a position or an alias that refers to an aggregate. */
 function refuseAggregates(binding: Binding, scope: Scope, e: Expression): Expression {
   const walk = (at: Expression): Expression => {
     if (at.type === "variable" && scope.aggregates.some(({ variable }) => variable.id === at.variable.id)) {
@@ -106,7 +107,7 @@ function refuseAggregates(binding: Binding, scope: Scope, e: Expression): Expres
   return walk(e);
 }
 
-/** (a, b), ROLLUP, CUBE, GROUPING SETS: each gives several sets of columns. */
+/** Expands (a, b), ROLLUP, CUBE and GROUPING SETS into grouping sets. */
 function setsOf(node: Node, add: (node: Node) => number): readonly (readonly number[])[] {
   const parts = (item: Node): readonly number[] => {
     const row = as(item, "RowExpr");
@@ -123,7 +124,7 @@ function setsOf(node: Node, add: (node: Node) => number): readonly (readonly num
     }
     case "GROUPING_SET_CUBE": {
       const lists = content.map(parts);
-      const count = 2 ** Math.min(lists.length, 13); // more are refused by their number
+      const count = 2 ** Math.min(lists.length, 13); // larger ones are rejected by the limit on grouping sets
       spend(count * (4 + lists.flat().length));
       return Array.from({ length: count }, (_, i) =>
         lists.filter((_list, j) => ((count - 1 - i) & (1 << (lists.length - 1 - j))) !== 0).flat(),
@@ -158,7 +159,7 @@ class GroupedScope implements Grouping {
     this.#scope = scope;
     this.#numbers = numbers;
     this.#sets = sets.map((set) => [...set]);
-    // a group's column is null in the sets without it, so it is another variable than the row's
+    // a grouping column is null in sets that omit it, so it needs a variable of its own
     this.#keys = expressions.map((expression) => ({ variable: this.#variableFor(expression), expression }));
     this.#byKey = new Map(this.#keys.map(({ variable, expression }) => [keyOf(expression), variable]));
     this.#setNumber = scope.groupings.length === 0 ? undefined : binding.variable("set", binding.type("int4"));
@@ -194,7 +195,7 @@ class GroupedScope implements Grouping {
     return mapChildren(e, (child) => this.#map(child, isInner));
   }
 
-  /** With the primary key in GROUP BY a group has one row of the table, so its other columns may be read. */
+  /** If GROUP BY has the primary key, the table's other columns are functionally dependent and may be read. */
   #dependent(variable: Variable, location: number | undefined, isInner: boolean): Expression {
     const { catalog } = this.#binding;
     const table = catalog.relationOf(variable.tableOid);
@@ -230,7 +231,7 @@ class GroupedScope implements Grouping {
     return this.#binding.error("42803", message, location);
   }
 
-  /** A bit for each argument, set if the row's set does not have it. */
+  /** Computes GROUPING(…): one bit per argument, set if the row's grouping set omits it. */
   #grouping(args: readonly Expression[], location: number | undefined): Expression {
     const numbers = args.map((arg) => {
       const number = this.#numbers.get(keyOf(arg));

@@ -1,5 +1,5 @@
 /**
- * Finds columns and tables by name, and says what is wrong when there is none.
+ * Resolves column and table names, and builds the errors for unknown names.
  * Source  PostgreSQL 15, src/backend/parser/parse_relation.c, for the rules, the messages and their hints.
  */
 import type { SqlError } from "../../sql-error.ts";
@@ -57,7 +57,7 @@ export function findQualified(
   return found[0] && located(binding.named(found[0].expression), location);
 }
 
-/** The same column, with the place where it is named now. */
+/** Returns the column reference with the location of this occurrence. */
 export function located(expression: Expression, location: number | undefined): Expression {
   return expression.type === "variable" ? variableOf(expression.variable, location) : expression;
 }
@@ -101,7 +101,8 @@ export function missingColumn(
 }
 
 /**
- * The nearest column by edit distance, up to half of the name's length. Of two that are equally near both are named, of more none.
+ * Suggests the nearest column by edit distance, up to half the name's length. In a tie of two, both are suggested; in a
+ * larger tie, none.
  * Source  errorMissingColumn() and updateFuzzyAttrMatchState().
  */
 function hintFor(scope: Scope, table: string | undefined, name: string): string | undefined {
@@ -110,7 +111,7 @@ function hintFor(scope: Scope, table: string | undefined, name: string): string 
   for (const { tables } of ancestors(scope)) {
     for (const entry of tables) {
       if (entry.name === undefined) continue;
-      // a name with a table looks for typing errors in the table's name too
+      // for a qualified name, typos in the table name count too
       const extra = table === undefined ? 0 : editDistance(table, entry.name);
       for (const column of entry.columns) {
         const own = editDistance(name, column.name);
@@ -134,7 +135,7 @@ function* ancestors(scope: Scope): Iterable<Scope> {
   for (let at: Scope | undefined = scope; at !== undefined; at = at.parent) yield at;
 }
 
-/** Levenshtein's, each step costs one. */
+/** Levenshtein distance with unit costs. */
 function editDistance(a: string, b: string): number {
   let before = Array.from({ length: b.length + 1 }, (_, i) => i);
   for (let i = 1; i <= a.length; i++) {

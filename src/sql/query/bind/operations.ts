@@ -1,5 +1,5 @@
 /**
- * Operators, and what the grammar writes like them: IN, BETWEEN, LIKE, IS DISTINCT FROM, NULLIF, ANY and ALL, comparisons of rows.
+ * Binds operators and operator-like syntax: IN, BETWEEN, LIKE, IS DISTINCT FROM, NULLIF, ANY, ALL and row comparisons.
  * Source  PostgreSQL 15, src/backend/parser/parse_expr.c and parse_oper.c.
  */
 import type { A_Expr, Node } from "@pgsql/types";
@@ -121,7 +121,7 @@ export function operation(
   return callOf(binding, call, left === undefined ? [right] : [left, right], location);
 }
 
-/** Converts the arguments as the call wants them. Immutable calls of constants are done now. */
+/** Coerces the arguments to the types of the call. Folds immutable calls with constant arguments. */
 export function callOf(
   binding: Binding,
   call: ResolvedCall,
@@ -228,7 +228,7 @@ function quantified(
   };
 }
 
-/** x IN (a, b, …): one comparison with an array if all items are computed once, else one for each. */
+/** x IN (a, b, …): one array comparison if all items are constants or parameters, otherwise one comparison per item. */
 function isIn(
   binding: Binding,
   left: Expression,
@@ -243,7 +243,7 @@ function isIn(
     e.type === "parameter" ||
     ((e.type === "cast" || e.type === "relabel") && isFixed(e.argument));
   if (left.type !== "row" && items.length > 1 && items.every(isFixed)) {
-    // without a common type each comparison says what is wrong
+    // without a common type, the individual comparisons report the error
     const type = commonType(
       [left, ...items].map(({ dataType }) => dataType),
       binding.catalog.types,
@@ -252,7 +252,7 @@ function isIn(
       type === undefined || type.element !== undefined ? undefined : binding.catalog.types.byOid(type.arrayOid);
     const args = type === undefined || array === undefined ? [] : items.map((item) => coerce(binding, item, type));
     if (array !== undefined && args.every((arg) => arg !== undefined)) {
-      // as one constant, a list of thousands is one node for everything that walks through the tree
+      // as a constant, a list of thousands of items is a single node in every tree traversal
       const list: Expression = args.every((arg) => arg.type === "constant")
         ? constantOf(new SqlArray(args.map(({ value }) => value)), array)
         : { type: "array", args, isNested: false, dataType: array, typmod: -1, location };
@@ -281,8 +281,8 @@ function sameLength(
 }
 
 /**
- * (a, b) < (c, d) is a < c OR (a = c AND b < d). A null in a pair that decides gives null, as in PostgreSQL.
- * `<>` is the only operator of which one pair is enough.
+ * (a, b) < (c, d) is a < c OR (a = c AND b < d). A null in the deciding pair yields null, as in PostgreSQL.
+ * `<>` is the only operator for which any one pair suffices.
  */
 export function compareRows(
   binding: Binding,

@@ -1,5 +1,5 @@
 /**
- * Functions in FROM whose rows are records. The statement lists their columns, or a composite type has them:
+ * Binds functions in FROM that return records. A column definition list or a composite type defines the columns:
  *
  *     FROM jsonb_to_recordset('[{"a": 1, "b": "x"}]') AS t(a int, b text)
  *     FROM jsonb_populate_recordset(NULL::users, $1)
@@ -18,7 +18,7 @@ import type { Binding } from "./binding.ts";
 import { coerce } from "./coercion.ts";
 import { typeOf } from "./type-names.ts";
 
-/** The rows, with the columns of the list. */
+/** Binds a call with a column definition list. */
 export function bindRecords(
   binding: Binding,
   name: string,
@@ -58,7 +58,7 @@ export function bindRecords(
   return { type: "project", input, outputs: fieldColumns(binding, record, fields) };
 }
 
-/** The same rows, with the fields of each of these results as columns if it has a composite type. */
+/** Expands each of `results` that has a composite type into one column per field. */
 export function withFields(binding: Binding, input: QueryNode, results: readonly Variable[]): QueryNode {
   if (!results.some(({ type }) => isComposite(type))) return input;
   const outputs = variablesOf(input).flatMap((variable) =>

@@ -1,4 +1,4 @@
-/** The binder's questions to `functions/`, and the functions of the session. */
+/** Resolves calls for the binder, among the built-ins in `functions/` and the session functions. */
 import { findCast as castOf } from "../../functions/casts.ts";
 import {
   kindOfFunction,
@@ -60,7 +60,7 @@ export function findOperator(
   }
 }
 
-/** A function of the session goes before a built-in one of its name. */
+/** A session function takes precedence over a built-in function of the same name. */
 export function findFunction(
   binding: Binding,
   names: readonly string[],
@@ -72,7 +72,7 @@ export function findFunction(
   const fits = ({ argumentTypes }: SessionFunction): boolean =>
     argumentTypes.length === args.length &&
     argumentTypes.every((type, i) => {
-      const { dataType } = args[i] as Expression; // as many as types
+      const { dataType } = args[i] as Expression; // the lengths are equal
       return (
         dataType.oid === type.oid || dataType.name === "unknown" || castOf(dataType, type, "implicit") !== undefined
       );

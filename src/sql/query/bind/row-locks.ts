@@ -23,12 +23,12 @@ const order: readonly LockStrength[] = ["key-share", "share", "no-key-update", "
 
 type Scan = QueryNode & { readonly type: "scan" };
 
-/** One `FOR …` of a query. */
+/** One locking clause of a query. */
 interface Clause extends Pick<RowLock, "strength" | "wait"> {
   refuse(why: string): never;
 }
 
-/** What a sub-query cannot have. */
+/** Constructs that a locked subquery must not contain. */
 const refused: Partial<Readonly<Record<QueryNode["type"], string>>> = {
   distinct: "DISTINCT clause",
   window: "window functions",
@@ -36,7 +36,7 @@ const refused: Partial<Readonly<Record<QueryNode["type"], string>>> = {
   "set-operation": "UNION/INTERSECT/EXCEPT",
 };
 
-/** `from`: the same rows, with the keys of those that are locked. */
+/** `from` in the result is `sources` with the keys of the rows to lock added. */
 export function lockedRows(
   binding: Binding,
   scope: Scope,
@@ -98,14 +98,17 @@ const locksOf = (scans: readonly Scan[], { strength, wait }: Pick<RowLock, "stre
 
 interface Search {
   readonly clause: Clause;
-  /** Gets the tables whose keys the node has afterwards. */
+  /** Collects the scans whose keys the rewritten node outputs. */
   readonly found: Scan[];
-  /** `OF …`: only the entry of FROM that makes this column. undefined: all. */
+  /** `OF …`: only the FROM item that produces this column. Undefined: all items. */
   readonly only: Variable | undefined;
   readonly isNullable: boolean;
 }
 
-/** Sub-queries and views pass on the keys of their tables. One with LIMIT locks its rows itself, because SKIP LOCKED comes before the limit. */
+/**
+ * Makes subqueries and views output the keys of their tables. One with LIMIT locks its own rows, because SKIP LOCKED
+ * applies before the limit.
+ */
 function withKeys(node: QueryNode, search: Search): QueryNode {
   const { clause, found, only, isNullable } = search;
   if (only !== undefined && !variablesOf(node).some(({ id }) => id === only.id)) return node;

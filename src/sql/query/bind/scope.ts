@@ -1,9 +1,9 @@
 /**
- * Which names a place in a statement sees.
+ * Name scopes: the names that are visible at a point in a statement.
  * Source  PostgreSQL 15, src/backend/parser/parse_relation.c, for the rules, the messages and their hints.
  *
- * Every query has a scope; a sub-query looks into those around it, from the inside to the outside. The first scope that has the name decides, and two
- * columns of that name in one scope are an error.
+ * Every query has a scope. A subquery also searches the enclosing scopes, from the innermost outward. The first scope
+ * that has the name wins; two columns of that name in one scope are an error.
  */
 import type { Table } from "../../catalog/relation.ts";
 import type { SqlError } from "../../sql-error.ts";
@@ -24,31 +24,31 @@ import { variablesIn } from "../bound/expression.ts";
 export interface ScopeColumn {
   readonly name: string;
   readonly expression: Expression;
-  /** key and stored bytes of a row: they have no name that users can write. */
+  /** For the key and the stored bytes of a row, which users cannot reference by name. */
   readonly variable?: Variable;
 }
 
-/** One entry of FROM, or the merged columns of a join. */
+/** One FROM item, or the merged columns of a join. */
 export interface ScopeTable {
-  /** undefined: only its columns have names, as those that USING merges. */
+  /** Undefined if only the columns have names, as with those that USING merges. */
   readonly name: string | undefined;
   readonly schema?: string | undefined;
   readonly columns: readonly ScopeColumn[];
-  /** Found by their names, and no part of `*`. */
+  /** Columns that can be referenced by name but are not part of `*`. */
   readonly systemColumns?: readonly ScopeColumn[];
-  /** Of a stored table. A sub-query has none, also if it has all the columns of one. */
+  /** The stored table. Absent for a subquery, even if it selects all columns of one. */
   readonly relation?: Table;
-  /** Whether a column can be named without its table, and belongs to `*`. */
+  /** Whether the columns can be referenced unqualified and are part of `*`. */
   readonly hasPlainColumns: boolean;
-  /** Null where an outer join has found no row. */
+  /** A variable that is null where an outer join found no match. */
   readonly presence?: Variable | undefined;
-  /** It stands on a side of an outer join that may have no row. */
+  /** The item is on the nullable side of an outer join. */
   readonly isNullable?: boolean;
-  /** A reference to the whole row gives its only column: functions that return one value. */
+  /** A whole-row reference yields the only column. Set for functions that return a scalar. */
   readonly isScalar?: boolean;
 }
 
-/** Where a scope belongs to, for errors such as "aggregate functions are not allowed in WHERE". */
+/** The clause being bound, for errors such as "aggregate functions are not allowed in WHERE". */
 export type Clause =
   | "SELECT"
   | "WHERE"
@@ -87,17 +87,17 @@ export interface ScopeWindow {
 export class Scope {
   readonly parent: Scope | undefined;
   tables: readonly ScopeTable[] = [];
-  /** Entries of FROM that this place cannot see, because it is not LATERAL. For the error only. */
+  /** FROM items that are not visible here without LATERAL. Only used for the error message. */
   hidden: readonly ScopeTable[] = [];
   ctes: ReadonlyMap<string, CteEntry>;
   clause: Clause = "SELECT";
-  /** Aggregates that belong to this query, wherever in it they stand. */
+  /** Aggregates that belong to this query, wherever in it they appear. */
   readonly aggregates: AggregateCall[] = [];
   readonly windows: ScopeWindow[] = [];
-  /** By keys that are equal for equal ones. */
+  /** Deduplicates identical calls by their keys. */
   readonly knownAggregates: Map<string, Variable> = new Map();
   readonly knownWindows: Map<string, ScopeWindow> = new Map();
-  /** Sets in the select list. */
+  /** Set-returning calls in the select list. */
   readonly sets: SetFunction[] = [];
   /** GROUPING(…): its variable, and the arguments. */
   readonly groupings: {
@@ -107,7 +107,7 @@ export class Scope {
   }[] = [];
   /** WINDOW w AS (…), by name. */
   windowClause: readonly Node[] = [];
-  /** Inside of what a place stands: aggregates and window functions do not contain each other. */
+  /** The construct being bound. Aggregates and window functions cannot be nested. */
   inside: "aggregate" | "window" | "conditional" | undefined;
   #owned: { readonly tables: readonly ScopeTable[]; readonly ids: ReadonlySet<number> } | undefined;
 
@@ -128,12 +128,12 @@ export class Scope {
 
 export interface CteEntry {
   readonly cte: Cte;
-  /** It stands for the rows of the last round. */
+  /** The entry refers to the rows of the previous iteration. */
   isWorkTable: boolean;
   readonly columns: readonly string[];
   references: number;
-  /** For WITH x AS (INSERT …): nobody reads it without RETURNING. */
+  /** For WITH x AS (INSERT …), which cannot be referenced without RETURNING. */
   readonly change?: WithChange | undefined;
-  /** Why it cannot be read here, as WITH RECURSIVE says it. */
+  /** The error for a reference that WITH RECURSIVE does not allow here. */
   refusal?: (() => SqlError) | undefined;
 }

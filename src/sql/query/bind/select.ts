@@ -1,12 +1,13 @@
 /**
- * SELECT, VALUES and what stands behind them: the clauses in the order in which PostgreSQL looks at them, so that of several errors the same one comes.
+ * Binds SELECT, VALUES and their clauses. Clauses are bound in PostgreSQL's order, so a statement with several errors
+ * reports the same one.
  * Source  PostgreSQL 15, src/backend/parser/analyze.c, transformSelectStmt() and transformValuesClause().
  *
- * The plan's order is another one:
+ * The plan has a different order:
  *
  *     FROM → WHERE → GROUP BY → HAVING → window functions → sets → select list → DISTINCT → ORDER BY → locks → LIMIT
  *
- * What ORDER BY needs and the select list does not have is computed beside it, and removed at the end.
+ * ORDER BY expressions that are not in the select list are computed as extra columns and removed at the end.
  */
 import type { Node, ResTarget, SelectStmt } from "@pgsql/types";
 import { notSupported } from "../../sql-error.ts";
@@ -109,7 +110,7 @@ function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, optio
   }
   const sets = scope.sets.filter((set) => !early.includes(set)).map((set) => ({ ...set, args: set.args.map(grouped) }));
 
-  // the select list, and beside it what ORDER BY and DISTINCT ON need
+  // the select list, plus the extra columns for ORDER BY and DISTINCT ON
   const computed: Computed[] = outputs.map((output) => ({ ...output, expression: grouped(output.expression) }));
   const byKey = new Map(computed.map(({ variable, expression }) => [keyOf(expression), variable]));
   const beside = (e: Expression): Expression => {
@@ -174,7 +175,8 @@ function isPlainExists({ aggregates, windows, sets }: Scope, statement: SelectSt
 
 /**
  * The select list with ORDER BY and DISTINCT ON. With ORDER BY, set-returning and volatile functions run after both,
- * unless a key needs them: `SELECT DISTINCT ON (k) k, unnest(tags) … ORDER BY k` returns all tags of one row for each k.
+ * unless a key needs them: `SELECT DISTINCT ON (k) k, unnest(tags) … ORDER BY k` returns all tags of one row for each
+ * k.
  * Source  PostgreSQL 15, src/backend/optimizer/plan/planner.c, make_sort_input_target().
  */
 function sortedList(
@@ -214,7 +216,7 @@ function sortedList(
   };
 }
 
-/** A column of the result. It keeps table and number of the column that it shows unchanged. */
+/** Creates a result column. A plain column reference keeps its table OID and column number. */
 function outputVariable(binding: Binding, name: string, e: Expression): Variable {
   const origin = e.type === "variable" ? e.variable : undefined;
   return binding.variable(name, e.dataType, e.typmod, {
@@ -252,7 +254,7 @@ function bindCondition(binding: Binding, scope: Scope, node: Node | undefined, c
 }
 
 /**
- * A name of the select list, a position in it, or an expression over FROM.
+ * Resolves a select-list alias, a select-list position, or an expression over FROM.
  * Source  findTargetlistEntrySQL92()
  */
 function orderExpression(
@@ -311,11 +313,14 @@ function distinctOf(
   return { isDistinct: true, on };
 }
 
-/** The sets that these expressions need. Those of GROUP BY are computed before the groups: `SELECT unnest(tags), count(*) … GROUP BY 1`. */
+/**
+ * The set-returning calls that these expressions need. Calls in GROUP BY run before grouping: `SELECT unnest(tags),
+ * count(*) … GROUP BY 1`.
+ */
 function setsIn(expressions: readonly Expression[], sets: readonly SetFunction[]): readonly SetFunction[] {
   if (sets.length === 0) return sets;
   const ids = new Set(expressions.flatMap((e) => [...variablesIn(e)]));
-  // A set comes after those in its arguments.
+  // A call is listed after the calls in its arguments.
   return sets
     .toReversed()
     .filter(({ variables, args }) => {
@@ -326,14 +331,14 @@ function setsIn(expressions: readonly Expression[], sets: readonly SetFunction[]
     .reverse();
 }
 
-/** A group has no single row of a set that was computed before it. */
+/** Rejects an ungrouped reference to a set-returning call that runs before grouping. */
 function withoutSets(binding: Binding, e: Expression, early: readonly SetFunction[]): Expression {
   const [set] = setsIn([e], early);
   if (set === undefined) return e;
   throw binding.error("42803", `${set.call.name}() must appear in the GROUP BY clause as it is used here`, e.location);
 }
 
-/** Sets whose arguments come from other sets are computed after those. */
+/** Adds the set-returning calls. A call runs after the calls that its arguments depend on. */
 export function withSets(input: QueryNode, sets: readonly SetFunction[]): QueryNode {
   if (sets.length === 0) return input;
   const ids = new Set(sets.flatMap(({ variables }) => variables.map(({ id }) => id)));

@@ -54,7 +54,9 @@ function orderOf(binding: Binding, node: Parameters<typeof as>[0], outputs: read
   });
 }
 
-/** The inner operations of `a UNION b UNION c` have no clauses of their own; one in parentheses that has some is a leaf. */
+/**
+ * The inner operations of `a UNION b UNION c` have no clauses of their own. A parenthesized one that does is a leaf.
+ */
 function bindTree(binding: Binding, statement: SelectStmt, parts: SetOperationParts, isTop: boolean): BoundQuery {
   const hasOwn =
     statement.sortClause !== undefined ||
@@ -100,7 +102,7 @@ function combine(
   };
 }
 
-/** Both sides with the same types, and the columns of the result. */
+/** Coerces both sides to the same types and creates the result columns. */
 export function matchColumns(
   binding: Binding,
   name: string,
@@ -129,7 +131,7 @@ export function matchColumns(
   return { lefts, rights, columns };
 }
 
-/** Columns as their expressions where those are at hand: literals get their type there. */
+/** Returns the columns, using the underlying expression for untyped literals so that they can be coerced. */
 export function expressionsOf({ node, columns }: BoundQuery): readonly Expression[] {
   return columns.map((variable) => {
     const output =

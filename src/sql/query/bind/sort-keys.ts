@@ -1,4 +1,4 @@
-/** ORDER BY's directions, and which types have an order. */
+/** Binds ORDER BY directions and checks that types are sortable. */
 import type { SortBy } from "@pgsql/types";
 import { nameOf } from "../../syntax/node-tag.ts";
 import type { Expression, SortKey } from "../bound/bound-tree.ts";

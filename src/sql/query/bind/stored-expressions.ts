@@ -1,4 +1,4 @@
-/** Expressions of the catalog over the columns of a table that is being read: those of indexes. */
+/** Binds index expressions from the catalog over the columns of a scanned table. */
 import type { StoredExpression } from "../../catalog/relation.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
@@ -21,7 +21,8 @@ export function bindStored(
   const select = as(parseStatements(text)[0]?.node, "SelectStmt");
   const node = as(select?.targetList?.[0], "ResTarget")?.val;
   if (node === undefined) throw new SqlError("XX000", `the catalog has no expression in "${sql}"`);
-  const { noteColumn: _, ...quiet } = context; // a view does not need the columns of an index that the planner looks at
+  // A view does not depend on the columns of an index that the planner considers
+  const { noteColumn: _, ...quiet } = context;
   const binding = new Binding({ ...quiet, searchPath, parameterTypes: [] }, text, binders);
   const scope = new Scope(undefined);
   const scoped = columns.map((variable) => ({ name: variable.name, expression: variableOf(variable) }));

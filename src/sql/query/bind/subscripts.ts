@@ -63,7 +63,7 @@ function subscripted(binding: Binding, scope: Scope, e: Expression, nodes: reado
   return { type: "subscript", argument: e, subscripts, dataType, typmod: e.typmod, location: e.location };
 }
 
-/** Of type text or int4. */
+/** Binds a subscript of type text or int4. */
 export function jsonbSubscript(binding: Binding, scope: Scope, node: Node): Expression {
   const { is_slice: isSlice, uidx } = as(node, "A_Indices") ?? {};
   if (isSlice === true || uidx === undefined) {
@@ -79,7 +79,10 @@ interface Fields {
   readonly fields?: readonly { readonly name: string; readonly type: SqlType; readonly typmod: number }[];
 }
 
-/** The row of a table that an outer join may not have found: its columns are null then. Its test has no place in the text, unlike a CASE of the user. */
+/**
+ * Whether this is a whole-row reference to the nullable side of an outer join, whose columns are null without a match.
+ * Unlike a CASE written by the user, its test has no location.
+ */
 function isOptionalRow({ branches: [first], otherwise }: Expression & { readonly type: "case" }): boolean {
   const tested = first?.when.type === "is-null" ? first.when.argument : undefined;
   return otherwise.type === "row" && tested?.type === "variable" && tested.location === undefined;

@@ -1,4 +1,4 @@
-/** Names of types in a statement: `varchar(20)`, `int[]`, `my_schema.mood`. */
+/** Resolves type names: `varchar(20)`, `int[]`, `my_schema.mood`. */
 import type { TypeName } from "@pgsql/types";
 import { notSupported } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";

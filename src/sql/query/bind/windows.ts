@@ -62,7 +62,7 @@ export function windowOf(binding: Binding, scope: Scope, over: WindowDef, locati
   const { frameOptions = 0 } = definition;
   const hasOffset = (frameOptions & offsetBits) !== 0 && (frameOptions & (frameBits.rows | frameBits.groups)) === 0;
   const [first] = order;
-  // a date moved by an interval is a timestamp, so all of them are compared as timestamps
+  // a date plus an interval is a timestamp, so all values are compared as timestamps
   if (hasOffset && first?.expression.dataType.name === "date") {
     order[0] = {
       ...first,

@@ -1,5 +1,5 @@
 /**
- * WITH: named queries, recursive ones, and changes whose rows the rest of the statement reads.
+ * Binds WITH: plain, recursive and data-modifying CTEs.
  * Source  PostgreSQL 15, src/backend/parser/parse_cte.c.
  */
 import type { CommonTableExpr, Node, SelectStmt, WithClause } from "@pgsql/types";
@@ -11,7 +11,10 @@ import type { Binding, BoundQuery } from "./binding.ts";
 import type { CteEntry, Scope } from "./scope.ts";
 import { expressionsOf, matchColumns } from "./set-operations.ts";
 
-/** Adds the queries to the scope. The result puts them around the query that follows. `isOutside`: other plans than that query read them. */
+/**
+ * Adds the CTEs to the scope. Returns a function that wraps the main query in them. `isOutside`: other plans also read
+ * them.
+ */
 export function bindWith(
   binding: Binding,
   scope: Scope,
@@ -105,7 +108,7 @@ function bindChange(
   return { ...entry, change: { cte: entry.cte, plan } };
 }
 
-/** query UNION [ALL] query that reads the CTE. */
+/** Binds `non-recursive term UNION [ALL] recursive term`. */
 function bindRecursive(binding: Binding, scope: Scope, node: CommonTableExpr, select: SelectStmt): BoundQuery {
   const { ctename: name = "", location, aliascolnames } = node;
   const wrong = (message: string): SqlError => binding.error("42P19", message, location);
@@ -158,7 +161,7 @@ function bindRecursive(binding: Binding, scope: Scope, node: CommonTableExpr, se
   };
 }
 
-/** WITH RECURSIVE may name queries that come later. */
+/** Sorts CTEs by dependency, because WITH RECURSIVE allows forward references. */
 function byDependency(binding: Binding, nodes: readonly CommonTableExpr[]): readonly CommonTableExpr[] {
   const ordered = new Set<CommonTableExpr>();
   const open = new Set<CommonTableExpr>();
@@ -179,7 +182,7 @@ function byDependency(binding: Binding, nodes: readonly CommonTableExpr[]): read
   return [...ordered];
 }
 
-/** Whether a table of this name stands somewhere in FROM. An inner WITH of the same name hides it. */
+/** Whether any FROM clause references this name. An inner CTE of the same name shadows it. */
 export const mentions = (node: unknown, name: string): boolean => mentioned(node).includes(name);
 
 function mentioned(node: unknown): readonly unknown[] {

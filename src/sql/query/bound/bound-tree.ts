@@ -1,12 +1,12 @@
 /**
- * A query after binding: every name is resolved, every conversion is a node of its own. Immutable.
+ * The bound tree: a query in which every name is resolved and every cast is an explicit node. Immutable.
  *
- * Expressions: columns are variables with numbers that are unique in a statement. Each reference to a table has its own, so rules move expressions
- * through a plan without renaming anything. Where a variable stands in a row is decided when a plan is compiled; a variable that the row does not have
- * comes from an outer query.
+ * In expressions, columns are variables whose ids are unique within a statement. Each table reference has its own, so
+ * rewrite rules can move expressions without renaming. A variable's position in a row is decided when the plan is
+ * compiled. A variable that is not in the row comes from an outer query.
  *
- * Query nodes say what a query does, as relational operations without algorithms. Binding makes them, `plan/` rewrites them and chooses how each runs.
- * `variablesOf` lists what the rows of one contain.
+ * Query nodes form the logical plan: relational operations without algorithms. The binder creates them; `plan/`
+ * rewrites them and chooses the physical operators. `variablesOf` lists the output variables of a node.
  *
  * Both are in one file because each contains the other.
  */
@@ -30,9 +30,9 @@ export interface Variable {
   readonly name: string;
   readonly type: SqlType;
   readonly typmod: number;
-  /** For messages: the name under which its table is known. */
+  /** The name or alias of its table, for messages. */
   readonly tableName?: string | undefined;
-  /** Of the stored column that it is, unchanged; 0: none. */
+  /** The table, if the variable is an unmodified stored column; otherwise 0. */
   readonly tableOid: number;
   readonly columnNumber: number;
 }
@@ -41,19 +41,19 @@ interface Typed {
   readonly dataType: SqlType;
   /** −1: none. */
   readonly typmod: number;
-  /** Bytes from 0 in the statement's text, for errors that are found later; undefined: unknown. */
+  /** Zero-based byte offset in the statement's text, for errors that are detected later. Undefined: unknown. */
   readonly location?: number | undefined;
 }
 
 export type Expression = Typed &
   (
     | { readonly type: "constant"; readonly value: SqlValue }
-    /** `index` from 0. */
+    /** `index` is zero-based. */
     | { readonly type: "parameter"; readonly index: number }
     | { readonly type: "variable"; readonly variable: Variable }
     | { readonly type: "call"; readonly call: ResolvedCall; readonly args: readonly Expression[] }
     | { readonly type: "session-call"; readonly call: SessionFunction; readonly args: readonly Expression[] }
-    /** A set in the select list. Binding moves it into a `project-set`. */
+    /** A set-returning call in the select list. The binder moves it into a `project-set`. */
     | { readonly type: "set-call"; readonly call: ResolvedSetCall; readonly args: readonly Expression[] }
     | {
         readonly type: "cast";
@@ -61,11 +61,11 @@ export type Expression = Typed &
         readonly argument: Expression;
         readonly isExplicit: boolean;
       }
-    /** Makes the value fit the typmod. */
+    /** Coerces the value to the typmod. */
     | { readonly type: "fit"; readonly argument: Expression; readonly isExplicit: boolean }
-    /** Another name for the same type in memory: nothing to do. */
+    /** A binary-compatible cast, which does nothing at run time. */
     | { readonly type: "relabel"; readonly argument: Expression }
-    /** `isFilter`: only true counts, so an AND stops at a null too, and the arguments before guard those after. */
+    /** `isFilter`: only true matters, so AND also stops at a null, and earlier arguments guard later ones. */
     | { readonly type: "and" | "or"; readonly args: readonly Expression[]; readonly isFilter?: boolean }
     | { readonly type: "not"; readonly argument: Expression }
     | { readonly type: "is-null"; readonly argument: Expression; readonly isNegated: boolean }
@@ -97,7 +97,7 @@ export type Expression = Typed &
     | { readonly type: "row"; readonly args: readonly Expression[]; readonly names?: readonly string[] }
     | { readonly type: "field"; readonly argument: Expression; readonly index: number }
     | { readonly type: "subscript"; readonly argument: Expression; readonly subscripts: readonly Subscript[] }
-    /** `left op ANY (array)`; `call` takes the two after their casts: those of the items are in `itemCast`. */
+    /** `left op ANY (array)`. `call` takes both operands after their casts. */
     | {
         readonly type: "quantified";
         readonly isAll: boolean;
@@ -105,7 +105,7 @@ export type Expression = Typed &
         readonly array: Expression;
         readonly call: ResolvedCall;
       }
-    /** Computes `value` once for all places where `variable` stands in `body`. */
+    /** Evaluates `value` once for all occurrences of `variable` in `body`. */
     | { readonly type: "let"; readonly variable: Variable; readonly value: Expression; readonly body: Expression }
     | SubqueryExpression
   );
@@ -130,7 +130,7 @@ export interface SubqueryExpression {
   readonly type: "subquery";
   readonly kind: "scalar" | "row" | "exists" | "array" | "compare" | "any" | "all";
   readonly query: QueryNode;
-  /** Of any and all: a condition over variables of the query and of the outer row. */
+  /** For any and all: a predicate over variables of the subquery and of the outer row. */
   readonly test?: Expression | undefined;
 }
 
@@ -149,7 +149,7 @@ export interface AggregateCall {
   readonly variable: Variable;
   readonly aggregate: ResolvedAggregate;
   readonly args: readonly Expression[];
-  /** Of an ordered-set aggregate: for `finish`. */
+  /** The direct arguments of an ordered-set aggregate, passed to `finish`. */
   readonly directArgs: readonly Expression[];
   readonly filter: Expression | undefined;
   readonly isDistinct: boolean;
@@ -190,15 +190,15 @@ export interface SetFunction {
   readonly columns: readonly OutputColumn[];
 }
 
-/** A query in WITH that several places read, or that must run exactly once. */
+/** A CTE that has several references, or that must run exactly once. */
 export interface Cte {
   readonly name: string;
   readonly variables: readonly Variable[];
-  /** Undefined while it is being bound, for recursive ones. */
+  /** Undefined while a recursive CTE is being bound. */
   query: QueryNode | undefined;
-  /** The second half of a recursive one: it reads what the round before has found. */
+  /** The recursive term reads the rows of the previous iteration. */
   readonly isRecursive: boolean;
-  /** Whether its rows are kept. By default only if several places read them. */
+  /** Whether its rows are materialized. By default only if it has several references. */
   readonly materialized: "always" | "never" | "default";
 }
 
@@ -221,7 +221,7 @@ export type QueryNode =
       readonly variables: readonly Variable[];
       readonly rows: readonly (readonly Expression[])[];
     }
-  /** ROWS FROM: the functions run side by side, and the shorter ones are filled with nulls. */
+  /** ROWS FROM: the functions run in lockstep, and shorter results are padded with nulls. */
   | {
       readonly type: "functions";
       readonly functions: readonly SetFunction[];
@@ -229,7 +229,7 @@ export type QueryNode =
       readonly alias: string;
     }
   | { readonly type: "project"; readonly input: QueryNode; readonly outputs: readonly Computed[] }
-  /** Each input row gives as many rows as its longest set; rows keep the input's variables. */
+  /** Each input row yields as many rows as its longest set. Rows keep the input's variables. */
   | { readonly type: "project-set"; readonly input: QueryNode; readonly sets: readonly SetFunction[] }
   | { readonly type: "filter"; readonly input: QueryNode; readonly condition: Expression }
   | {
@@ -260,14 +260,17 @@ export type QueryNode =
       readonly calls: readonly WindowCall[];
     }
   | { readonly type: "sort"; readonly input: QueryNode; readonly keys: readonly SortKey[] }
-  /** `on` undefined: all variables. With DISTINCT ON the first row of each group stays, so the input is sorted. */
+  /**
+   * If `on` is undefined, compares all variables. DISTINCT ON keeps the first row of each group, so its input is
+   * sorted.
+   */
   | { readonly type: "distinct"; readonly input: QueryNode; readonly on: readonly Expression[] | undefined }
   | {
       readonly type: "limit";
       readonly input: QueryNode;
       readonly count: Expression | undefined;
       readonly offset: Expression | undefined;
-      /** FETCH … WITH TIES: rows that these keys do not tell apart from the last one stay. */
+      /** FETCH … WITH TIES: also returns rows that equal the last row in these keys. */
       readonly ties: readonly SortKey[] | undefined;
     }
   | {
@@ -276,18 +279,18 @@ export type QueryNode =
       readonly isAll: boolean;
       readonly left: QueryNode;
       readonly right: QueryNode;
-      /** What the left and the right side call each column. */
+      /** Each result column, with its variable on the left and on the right side. */
       readonly columns: readonly { readonly variable: Variable; readonly left: Variable; readonly right: Variable }[];
     }
   | {
       readonly type: "with";
-      /** Other plans of the statement read them too, so all stay, also those that this plan inlines. */
+      /** Other plans of the statement also read the CTEs, so all are retained, even those that this plan inlines. */
       readonly isOfStatement: boolean;
       readonly ctes: readonly Cte[];
       readonly changes: readonly WithChange[];
       readonly input: QueryNode;
     }
-  /** One reference to a CTE; `variables` stand for those of the CTE. */
+  /** One reference to a CTE. `variables` correspond to the CTE's variables. */
   | {
       readonly type: "cte-scan";
       readonly cte: Cte;

@@ -1,4 +1,4 @@
-/** Walking and making expressions. */
+/** Helpers that traverse and build expressions. */
 import { exactKeyOf } from "../../values/exact-key.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -6,7 +6,7 @@ import type { Expression, QueryNode, Variable } from "./bound-tree.ts";
 import { spend } from "./planning-steps.ts";
 import { hasLocks, mapTree, visitExpressions } from "./query-node.ts";
 
-/** The nodes below, sub-queries not included. */
+/** The direct children, excluding the bodies of subqueries. */
 export function childrenOf(e: Expression): readonly Expression[] {
   const children = findChildren(e);
   if (children.length > 0) spend(3 + (children.length >> 1));
@@ -55,7 +55,7 @@ function findChildren(e: Expression): readonly Expression[] {
   }
 }
 
-/** The same expression with other children. The same object if none has changed. */
+/** Maps the children of an expression. Returns the same object if none has changed. */
 export function mapChildren(e: Expression, map: (child: Expression) => Expression): Expression {
   if (e.type === "constant" || e.type === "parameter" || e.type === "variable") return e;
   spend(3);
@@ -129,7 +129,7 @@ export function mapChildren(e: Expression, map: (child: Expression) => Expressio
   }
 }
 
-/** Replaces variables, also inside of sub-queries. */
+/** Replaces variables, including those in subqueries. */
 export function substitute(e: Expression, expressions: ReadonlyMap<number, Expression>): Expression {
   if (expressions.size === 0) return e;
   const map = (at: Expression): Expression => {
@@ -148,20 +148,22 @@ export function constantOf(value: SqlValue, dataType: SqlType, typmod = -1): Exp
   return { type: "constant", value, dataType, typmod };
 }
 
-/** Several conditions on rows as one, which is false where SQL's AND is null; undefined: none, which is true. */
+/**
+ * Combines predicates into a filter that is false where SQL's AND is null. Undefined for an empty list, which is true.
+ */
 export function conjunction(conditions: readonly Expression[]): Expression | undefined {
   const [first, ...rest] = conditions;
   if (first === undefined || rest.length === 0) return first;
   return { type: "and", args: conditions, isFilter: true, dataType: first.dataType, typmod: -1 };
 }
 
-/** The parts of a condition that must all hold. */
+/** Splits a predicate into its conjuncts. */
 export function conjunctsOf(condition: Expression | undefined): readonly Expression[] {
   if (condition === undefined) return [];
   return condition.type === "and" ? condition.args.flatMap(conjunctsOf) : [condition];
 }
 
-/** Numbers of all variables, those inside of sub-queries included. */
+/** The ids of all variables, including those in subqueries. */
 export function variablesIn(e: Expression, into: Set<number> = new Set()): Set<number> {
   if (e.type === "variable") into.add(e.variable.id);
   else if (e.type === "subquery") visitExpressions(e.query, (inner) => void variablesIn(inner, into));
@@ -169,12 +171,12 @@ export function variablesIn(e: Expression, into: Set<number> = new Set()): Set<n
   return into;
 }
 
-/** Whether `test` holds for the expression or for one below it, sub-queries not included. */
+/** Whether `test` holds for the expression or a descendant. Does not enter subqueries. */
 export function some(e: Expression, test: (e: Expression) => boolean): boolean {
   return test(e) || childrenOf(e).some((child) => some(child, test));
 }
 
-/** Where the text of an expression begins. Its own location may be that of an operator in its middle. */
+/** The start of an expression in the text. Its own location may be that of an infix operator. */
 export function startOf(e: Expression): number | undefined {
   return childrenOf(e).reduce<number | undefined>((least, child) => {
     const start = startOf(child);
@@ -182,7 +184,7 @@ export function startOf(e: Expression): number | undefined {
   }, e.location);
 }
 
-/** The first place where one of these variables is named. */
+/** The location of the first reference to one of these variables. */
 export function locationOfVariable(e: Expression, isWanted: (id: number) => boolean): number | undefined {
   if (e.type === "variable" && isWanted(e.variable.id)) return e.location;
   for (const child of childrenOf(e)) {
@@ -219,11 +221,13 @@ export function hasSideEffects(e: Expression): boolean {
   });
 }
 
-/** Comparisons, tests of containment and patterns, access to JSON members, and common functions of strings. */
+/**
+ * Calls that cannot fail: comparisons, containment and pattern tests, JSON member access, and common string functions.
+ */
 const TOTAL_CALLS =
   /^([<>]=?|=|<>|!?~~?\*?|@>|<@|&&|\?|->>?|length|char_length|lower|upper|[blr]trim|left|right|starts_with|jsonb?_typeof)$/;
 
-/** False only if no value of a column makes it fail, so that it needs no guarding condition. */
+/** False only if no column value can make the expression fail, so that it needs no guard. */
 export function mayFail(e: Expression): boolean {
   return some(e, (at) => {
     if (at.type === "call") return at.args.length > 0 && !TOTAL_CALLS.test(at.call.name);
@@ -249,7 +253,7 @@ export function isNullFor(e: Expression, ids: ReadonlySet<number>): boolean {
   }
 }
 
-/** Equal texts: equal expressions. For GROUP BY, for DISTINCT, and for computing things once. */
+/** A string that is equal only for equal expressions. Used for GROUP BY, DISTINCT and common subexpressions. */
 export function keyOf(e: Expression): string {
   const key = textOfKey(e);
   spend(2 + (key.length >> 6));
@@ -317,7 +321,7 @@ function textOfKey(e: Expression): string {
 let identities = 0;
 const identity = new WeakMap<object, number>();
 
-/** Two sub-queries are never the same: each has variables of its own. */
+/** Two subqueries are never equal, because each has its own variables. */
 function identityOf(node: object): number {
   let id = identity.get(node);
   if (id === undefined) identity.set(node, (id = ++identities));

@@ -1,10 +1,12 @@
 /**
- * Counts the work of planning, and ends it at a limit. A statement is planned in one turn of the thread that sends heartbeats.
+ * Counts planning work and aborts at a limit. Planning a statement blocks the event loop that also sends heartbeats.
  *
- * W1. Whatever repeats with the size of a statement, or of what it grows to, spends steps. One step is about as much as visiting one node.
+ * W1. All work that grows with the size of a statement, or of its expansion, spends steps. One step costs about as much
+ *     as visiting one node.
  *
- * The size of the text cannot tell: 20 levels of `SELECT a + a AS a FROM (…) s` are 500 characters, and a condition on `a` grows to a million nodes.
- * Steps and not time, so that a statement gets the same answer on each machine. Planning never waits, so one counter serves all sessions.
+ * The text length is no bound: 20 levels of `SELECT a + a AS a FROM (…) s` are 500 characters, but a predicate on `a`
+ * expands to a million nodes. The limit is in steps instead of time, so that a statement has the same outcome on every
+ * machine. Planning is synchronous, so one counter serves all sessions.
  */
 import { SqlError } from "../../sql-error.ts";
 
@@ -13,12 +15,13 @@ export const STEPS_MAX = 3_000_000;
 let steps = 0;
 let end = Number.POSITIVE_INFINITY;
 
-/** Of all statements so far. */
+/** The steps spent by all statements so far. */
 export const stepsSpent = (): number => steps;
 
 /**
- * Whether a part whose plan began at `since` steps may be planned again, to try another way. Parts inside of parts would multiply the time, and a slower
- * plan is better than 54001: so only a small part may, and only while most of the statement's steps are left.
+ * Whether a subtree whose planning began at `since` steps may be replanned to try an alternative. Nested replanning
+ * multiplies the time, and a slower plan is better than 54001. So only a small subtree may be replanned, and only while
+ * most of the statement's steps remain.
  */
 export const mayPlanAgain = (since: number = steps): boolean =>
   steps - since < STEPS_MAX / 100 && end - steps > STEPS_MAX * 0.75;
@@ -33,7 +36,7 @@ export function spend(count = 1): void {
   });
 }
 
-/** What is planned inside of `plan` shares its limit. */
+/** Runs `plan` under the step limit. Nested calls share the limit. */
 export function withinSteps<T>(plan: () => T): T {
   if (end !== Number.POSITIVE_INFINITY) return plan();
   end = steps + STEPS_MAX;

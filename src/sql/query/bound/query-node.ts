@@ -1,14 +1,14 @@
-/** What the rows of a query node contain, and walking through trees of them. */
+/** The output variables of query nodes, and tree traversal. */
 import type { Expression, QueryNode, SetFunction, SortKey, Variable, WindowFrame } from "./bound-tree.ts";
 import { spend } from "./planning-steps.ts";
 
-/** Each of many joins asks for the variables of all below it. */
+/** A cache, because each join in a chain needs the variables of all joins below it. */
 const ofJoins = new WeakMap<QueryNode, readonly Variable[]>();
 
 export function variablesOf(node: QueryNode): readonly Variable[] {
   const variables = (node.type === "join" ? ofJoins.get(node) : undefined) ?? findVariables(node);
   if (node.type === "join") ofJoins.set(node, variables);
-  spend(1 + variables.length); // the caller looks at each
+  spend(1 + variables.length); // the caller iterates over them
   return variables;
 }
 
@@ -85,7 +85,7 @@ export function inputsOf(node: QueryNode): readonly QueryNode[] {
 
 export const hasLocks = (node: QueryNode): boolean => node.type === "lock" || inputsOf(node).some(hasLocks);
 
-/** The same operation over other inputs. */
+/** Returns the node with its inputs mapped. */
 export function mapInputs(node: QueryNode, map: (input: QueryNode) => QueryNode): QueryNode {
   spend(4);
   switch (node.type) {
@@ -101,7 +101,7 @@ export function mapInputs(node: QueryNode, map: (input: QueryNode) => QueryNode)
     case "recursive-union":
       return { ...node, start: map(node.start), step: map(node.step) };
     case "with":
-      // references name the CTE object, so it stays the same one
+      // references point to the CTE object, so it is updated in place
       for (const cte of node.ctes) if (cte.query !== undefined) cte.query = map(cte.query);
       return { ...node, input: map(node.input) };
     case "project":
@@ -131,7 +131,7 @@ function mapFrame(frame: WindowFrame, map: Map): WindowFrame {
   return { ...frame, start: bound(frame.start), end: bound(frame.end) };
 }
 
-/** The same node with other expressions. Those of its inputs stay. */
+/** Returns the node with its own expressions mapped, but not those of its inputs. */
 export function mapExpressions(node: QueryNode, map: Map): QueryNode {
   spend(4);
   switch (node.type) {
@@ -194,7 +194,7 @@ export function mapExpressions(node: QueryNode, map: Map): QueryNode {
   }
 }
 
-/** The whole tree with other expressions. */
+/** Maps the expressions of the whole tree. */
 export function mapTree(node: QueryNode, map: Map): QueryNode {
   return mapExpressions(
     mapInputs(node, (input) => mapTree(input, map)),
@@ -202,7 +202,7 @@ export function mapTree(node: QueryNode, map: Map): QueryNode {
   );
 }
 
-/** Calls `visit` for each expression of the tree. It looks into their children itself. */
+/** Calls `visit` for each top-level expression in the tree. `visit` must descend into the children itself. */
 export function visitExpressions(node: QueryNode, visit: (e: Expression) => void): void {
   mapExpressions(node, (e) => {
     visit(e);

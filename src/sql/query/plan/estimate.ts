@@ -1,8 +1,8 @@
 /**
- * How many rows a condition leaves. Statistics say it, and rules of thumb where there are none, mostly those of PostgreSQL's selfuncs.h.
+ * Selectivity estimation. Uses statistics, or else heuristics that mostly come from PostgreSQL's selfuncs.h.
  *
- * A plan serves all values of its parameters, and many tables are never analyzed. So in doubt the guesses favour an index: if that is wrong, a query
- * takes some times as long as a scan. A wrong scan takes longer with each row that the table gets.
+ * A plan serves all parameter values, and many tables are never analyzed, so the defaults favor an index. A wrongly
+ * chosen index is a few times slower than a full scan. A wrongly chosen full scan gets slower as the table grows.
  */
 import type { ColumnStatistics, Table } from "../../catalog/relation.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
@@ -10,18 +10,21 @@ import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Planning } from "./planning.ts";
 
-/** A table that was never analyzed, and how many of its rows have one value of a column that begins an index. */
+/** Defaults for a table that was never analyzed: its row count, and the rows per value of a leading index column. */
 const rowsUnknown = 10_000;
 const rowsPerKeyUnknown = 10;
-/** Nothing analyzes a table again when it grows. So one that was empty or small counts as this large, and its values as unknown. */
+/**
+ * Tables are not reanalyzed as they grow. So an empty or small table counts as this large, and its column statistics
+ * are ignored.
+ */
 const rowsMin = 1_000;
 const equalityShare = 0.005;
-/** `x > $1`, and `x BETWEEN $1 AND $2`. */
+/** The selectivities of `x > $1` and of `x BETWEEN $1 AND $2`. */
 const openRangeShare = 0.1;
 const closedRangeShare = 0.005;
 const matchShare = 0.005;
 const otherShare = 0.25;
-/** Nothing is expected to leave no row at all: numbers are divided by shares. */
+/** A selectivity is never zero, because it is used as a divisor. */
 const leastShare = 1e-12;
 
 type Tables = Pick<Planning, "tableOf" | "environment">;
@@ -33,18 +36,20 @@ const statisticsOf = (table: Table | undefined, column: number): ColumnStatistic
     ? undefined
     : table?.statistics?.columns.find(({ number }) => number === column);
 
-/** Whether it is a stored column, and an index has it. */
+/** Whether the variable is a stored column that is part of an index key. */
 export function isKeyColumn({ tableOid, columnNumber }: Variable, tables: Pick<Tables, "tableOf">): boolean {
   const indexes = tables.tableOf(tableOid)?.indexes ?? [];
   spend(indexes.length);
   return indexes.some(({ key }) => key.some(({ column }) => column === columnNumber));
 }
 
-/** The column that an operand is, also as another type that is stored in the same way. */
+/** The column that an operand references, ignoring binary-compatible casts. */
 export const variableIn = (e: Expression): Variable | undefined =>
   e.type === "variable" ? e.variable : e.type === "relabel" ? variableIn(e.argument) : undefined;
 
-/** The share of rows with one value of a column, if all values are equally frequent. undefined: it is no stored column. */
+/**
+ * The selectivity of an equality on a column, assuming a uniform distribution. Undefined if `e` is not a stored column.
+ */
 function equalShare(e: Expression, tables: Tables): number | undefined {
   const variable = variableIn(e);
   const table = variable && tables.tableOf(variable.tableOid);
@@ -59,7 +64,7 @@ function equalShare(e: Expression, tables: Tables): number | undefined {
   return begun.length > 0 ? Math.min(equalityShare, rowsPerKeyUnknown / rowsOf(table)) : equalityShare;
 }
 
-/** `variable > …` or `variable < …`. `share`: undefined if the statistics do not tell. */
+/** `variable > …` or `variable < …`. `share` is its selectivity, or undefined without usable statistics. */
 interface Bound {
   readonly variable: Variable;
   readonly isLower: boolean;
@@ -95,11 +100,11 @@ function knownRangeShare(variable: Variable, value: Expression, isLower: boolean
     const rest = frequent.reduce((left, { share }) => left - share, 1 - nullShare);
     return inside + (Math.max(0, rest) * (histogram.filter(isInside).length + 0.5)) / (histogram.length + 1);
   } catch {
-    return undefined; // the text was written with other settings, or cut
+    return undefined; // the value was formatted with other settings, or truncated
   }
 }
 
-/** Two bounds of one column are a range, and not two conditions that hold by chance. */
+/** The selectivity of a conjunction. Two bounds on one column count as a range, not as independent predicates. */
 function shareOfAll(conditions: readonly Expression[], tables: Tables): number {
   const open = new Map<number, Bound>();
   let product = 1;
@@ -118,7 +123,7 @@ function shareOfAll(conditions: readonly Expression[], tables: Tables): number {
   return product;
 }
 
-/** Above 0, and 1 at most. */
+/** The selectivity of a predicate, in (0, 1]. */
 export function shareOf(condition: Expression, tables: Tables): number {
   spend();
   return Math.min(1, Math.max(leastShare, guessShare(condition, tables)));
@@ -157,7 +162,7 @@ function guessShare(condition: Expression, tables: Tables): number {
     case "call": {
       const { name } = condition.call;
       if (name === "=") {
-        // of two columns the one with more values decides
+        // with two columns, the one with more distinct values decides
         const shares = condition.args.flatMap((arg) => equalShare(arg, tables) ?? []);
         return shares.length === 0 ? equalityShare : Math.min(...shares);
       }

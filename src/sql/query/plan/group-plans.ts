@@ -1,4 +1,4 @@
-/** GROUP BY and window functions: operators that keep rows, and compute with plain closures only. */
+/** Plans GROUP BY and window functions. Their operators buffer rows and evaluate only synchronous closures. */
 import type { SqlType } from "../../values/sql-type.ts";
 import type { AggregateCall, Expression, FrameBound, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, constantOf, variableOf } from "../bound/expression.ts";
@@ -17,14 +17,14 @@ import { type Planning, type Wish, withColumns } from "./planning.ts";
 const isTable = (node: QueryNode): boolean =>
   node.type === "scan" || (node.type === "filter" && node.input.type === "scan");
 
-/** A column that no query names. */
+/** Creates an internal column that queries cannot reference. */
 function hiddenVariable(planner: Planning, type: SqlType, typmod: number): Variable {
   return { id: -1_000_000 - planner.slots.take(), name: "value", type, typmod, tableOid: 0, columnNumber: 0 };
 }
 
 /**
- * min(x) and max(x) are the first and the last entry of an index on x.
- * undefined: there is no such index, or the query asks for more.
+ * Plans min(x) and max(x) as reads of the first and last entry of an index on x. Returns undefined if there is no such
+ * index, or if the query needs more.
  */
 function planEnds(
   planner: Planning,
@@ -158,8 +158,8 @@ interface Ready {
 }
 
 /**
- * An input over which all these expressions are plain closures: those that may wait are computed below, as columns.
- * The arguments of a call are computed only for the rows that pass its FILTER.
+ * Returns an input over which all these expressions are synchronous: asynchronous ones are precomputed as columns. The
+ * arguments of a call are evaluated only for rows that pass its FILTER.
  */
 function readyWithFilters(
   planner: Planning,

@@ -1,6 +1,7 @@
 /**
- * Whether conditions prove the condition of a partial index: for scans, and for ON CONFLICT.
- * Source  PostgreSQL 15, predicate_implied_by() in src/backend/optimizer/util/predtest.c, which also compares ranges. This does not.
+ * Tests whether predicates imply the predicate of a partial index. Used for scans and for ON CONFLICT.
+ * Source  PostgreSQL 15, predicate_implied_by() in src/backend/optimizer/util/predtest.c, which also compares ranges.
+ *         This does not.
  */
 import type { Expression } from "../bound/bound-tree.ts";
 import { conjunctsOf, keyOf } from "../bound/expression.ts";
@@ -9,7 +10,7 @@ import { refusesNulls } from "./push-down.ts";
 /** True only if `wanted` holds for each row for which all conditions do. */
 export function implies(conditions: readonly Expression[], wanted: Expression): boolean {
   const given = new Set(conditions.map(keyOfCondition));
-  // WHERE b = 5 says that b is not null
+  // WHERE b = 5 implies that b is not null
   const refusesNull = (e: Expression): boolean => {
     if (e.type !== "is-null" || !e.isNegated || e.argument.type !== "variable") return false;
     const ids = new Set([e.argument.variable.id]);
@@ -18,7 +19,7 @@ export function implies(conditions: readonly Expression[], wanted: Expression): 
   return conjunctsOf(wanted).every((part) => given.has(keyOfCondition(part)) || refusesNull(part));
 }
 
-/** `a = true` is `a`, and `a = false` is `NOT a`. An integer is the same number in each of its types. */
+/** Normalizes `a = true` to `a`, and `a = false` to `NOT a`. Integer constants compare equal across integer types. */
 function keyOfCondition(e: Expression): string {
   if (e.type === "call" && e.args.length === 2 && /^(=|<>|[<>]=?)$/.test(e.call.name)) {
     const [left, right] = e.args as readonly [Expression, Expression];

@@ -1,4 +1,4 @@
-/** A query in WITH that one place reads stands there itself, so that conditions reach it. */
+/** Inlines CTEs that have a single reference, so that predicates can be pushed into them. */
 import type { Cte, Expression, QueryNode } from "../bound/bound-tree.ts";
 import { isVolatile, mapChildren, variableOf } from "../bound/expression.ts";
 import { hasLocks, inputsOf, mapExpressions, mapInputs, visitExpressions } from "../bound/query-node.ts";

@@ -1,12 +1,14 @@
 /**
- * The order of inner joins. FROM a, b, c means any order; the cheapest has the smallest results on the way.
- * Source  Selinger et al. 1979, section 5: the best plan for each set of tables is made of the best plans for its parts.
+ * Orders inner joins. FROM a, b, c allows any order; the cheapest has the smallest intermediate results.
+ * Source  Selinger et al. 1979, section 5: the best plan for a set of tables is built from the best plans for its
+ *         subsets.
  *
- * Left-deep trees only: one table is added at a time. Up to `exactMax` tables all orders are looked at, beyond that the next table is always the one that
- * gives the fewest rows.
+ * Left-deep trees only: one table is added at a time. Up to `exactMax` tables the search is exhaustive. Beyond that it
+ * is greedy: the next table is the one that yields the fewest rows.
  *
- * A table that is added is either read once, or looked up in an index for each row so far. So in `FROM posts JOIN users … WHERE email = $1` the user comes
- * first. With `ORDER BY posts.created_at LIMIT 20` the posts do, because the join ends after some twenty of them.
+ * An added table is either scanned once, or looked up in an index for each row so far. So in `FROM posts JOIN users …
+ * WHERE email = $1`, users comes first. With `ORDER BY posts.created_at LIMIT 20`, posts does, because the join stops
+ * after about twenty posts.
  */
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, mapChildren, variablesIn } from "../bound/expression.ts";
@@ -17,7 +19,7 @@ import { mayBeLookedUp } from "./join-plans.ts";
 import { firstRowsOf, type Planning } from "./planning.ts";
 
 const exactMax = 8;
-/** Costs are in rows of a scan. A row that is found through an index, and one that goes into a hash table. */
+/** Costs in units of one scanned row: a row found through an index, and a row inserted into a hash table. */
 const lookupCost = 5;
 const hashedCost = 0.5;
 
@@ -25,27 +27,27 @@ interface Relation {
   readonly node: QueryNode;
   readonly ids: ReadonlySet<number>;
   readonly rows: number;
-  /** Of reading it alone. */
+  /** The cost of reading the relation alone. */
   readonly cost: number;
-  /** The conditions that name one of its variables. */
+  /** The predicates that reference one of its variables. */
   readonly conditions: readonly Link[];
 }
 
 interface Link {
   readonly ids: readonly number[];
   readonly share: number;
-  /** An index of the relation can find the rows that fit the others. */
+  /** An index of the relation can find the matching rows. */
   readonly isLookup: boolean;
 }
 
-/** What is known about the rows that are taken from a node. */
+/** Describes the rows that the consumer takes from a node. */
 interface Taken {
   readonly first: number;
-  /** What they are sorted by before. "other": nothing that an index could deliver. */
+  /** The key by which they are sorted first. "other": an order that no index can provide. */
   readonly key: Variable | "other" | undefined;
 }
 
-/** What one set of relations gives when it is joined in the best order. */
+/** The best join order for a set of relations, with its row count and cost. */
 interface Best {
   readonly order: readonly number[];
   readonly rows: number;
@@ -75,7 +77,7 @@ export function orderJoins(node: QueryNode, planning: Estimates, taken?: Taken):
   );
 }
 
-/** undefined: probably all rows of the input. */
+/** Returns undefined if probably all input rows are consumed. */
 function takenFrom(input: QueryNode, node: QueryNode, taken: Taken | undefined): Taken | undefined {
   if (node.type === "limit") {
     const first = firstRowsOf(node);
@@ -94,7 +96,10 @@ function takenFrom(input: QueryNode, node: QueryNode, taken: Taken | undefined):
   return isPassed && input === node.input ? taken : undefined;
 }
 
-/** The inputs and conditions of inner joins that stand directly in each other. False: one of them is lateral, so its place matters. */
+/**
+ * Flattens directly nested inner joins into inputs and predicates. Returns false if one is lateral, so its position
+ * matters.
+ */
 function collect(node: QueryNode, relations: QueryNode[], conditions: Expression[]): boolean {
   if (node.type !== "join" || node.kind !== "inner") {
     relations.push(node);
@@ -144,7 +149,7 @@ function ordered(
   return rest === undefined ? whole : { type: "filter", input: whole, condition: rest };
 }
 
-/** Whether it compares a column of an index, which is one of `ids`, with something. */
+/** Whether the predicate is a comparison on an indexed column among `ids`. */
 function comparesKey(condition: Expression, ids: ReadonlySet<number>, planning: Estimates): boolean {
   const isComparison = condition.type === "call" && /^[<>]?=$|^[<>]$/.test(condition.call.name);
   const sides = isComparison ? condition.args : condition.type === "quantified" ? [condition.left] : [];
@@ -154,7 +159,7 @@ function comparesKey(condition: Expression, ids: ReadonlySet<number>, planning: 
   });
 }
 
-/** Of reading all its rows, roughly. */
+/** The approximate cost of reading all rows of the node. */
 function costOf(node: QueryNode, planning: Estimates): number {
   if (node.type === "project" || node.type === "aggregate") return costOf(node.input, planning);
   if (node.type !== "filter" || node.input.type !== "scan") return guess(node, planning);
@@ -214,7 +219,7 @@ function bestOrder(relations: readonly Relation[], planning: Estimates, taken: T
   return ended.cost < whole.cost + (key === undefined ? 0 : whole.rows) ? ended : whole;
 }
 
-/** One more relation joins those of `from`, whose variables are `have`. */
+/** Adds one relation to the join `from`, whose variables are `have`. */
 function joined(from: Best, have: ReadonlySet<number>, number: number, next: Relation): Best {
   spend(3 + next.conditions.length);
   const between = next.conditions.filter(
@@ -235,7 +240,7 @@ function idsOf(relations: readonly Relation[], order: readonly number[]): Readon
   return new Set(ids);
 }
 
-/** `starts`: the relations that may come first; one at least. */
+/** `starts`: the relations that may come first. Not empty. */
 function exact(relations: readonly Relation[], starts: readonly Best[]): Best {
   const best = new Map<number, Best>(starts.map((start) => [1 << (start.order[0] ?? 0), start]));
   const all = (1 << relations.length) - 1;
@@ -250,7 +255,7 @@ function exact(relations: readonly Relation[], starts: readonly Best[]): Best {
       if (known === undefined || next.cost < known.cost) best.set(set | (1 << i), next);
     }
   }
-  return best.get(all) as Best; // each start leads there
+  return best.get(all) as Best; // every start reaches the full set
 }
 
 function greedy(relations: readonly Relation[], starts: readonly Best[]): Best {

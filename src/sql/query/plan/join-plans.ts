@@ -1,4 +1,4 @@
-/** Chooses how two inputs are joined, and in which order several are. */
+/** Chooses the join algorithm, and the order of the inputs. */
 import type { Table } from "../../catalog/relation.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
@@ -30,12 +30,12 @@ const TRIED_LEVELS_MAX = 2;
 
 type Join = QueryNode & { readonly type: "join" };
 
-/** `left = right`, each over its own side. */
+/** An equi-join predicate `left = right`, where each operand reads only its own side. */
 interface Pair {
   readonly left: Expression;
   readonly right: Expression;
   readonly condition: Expression;
-  /** The right side as it stands in the condition, which may compare two types. */
+  /** The right operand as written in the predicate, which may compare two different types. */
   readonly written: Expression;
 }
 
@@ -68,7 +68,7 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
   const pairs = conditions.flatMap((e) => pairOf(e, leftIds, rightIds) ?? []);
   if (keepsOrder && conditions.length > 0 && mayBeLookedUp(node.right)) {
     const taken = isOrdered || wish.order === undefined ? first : undefined;
-    // with other conditions a hash join may compare many more pairs than an index finds
+    // with non-equality predicates, a hash join may compare many more pairs than an index finds
     const hashed = (lefts: Operator, rights: Operator): Operator =>
       joined(planner, node, lefts, rights, pairs, undefined, wish, isOrdered ? "ordered-hash" : "hash");
     const own = { needed, frame: wish.frame, first: taken };
@@ -101,7 +101,7 @@ export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
   return { operator: joined(planner, node, left.operator, right, pairs, rest, wish, way), isOrdered };
 }
 
-/** The share of left rows that stay, as far as conditions on the right side tell. */
+/** The fraction of left rows that the join returns, estimated from the predicates on the right side. */
 function partnerShare(planner: Planning, { kind, right }: Join): number {
   const passing = (node: QueryNode): number =>
     node.type === "filter" ? planner.shareOf(node.condition) : node.type === "project" ? passing(node.input) : 1;
@@ -111,21 +111,24 @@ function partnerShare(planner: Planning, { kind, right }: Join): number {
 const orderOf = (pairs: readonly Pair[], side: "left" | "right"): readonly SortKey[] =>
   pairs.map((pair) => ({ expression: pair[side], isDescending: false, nullsFirst: false }));
 
-/** The rows of a table in the order of the wish, if that costs no more than `other`, which reads them in any order. */
+/** Plans a table scan in the required order, if that costs no more than the unordered scan `other`. */
 function inOrder(planner: Planning, table: QueryNode, other: Operator, wish: Wish): Operator | undefined {
   const { operator, isOrdered } = planner.plan(table, wish);
   return isOrdered && operator.shown.cost <= other.shown.cost ? operator : undefined;
 }
 
-/** A table is planned several times, to compare the ways to join it. Its sub-queries are planned with it, so the time would multiply with each level. */
+/**
+ * A table is planned several times to compare join methods. That includes its subqueries, so the time would multiply
+ * with each nesting level.
+ */
 const isTable = (node: QueryNode): boolean => isScanned(node) && !isDeeper(node, TRIED_LEVELS_MAX);
 
 const isScanned = (node: QueryNode): boolean =>
   node.type === "scan" || ((node.type === "filter" || node.type === "project") && isScanned(node.input));
 
 /**
- * One table, perhaps grouped, so that a condition of the join may reach its indexes. It would run once for each left row, so it must give the same rows each
- * time.
+ * Whether the node is a single table, possibly grouped, so that a join predicate can use its indexes. It would run once
+ * per left row, so it must return the same rows each time.
  */
 export function mayBeLookedUp(node: QueryNode): boolean {
   const isOverTable = (at: QueryNode): boolean =>
@@ -138,7 +141,7 @@ export function mayBeLookedUp(node: QueryNode): boolean {
 
 const passesConditions: ReadonlySet<QueryNode["type"]> = new Set(["filter", "project", "aggregate"]);
 
-/** Whether it has more levels of sub-queries than these. */
+/** Whether subqueries are nested more than `levels` deep. */
 function isDeeper(node: QueryNode, levels: number): boolean {
   let found = false;
   const look = (e: Expression): void => {
@@ -220,7 +223,7 @@ function joined(
     : hashJoin({ ...base, shown }, { ...keys, isOrderNeeded: way === "ordered-hash" });
 }
 
-/** The right side runs anew for each row of the left one. */
+/** A nested loop that re-executes the right side for each left row. */
 function lateral(
   planner: Planning,
   { kind }: Join,
@@ -257,8 +260,8 @@ function lateral(
 }
 
 /**
- * x IN (SELECT y …) with few different y and an index on x: each y asks for its rows, and the table is not read as a whole.
- * undefined: that would take longer.
+ * Plans x IN (SELECT y …) with few distinct y and an index on x: one lookup per y instead of a full scan. Returns
+ * undefined if that would be slower.
  */
 function fromTheRight(
   planner: Planning,
@@ -270,7 +273,7 @@ function fromTheRight(
 ): Operator | undefined {
   const outputs = pairs.map((pair) => {
     const right = pair.written;
-    const id = -1_000_000 - planner.slots.take(); // no variable of the query has it
+    const id = -1_000_000 - planner.slots.take(); // an id that no variable of the query has
     const { dataType: type, typmod } = right;
     return { variable: { id, name: "value", type, typmod, tableOid: 0, columnNumber: 0 }, expression: right };
   });
@@ -294,8 +297,8 @@ function fromTheRight(
 }
 
 /**
- * Few rows on the left, and an index on the right: each row asks for its partners. undefined: reading the right side once is cheaper. `hashed` takes over if
- * that shows only in the run.
+ * Plans a lookup join, for few left rows and an index on the right. Returns undefined if reading the right side once is
+ * cheaper. `hashed` takes over if that only becomes apparent at run time.
  */
 function lookedUp(
   planner: Planning,
@@ -307,7 +310,7 @@ function lookedUp(
 ): Operator | undefined {
   const { needed, first = Number.POSITIVE_INFINITY } = wish;
   const right = new Set(variablesOf(node.right).map(({ id }) => id));
-  // a condition on the left row alone decides about the whole row, not about its partners
+  // a predicate on the left row alone applies to the whole row, not to its matches
   const movable = conditions.filter(
     (e) => !mayWait(e) && !isVolatile(e) && [...variablesIn(e)].some((id) => right.has(id)),
   );
@@ -319,9 +322,9 @@ function lookedUp(
   const whole = planner.plan(node.right, { needed, frame: wish.frame }).operator;
   const lefts = Math.min(first, left.shown.rows);
   const hashCost = whole.shown.cost + (lefts + whole.shown.rows) * 0.001;
-  // by their keys, the partners of many rows are read at once
+  // lookups by key are batched for many left rows
   const cost = trial.keyed === undefined ? trial.shown.cost : keyedRowCost;
-  // a right side that no index narrows is read once, also if a single left row is expected: that is only a guess
+  // without a usable index the right side is read once, even if one left row is expected: that is only an estimate
   if (lefts * cost >= hashCost || (trial.keyed === undefined && cost >= whole.shown.cost)) return undefined;
   if (hashed === undefined || trial.keyed !== undefined)
     return lateral(planner, node, left, inside, rest, needed, wish);
@@ -332,6 +335,6 @@ function lookedUp(
   });
 }
 
-/** Of a node that may be looked up. */
+/** The table of a node that satisfies `mayBeLookedUp`. */
 const tableBelow = (node: QueryNode): Table =>
   node.type === "scan" ? node.table : tableBelow(inputsOf(node)[0] as QueryNode); // it has one input

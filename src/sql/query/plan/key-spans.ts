@@ -1,5 +1,5 @@
 /**
- * Which part of an index a set of conditions asks for: equalities on its first columns, then at most one range.
+ * Derives index spans from predicates: equalities on the leading columns, then at most one range.
  *
  *     index (a, b, c)    a = 1 AND b > 5 AND c = 2    keys from (1, 5) to the end of (1); c = 2 is checked for each row
  *
@@ -29,19 +29,19 @@ import { timeBounds, widened } from "./other-types.ts";
 /** `column op value`, with the column on the left. */
 interface Comparison {
   readonly operator: "=" | "<" | "<=" | ">" | ">=" | "any" | "null";
-  /** One, or several for `=`; of `any` an array. */
+  /** One value, or several for `=`. For `any`, an array. */
   readonly values: readonly Expression[];
   readonly condition: Expression;
-  /** The condition says more than this. */
+  /** The predicate is stricter than this comparison. */
   readonly isLoose?: boolean;
 }
 
 export interface Span {
-  /** One for each of the first columns. */
+  /** One for each leading column. */
   readonly equal: readonly Comparison[];
   readonly lower: Comparison | undefined;
   readonly upper: Comparison | undefined;
-  /** What needs no check any more, because the span says the same. */
+  /** Predicates that the span enforces exactly, and that need no recheck. */
   readonly covered: ReadonlySet<Expression>;
 }
 
@@ -50,7 +50,7 @@ const flipped = { "=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<=" } as cons
 const integers = new Set(["int2", "int4", "int8"]);
 const texts = new Set(["text", "varchar"]);
 
-/** Whether values of one type stand in keys as equal ones of the other do. */
+/** Whether equal values of the two types have the same key encoding. */
 function sameInKeys(a: SqlType, b: SqlType): boolean {
   return a.oid === b.oid || (integers.has(a.name) && integers.has(b.name)) || (texts.has(a.name) && texts.has(b.name));
 }
@@ -58,17 +58,20 @@ function sameInKeys(a: SqlType, b: SqlType): boolean {
 /** A column of an index, or its expression. */
 export interface IndexColumn {
   readonly expression: Expression;
-  /** As `keyOf` gives it. */
+  /** The result of `keyOf` for the expression. */
   readonly key: string;
 }
 
 const isEquality = ({ operator }: Comparison): boolean => operator === "=" || operator === "any" || operator === "null";
 
-/** Whether it has one value for all rows of the table whose variables are `own`. */
+/** Whether the expression is constant across all rows of the table whose variables are `own`. */
 export const isSameForAll = (e: Expression, own: ReadonlySet<number>): boolean =>
   !isVolatile(e) && ![...variablesIn(e)].some((id) => own.has(id));
 
-/** What a condition says about one column; undefined: nothing that an index can use. `own` are the variables of the table. */
+/**
+ * The indexable comparisons that a predicate implies for one column; empty if there are none. `own` are the variables
+ * of the table.
+ */
 function comparisonsOf(condition: Expression, column: IndexColumn, own: ReadonlySet<number>): readonly Comparison[] {
   spend(2);
   const { dataType: type } = column.expression;
@@ -79,7 +82,7 @@ function comparisonsOf(condition: Expression, column: IndexColumn, own: Readonly
     // a range without a value is everything but the nulls
     return [{ operator: condition.isNegated ? ">=" : "null", values: [], condition }];
   }
-  // a column of type boolean is a condition by itself
+  // a boolean column is itself a predicate
   if (type.name === "bool" && (isColumn(condition) || (condition.type === "not" && isColumn(condition.argument)))) {
     return [{ operator: "=", values: [constantOf(condition.type !== "not", type)], condition }];
   }
@@ -111,7 +114,7 @@ function comparisonsOf(condition: Expression, column: IndexColumn, own: Readonly
 }
 
 /**
- * What each alternative of an OR says about the column holds for the whole:
+ * Derives a comparison that holds in every branch of an OR:
  *
  *     (a = 1 AND b = 2) OR a = 3       a is 1 or 3
  *     a < 5 OR (a = 5 AND b < 2)       a <= 5, which is how `(a, b) < (5, 2)` is bound
@@ -126,7 +129,7 @@ function alternativeComparisons(
     const parts = conjunctsOf(arg);
     const found = parts.flatMap((part) => comparisonsOf(part, column, own));
     if (found.length === 0) return [];
-    // in `a = 1 OR ($1 <> 0 AND a = 10 / $1)` the division has to wait for its guard
+    // in `a = 1 OR ($1 <> 0 AND a = 10 / $1)` the division must not be evaluated before its guard
     const isComputed = found.some(({ values }) => values.some((value) => childrenOf(value).length > 0));
     if (isComputed && parts.some((part) => isSameForAll(part, own))) return [];
     alternatives.push(found);
@@ -144,7 +147,7 @@ function alternativeComparisons(
   }
   const [lower, upper] = [inEach("=", ">", ">="), inEach("=", "<", "<=")];
   const bounds = lower ?? upper;
-  // between two ranges may be most of the index
+  // the gap between two ranges may cover most of the index
   if (bounds === undefined || (lower !== undefined && upper !== undefined)) return [];
   const args = ofOneType(bounds);
   const { dataType } = args[0] as Expression; // each has a value
@@ -152,27 +155,27 @@ function alternativeComparisons(
   return [{ operator: lower === undefined ? "<=" : ">=", values: [value], condition, isLoose: true }];
 }
 
-/** One type writes the keys of all values. Those of `id = 1 OR id = 5000000000` have two. */
+/** Widens the values to one type, which encodes all keys. `id = 1 OR id = 5000000000` has two types. */
 function ofOneType(comparisons: readonly Comparison[]): readonly Expression[] {
   const all = comparisons.flatMap(({ values }) => values);
   const widest = all.find(({ dataType }) => dataType.name === "int8")?.dataType;
   return widest === undefined ? all : all.map((value) => widened(value, widest));
 }
 
-/** LIKE 'ab%': from 'ab' to the text after all that begin with it. Every row is still checked. */
+/** LIKE 'ab%': from 'ab' to the first string after all that have this prefix. Every row is rechecked. */
 function prefixComparisons(condition: Expression, pattern: Expression): readonly Comparison[] {
   if (pattern.type !== "constant" || typeof pattern.value !== "string") return [];
   const prefix = /^[^%_\\]*/.exec(pattern.value)?.[0] ?? "";
   if (prefix === "") return [];
   const from: Comparison = { operator: ">=", values: [{ ...pattern, value: prefix }], condition, isLoose: true };
-  const points = Array.from(prefix); // by code points, as texts are sorted
+  const points = Array.from(prefix); // by code points, as strings are sorted
   const last = points.pop()?.codePointAt(0) ?? 0;
   if (last >= 0xd7ff) return [from]; // the next character might not exist
   const after = points.join("") + String.fromCodePoint(last + 1);
   return [from, { operator: "<", values: [{ ...pattern, value: after }], condition, isLoose: true }];
 }
 
-/** What the conditions say about an index: perhaps nothing. */
+/** The span of an index that the predicates select. It may be unconstrained. */
 export function spanOf(
   columns: readonly IndexColumn[],
   conditions: readonly Expression[],
@@ -204,7 +207,7 @@ export function spanOf(
 export const isNarrow = ({ equal, lower, upper }: Span): boolean =>
   equal.length > 0 || lower !== undefined || upper !== undefined;
 
-/** Whether it allows one value only for each of its columns. */
+/** Whether the span allows exactly one value for each of its equality columns. */
 export const isSingle = ({ equal }: Span): boolean =>
   equal.every(({ operator, values }) => operator === "=" && values.length === 1);
 
@@ -223,7 +226,7 @@ function valuesOf({ operator, values }: Comparison, place: Place): (runtime: Run
     );
 }
 
-/** Encoded beginnings of keys: one for each combination of the values. */
+/** Encoded key prefixes, one for each combination of the values. */
 export function prefixesOf(
   index: StoredIndex,
   equal: readonly Comparison[],
@@ -267,17 +270,17 @@ export function prefixesOf(
     );
 }
 
-/** The value's own type writes it: int4 and int8 have the same keys, but not the same values in memory. */
+/** A value is encoded with its own type: int4 and int8 have the same keys, but different representations in memory. */
 function typedAs(column: KeyColumn, comparison: Comparison | undefined): KeyColumn {
   const written = comparison?.values[0]?.dataType;
   const type = comparison?.operator === "any" ? written?.element : written;
   return type === undefined ? column : { ...column, type };
 }
 
-/** About what a key takes in memory while it is sorted. */
+/** The approximate memory of a key during sorting. */
 const KEY_BYTES = 300;
 
-/** In the order of the index, each once. Many keys are made over several turns (R3 of `run/runtime.ts`). */
+/** Encodes, sorts and deduplicates keys. Yields to the event loop if there are many (R3 of `run/runtime.ts`). */
 function sortedKeys<T>(
   items: readonly T[],
   keyFor: (item: T) => Uint8Array,
@@ -302,21 +305,24 @@ function sortedKeys<T>(
 const withoutRepeats = (ordered: readonly Uint8Array[]): readonly Uint8Array[] =>
   ordered.filter((key, i) => i === 0 || compareBytes(ordered[i - 1] as Uint8Array, key) !== 0);
 
-/** All entries of an index. Its prefix alone is the key that protects the table's shape (`catalog/`), and no entry. */
+/**
+ * The range of all entries of an index. The bare prefix is not an entry, but the key that guards the table's schema
+ * (`catalog/`).
+ */
 export function entriesOf(prefix: Uint8Array): KeyRange {
   return { from: successor(prefix), to: prefixRange(prefix).to };
 }
 
 /**
- * The keys that begin with these values, of which `last` is the last column. The key of the bytea `61` is `61 00`, and that of `61 00` is `61 00 ff 00`:
- * no next column begins with ff, so the range ends there.
+ * The range of keys with this prefix, whose last column is `last`. The key of the bytea `61` is `61 00`, and that of
+ * `61 00` is `61 00 ff 00`. No following column begins with ff, so the range ends there.
  */
 function keysWith(prefix: Uint8Array, last: KeyColumn | undefined): KeyRange {
   if (last?.type.representation !== "bytes") return prefixRange(prefix);
   return { from: prefix, to: concatBytes([prefix, Uint8Array.of(0xff)]) };
 }
 
-/** The ranges of keys that a span stands for, in their order. */
+/** The key ranges of a span, in key order. */
 export function rangesOf(
   index: StoredIndex,
   { equal, lower, upper }: Span,

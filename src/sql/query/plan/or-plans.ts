@@ -1,5 +1,5 @@
 /**
- * Conditions with OR that no single range of an index covers.
+ * Plans OR predicates that no single index range covers.
  *
  *     id = $1 OR email = $2           the rows with that id, then those with that email and not that id
  *     $1 IS NULL OR owner = $1        one of two plans, chosen when $1 is known
@@ -14,11 +14,11 @@ import { isKeyColumn } from "./estimate.ts";
 import { type Planned, type Planning, type Wish, withColumns } from "./planning.ts";
 import { planScan, type Scan, sortingCost } from "./scan-plans.ts";
 
-/** Each alternative checks that none before it holds, so the work grows with the square of this. */
+/** Each branch checks that no earlier branch holds, so the work is quadratic in this number. */
 const ALTERNATIVES_MAX = 16;
-/** Each condition that may be absent doubles the number of plans. */
+/** Each optional predicate doubles the number of plans. */
 const OPTIONAL_MAX = 4;
-/** Conditions that are tried as alternatives. */
+/** The maximum number of OR predicates for which a union of branches is tried. */
 const TRIED_MAX = 2;
 /** No alternatives are tried below this cost. */
 const CHEAP_COST = 0.5;
@@ -39,7 +39,7 @@ export function planFilteredScan(
   let best = planScan(planner, node, conditions, wish);
   const ors = conditions.filter(isPlainOr);
   if (ors.length === 0 || best.operator.keyed !== undefined || !mayPlanAgain(steps)) return best;
-  // all plans give the same columns
+  // all plans return the same columns
   const parts: Wish = { ...wish, needed: withColumns(wish.needed, conditions), grouping: undefined };
   const own = new Set(node.columns.map(({ id }) => id));
   const isFixed = (e: Expression): boolean => ![...variablesIn(e)].some((id) => own.has(id));
@@ -67,16 +67,16 @@ export function planFilteredScan(
   return best;
 }
 
-/** With the sort that somebody else has to do then. */
+/** The cost, including the sort that the parent would have to add. */
 const costOf = ({ operator: { shown }, isOrdered }: Planned, { order }: Wish): number =>
   shown.cost + (order === undefined || isOrdered ? 0 : sortingCost(shown.rows));
 
 const anyOf = (or: Or, args: readonly Expression[]): Expression | undefined =>
   args.length < 2 ? args[0] : { ...or, args };
 
-/** Its rows and its cost are those with the condition: queries mostly have it, or a LIMIT. */
+/** Uses the row and cost estimates of the plan with the predicate: most queries have that predicate, or a LIMIT. */
 function planEither(planner: Planning, test: Expression, [a, b]: readonly [Planned, Planned], wish: Wish): Planned {
-  // the order may name sub-queries and columns that only a select list above computes
+  // the order may reference subqueries and columns that only a projection above computes
   const has = new Set(a.operator.variables.map(({ id }) => id));
   const isHere = (e: Expression): boolean => !mayWait(e) && [...variablesIn(e)].every((id) => has.has(id));
   const maySort = (wish.order ?? []).every(({ expression }) => isHere(expression));
@@ -92,7 +92,7 @@ function planEither(planner: Planning, test: Expression, [a, b]: readonly [Plann
   return { operator: either(compute, inputs, shown), isOrdered };
 }
 
-/** undefined: it would cost more than `costMax`. */
+/** Returns undefined if the plan would cost more than `costMax`. */
 function planAlternatives(
   planner: Planning,
   node: Scan,

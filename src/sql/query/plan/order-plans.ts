@@ -1,6 +1,6 @@
 /**
- * ORDER BY and LIMIT. A page of a large table should cost what its rows cost: so as little as possible is read, sorted and computed for rows that the
- * LIMIT leaves out.
+ * Plans ORDER BY and LIMIT. The cost of a page of a large table should depend only on the rows in the page, so as
+ * little as possible is read, sorted and computed for rows that LIMIT discards.
  */
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -34,7 +34,7 @@ export function planSort(planner: Planning, node: Node<"sort">, wish: Wish): Pla
   if (late !== undefined) return planner.plan(late, wish);
   const keys = node.keys.filter(({ expression }) => expression.type !== "constant");
   const isOrdered = isOrderOf(keys, wish.order, keyOf);
-  // A caller that sorts by other keys may want any of the rows. So may one with more keys, which `isOrderOf` refuses too.
+  // A parent that sorts by other keys may need any row. So may one with more keys, which `isOrderOf` also rejects.
   const taken = isOrdered || wish.order === undefined ? { limit: wish.limit, first: wish.first } : {};
   const own: Wish = { needed: withColumns(wish.needed, expressionsOf(keys)), frame: wish.frame, order: keys, ...taken };
   const steps = stepsSpent();
@@ -45,8 +45,8 @@ export function planSort(planner: Planning, node: Node<"sort">, wish: Wish): Pla
 }
 
 /**
- * `ORDER BY created_at, id LIMIT 20` with an index of `created_at` alone: the first 20 entries, and those with the same value as the last, are all that
- * has to be sorted. undefined: no index helps.
+ * Plans `ORDER BY created_at, id LIMIT 20` with an index on `created_at` alone: only the first 20 entries and the ties
+ * of the last are sorted. Returns undefined if no index helps.
  */
 function planFirstRows(
   planner: Planning,
@@ -65,8 +65,8 @@ function planFirstRows(
 }
 
 /**
- * The input of `GROUP BY u.id ORDER BY u.id LIMIT 20`: if it can come in that order, the rows with the first 20 values are enough. undefined: it cannot,
- * or the query is of another kind.
+ * Plans the input of `GROUP BY u.id ORDER BY u.id LIMIT 20`: if it can be read in that order, the rows with the first
+ * 20 values suffice. Returns undefined if it cannot, or for other kinds of query.
  */
 export function planFirstGroups(planner: Planning, node: Node<"aggregate">, wish: Wish): Operator | undefined {
   const { limit: count, order: [wished] = [], needed, frame, first } = wish;
@@ -81,7 +81,7 @@ export function planFirstGroups(planner: Planning, node: Node<"aggregate">, wish
   return isOrdered ? cut(planner, operator, order, { count, counts: "groups" }, wish) : undefined;
 }
 
-/** Tables and joins of them. Nothing in it asks for the first groups again. */
+/** Whether the node is only tables and joins, so that planning it cannot reach `planFirstGroups` again. */
 const isFlat = (node: QueryNode): boolean =>
   node.type === "join" ? isFlat(node.left) : node.type === "filter" ? isFlat(node.input) : node.type === "scan";
 
@@ -110,7 +110,7 @@ function isIndexed(planner: Planning, key: SortKey | undefined, input: QueryNode
   return column !== undefined && isKeyColumn(column, planner);
 }
 
-/** The variable below the select list that an expression over it stands for. undefined: it is computed. */
+/** Traces an expression through projections to its source variable. Returns undefined if it is computed. */
 export function columnOf(e: Expression, node: QueryNode): Variable | undefined {
   if (e.type !== "variable") return undefined;
   if (node.type === "distinct") return columnOf(e, node.input);
@@ -120,8 +120,9 @@ export function columnOf(e: Expression, node: QueryNode): Variable | undefined {
 }
 
 /**
- * Sub-queries and volatile calls of a select list are computed after the sort and the limit, unless those need them. That saves work, and users of
- * PostgreSQL rely on it: `SELECT pg_try_advisory_lock(id) FROM jobs ORDER BY run_at LIMIT 1` takes one lock. undefined: there is nothing to move.
+ * Postpones the subqueries and volatile calls of a select list until after the sort and the limit, unless those need
+ * them. That saves work, and PostgreSQL users rely on it: `SELECT pg_try_advisory_lock(id) FROM jobs ORDER BY run_at
+ * LIMIT 1` takes one lock. Returns undefined if there is nothing to postpone.
  */
 function withLateColumns(
   node: Node<"sort" | "limit">,
@@ -153,7 +154,7 @@ export function planLimit(planner: Planning, written: Node<"limit">, wish: Wish)
   const sorted = below.type === "sort" ? withLateColumns(below, below.keys, () => true) : undefined;
   const node = { ...written, input: sorted ?? below };
   const keys = node.ties ?? [];
-  // PostgreSQL computes the rows that OFFSET skips, and `nextval` shows that.
+  // PostgreSQL evaluates the rows that OFFSET skips, which is observable with `nextval`.
   const late = withLateColumns(node, keys, (e) => node.offset === undefined || !isVolatile(e));
   if (late !== undefined) return planner.plan(late, wish);
 

@@ -1,4 +1,7 @@
-/** Comparisons of two types, such as `int = bigint` or `created_at > current_date`. Hash tables and indexes have keys of one type. */
+/**
+ * Cross-type comparisons, such as `int = bigint` or `created_at > current_date`. Hash tables and indexes need keys of
+ * one type.
+ */
 import { findCast } from "../../functions/casts.ts";
 import type { ResolvedCast } from "../../functions/resolved-call.ts";
 import {
@@ -20,13 +23,13 @@ const castOf = (argument: Expression, cast: ResolvedCast): Expression => ({
   typmod: -1,
 });
 
-/** Each type has all values of those before it, and they are equal in one as in the other. */
+/** Each type can represent all values of the earlier ones, and widening preserves equality. */
 const widerTypes = [
   ["int2", "int4", "int8"],
   ["float4", "float8"],
 ];
 
-/** The same value in a wider type. Unchanged if `to` is none. */
+/** Casts the expression to `to` if that is a wider type. Otherwise returns it unchanged. */
 export function widened(e: Expression, to: SqlType): Expression {
   const { name } = e.dataType;
   const isWider = widerTypes.some((names) => names.includes(name) && names.indexOf(name) < names.indexOf(to.name));
@@ -38,11 +41,12 @@ const times = new Set(["date", "timestamp", "timestamptz"]);
 const DAY = BigInt(MICROS_PER_DAY);
 
 /**
- * Values of the type `to` around a date or time of another type: none below `earliest` is at or after it, and none above `latest` is at or before it.
- * undefined: these are other types.
+ * Bounds of type `to` for a date or timestamp of another type: no value below `earliest` is at or after it, and none
+ * above `latest` is at or before it. Returns undefined for other types.
  *
- * Clocks go back from 03:00 to 02:00, and the value is the first 02:40. The timestamp 02:30 means the second 02:30, so it is after the value. That is why
- * `earliest` is 01:40, the value's local time with the offset of the next day.
+ * Example: clocks go back from 03:00 to 02:00, and the value is the first 02:40. The timestamp 02:30 means the second
+ * 02:30, so it is after the value. `earliest` is therefore 01:40, the value's local time with the offset of the next
+ * day.
  */
 export function timeBounds(
   value: Expression,
@@ -63,7 +67,7 @@ function localBound({ convert, to }: ResolvedCast, sign: 1 | -1): ResolvedCast["
       const date = convert(environment, at, -1, false) as number;
       return isFiniteDate(date) ? date + sign : date;
     }
-    // infinite, or so near to an end that its local time may not exist
+    // infinite, or so close to the end of the range that its local time may not exist
     if (!isTimestampInRange(at - 9n * DAY) || !isTimestampInRange(at + 9n * DAY))
       return sign < 0 ? TIMESTAMP_NEGATIVE_INFINITY : TIMESTAMP_INFINITY;
     const locals = [-DAY, 0n, DAY].map((shift) => (convert(environment, at + shift, -1, false) as bigint) - shift);

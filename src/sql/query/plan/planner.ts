@@ -140,7 +140,7 @@ export class Planner implements Planning {
     }
   }
 
-  /** Rows with exactly these variables, in this order: for readers that know nothing else of the operator. */
+  /** Projects exactly these variables, in this order, for consumers that read columns by position. */
   ordered(operator: Operator, variables: readonly Variable[]): Operator {
     const isSame =
       operator.variables.length === variables.length &&
@@ -324,7 +324,7 @@ export class Planner implements Planning {
       limit: undefined,
     });
     const shown = this.shown("LockRows", [input.operator], input.operator.shown.rows, input.operator.shown.rows * 0.1);
-    // a caller that sorts the rows may want any of them
+    // a parent that sorts the rows may need any of them
     const isStreamed = order === undefined || input.isOrdered;
     const limit = isStreamed ? wish.limit : undefined;
     const mayStop = isStreamed && limit === undefined && first !== undefined;
@@ -337,7 +337,7 @@ export class Planner implements Planning {
       ({ variable, expression }) => wish.needed.has(variable.id) || isVolatile(expression),
     );
     const computed = new Map(outputs.map(({ variable, expression }) => [variable.id, expression]));
-    // an order by columns of the select list is one by what they are computed from
+    // translates an order on output columns into an order on their source expressions
     const order = wish.order?.map((key) => ({
       ...key,
       expression:
@@ -349,16 +349,16 @@ export class Planner implements Planning {
       new Set(),
       outputs.map(({ expression }) => expression),
     );
-    // `ORDER BY random()` has its values only here: nothing below can know the order, or which rows come first
+    // `ORDER BY random()` is only evaluated here, so the input cannot know the order or which rows come first
     const isKnown = order?.some(({ expression }) => isVolatile(expression)) !== true;
     const taken = isKnown ? { order, limit: wish.limit, first: wish.first } : {};
     const input = this.plan(node.input, { needed, frame: wish.frame, ...taken });
     const isOrdered = isKnown && input.isOrdered;
     const variables = outputs.map(({ variable }) => variable);
     const place = this.placeOver(input.operator, wish.frame);
-    const { shown } = input.operator; // as in PostgreSQL's plans, a select list is no operator of its own
+    const { shown } = input.operator; // as in PostgreSQL's plans, a projection has no line of its own
     const expressions = outputs.map(({ expression }) => expression);
-    // other names for the same columns
+    // the projection only renames columns
     const isSame =
       expressions.length === input.operator.variables.length &&
       expressions.every((e, i) => e.type === "variable" && e.variable.id === input.operator.variables[i]?.id);

@@ -1,4 +1,4 @@
-/** What the parts of the planner give each other. */
+/** Types and helpers that the parts of the planner share. */
 import type { StoredExpression, Table } from "../../catalog/relation.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
@@ -13,11 +13,11 @@ export interface Wish {
   /** Variables that the caller reads. */
   readonly needed: ReadonlySet<number>;
   readonly frame: Frame | undefined;
-  /** The caller would sort by these. */
+  /** The order that the caller would sort by. */
   readonly order?: readonly SortKey[] | undefined;
   /** The caller takes no more rows than this; with an `order`, the first ones in it. */
   readonly limit?: ((runtime: Runtime) => number) | undefined;
-  /** The caller probably stops after so many rows, if they come in its order. For costs only: it may take more. */
+  /** The expected number of rows that the caller takes if they are in its order. Only for costing: it may take more. */
   readonly first?: number | undefined;
   /** Only for a scan, with or without a filter. */
   readonly grouping?: WishedGrouping | undefined;
@@ -25,19 +25,19 @@ export interface Wish {
 
 export interface Planned {
   readonly operator: Operator;
-  /** The rows come in the order of the wish. */
+  /** The rows are in the required order. */
   readonly isOrdered: boolean;
 }
 
 export interface Planning {
   readonly types: SqlTypes;
   readonly slots: Slots;
-  /** For constants only: operators take that of their run. */
+  /** Only for constants. Operators use the environment of their execution. */
   readonly environment: SqlEnvironment;
   plan(node: QueryNode, wish: Wish): Planned;
   placeOver(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): Place;
   filtered(input: Operator, condition: Expression, frame: Frame | undefined): Operator;
-  /** Rows with exactly these variables, in this order. */
+  /** Projects exactly these variables, in this order. */
   ordered(operator: Operator, variables: readonly Variable[]): Operator;
   /** The first row for each value of `on`. */
   unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator;
@@ -52,11 +52,11 @@ export interface Planning {
   ): ShownOperator;
   shareOf(condition: Expression): number;
   tableOf(oid: number): Table | undefined;
-  /** An expression of an index, over the columns of one scan. */
+  /** Binds an index expression over the columns of one scan. */
   bindStored(stored: StoredExpression, columns: readonly Variable[], tableName: string): Expression;
 }
 
-/** What the caller needs, and what these expressions read. */
+/** The union of `needed` and the variables that these expressions read. */
 export function withColumns(
   needed: ReadonlySet<number>,
   expressions: readonly (Expression | undefined)[],
@@ -66,10 +66,10 @@ export function withColumns(
   return all;
 }
 
-/** Rows that a LIMIT without a constant is expected to take: a page of an application. */
+/** The assumed row count of a non-constant LIMIT: one page of an application. */
 const FIRST_ROWS_UNKNOWN = 100;
 
-/** How many rows a LIMIT probably takes from its input. undefined: all. */
+/** The expected number of input rows that a LIMIT consumes. Undefined: all. */
 export function firstRowsOf({ count, offset }: QueryNode & { readonly type: "limit" }): number | undefined {
   const guess = (e: Expression): number =>
     e.type === "constant" ? Math.max(0, Number(e.value ?? Number.POSITIVE_INFINITY)) : FIRST_ROWS_UNKNOWN;
@@ -78,7 +78,7 @@ export function firstRowsOf({ count, offset }: QueryNode & { readonly type: "lim
   return Number.isFinite(rows) ? Math.max(1, rows) : undefined;
 }
 
-/** Whether rows in the order of `keys` are in the order that somebody wishes for. */
+/** Whether the order `keys` satisfies the required order `wished`. */
 export function isOrderOf(
   keys: readonly SortKey[],
   wished: readonly SortKey[] | undefined,

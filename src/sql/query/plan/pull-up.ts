@@ -17,7 +17,7 @@ const MOVED_NODES_MAX = 50;
 
 type Moved = Map<number, Expression>;
 
-/** A select list or an aggregation, with the columns that it takes from the queries directly below it. */
+/** Pulls computed columns up into a projection or an aggregation from the subqueries directly below it. */
 export function pullUp(node: QueryNode): QueryNode {
   if (node.type !== "project" && node.type !== "aggregate") return node;
   const moved: Moved = new Map();
@@ -40,7 +40,7 @@ function withoutMoved(node: QueryNode, moved: Moved, isNullable: boolean): Query
     return left === node.left && right === node.right ? node : reading({ ...node, left, right }, moved);
   }
   if (node.type !== "project") return node;
-  const list = pullUp(node) as typeof node; // a select list stays one
+  const list = pullUp(node) as typeof node; // a projection stays a projection
   const candidates = list.outputs.filter(({ expression }) => isMovable(expression));
   if (candidates.length === 0) return list;
   const inputs = variablesOf(list.input);

@@ -1,10 +1,10 @@
 /**
- * Moves conditions down to where their rows come from, so that fewer rows are joined, grouped and sorted, and tables can use an index.
- * On the way outer joins become inner ones where a condition above refuses the rows that they would fill with nulls.
+ * Predicate pushdown: moves predicates toward the scans, so that fewer rows are joined, grouped and sorted, and indexes
+ * can be used. An outer join becomes an inner join if a predicate above it rejects its null-extended rows.
  *
- * Conditions that meet keep an order in which each can guard the next: those that cannot fail come first, then those
- * of the inner query, then those of the outer one. With the view `SELECT val::int AS n FROM raw WHERE kind = 'num'`,
- * `WHERE n > 1` casts only the values of that kind.
+ * Merged predicates are ordered so that each can guard the next: first those that cannot fail, then those of the inner
+ * query, then those of the outer one. With the view `SELECT val::int AS n FROM raw WHERE kind = 'num'`, `WHERE n > 1`
+ * casts only the values of that kind.
  */
 import type { Expression, JoinKind, QueryNode, Variable } from "../bound/bound-tree.ts";
 import {
@@ -25,7 +25,7 @@ import { asSemiJoin } from "./semi-joins.ts";
 
 type Conditions = readonly Expression[];
 
-/** The query with its conditions, and those of the caller, as low as possible. */
+/** Pushes the query's own predicates and `conditions` down as far as possible. */
 export function pushDown(written: QueryNode, conditions: Conditions = []): QueryNode {
   const node = pullUp(written);
   switch (node.type) {
@@ -123,7 +123,7 @@ export function pushDown(written: QueryNode, conditions: Conditions = []): Query
   }
 }
 
-/** The same for queries inside of an expression. */
+/** Applies `pushDown` to the subqueries of an expression. */
 export function pushInside(e: Expression): Expression {
   const mapped = mapChildren(e, pushInside);
   return mapped.type === "subquery" ? { ...mapped, query: pushDown(mapped.query) } : mapped;
@@ -149,7 +149,7 @@ function guardsFirst(conditions: Conditions): Conditions {
   return conditions.length < 2 ? conditions : split(conditions, (condition) => !mayFail(condition)).flat();
 }
 
-/** Conditions that no rule moves further. EXISTS and IN become joins here. */
+/** Applies predicates that cannot be pushed further. EXISTS and IN become joins here. */
 function filtered(node: QueryNode, conditions: Conditions): QueryNode {
   let input = node;
   const left: Expression[] = [];
@@ -165,7 +165,7 @@ function filtered(node: QueryNode, conditions: Conditions): QueryNode {
   return under(input, node, { type: "filter", input: node, condition });
 }
 
-/** Puts a node in the place of another one at the left end of joins. */
+/** Replaces the leftmost input `old` of a chain of joins with `next`. */
 function under(at: QueryNode, old: QueryNode, next: QueryNode): QueryNode {
   if (at === old) return next;
   return at.type === "join" ? { ...at, left: under(at.left, old, next) } : at;
@@ -197,7 +197,7 @@ function pushIntoJoin(node: QueryNode & { readonly type: "join" }, conditions: C
       right: pushDown(node.right, onlyRight),
       condition: undefined,
     };
-    // what contains a query is no condition of a join, but perhaps a join itself
+    // a predicate with a subquery is not a join condition, but may become a join itself
     const [plain, queries] = split(both, (condition) => !hasQuery(condition));
     return filtered({ ...inner, condition: conjunction(guardsFirst(plain)) }, queries);
   }
@@ -228,7 +228,7 @@ function mapFind(e: Expression): boolean {
   return found;
 }
 
-/** A LEFT JOIN whose null rows a condition refuses is an inner one. */
+/** A LEFT JOIN becomes an inner join if a predicate rejects its null-extended rows. */
 function simplerKind(
   kind: JoinKind,
   conditions: Conditions,

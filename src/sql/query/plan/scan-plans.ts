@@ -1,6 +1,6 @@
 /**
- * How a table is read: as a whole, by ranges of its primary key or of an index, or row by row.
- * The cheapest way wins; one that delivers the wished order saves the sort, and with LIMIT most of the rows.
+ * Chooses the access path of a table: a full scan, ranges of the primary key or of an index, or point lookups. The
+ * cheapest path wins. One that provides the required order avoids the sort and, with LIMIT, most of the reads.
  */
 import type { Index, StoredIndex, Table } from "../../catalog/relation.ts";
 import type { Soon } from "../../soon.ts";
@@ -35,7 +35,7 @@ export type Scan = QueryNode & { readonly type: "scan" };
 
 /** Costs are milliseconds, roughly. */
 const rowCost = 0.002;
-/** A row that an index names is read by its key. */
+/** The cost of fetching a row by the key in an index entry. */
 const namedRowCost = 0.01;
 const startCost = 0.05;
 
@@ -43,22 +43,22 @@ export const sortingCost = (rows: number): number => rows * Math.log2(rows + 1) 
 
 interface Path {
   readonly index: StoredIndex;
-  /** Undefined: the rows themselves. */
+  /** Undefined for the primary index. */
   readonly secondary: Index | undefined;
   readonly span: Span;
   readonly direction: "forward" | "reversed" | undefined;
   readonly rows: number;
   readonly cost: number;
-  /** Entries that it probably reads. */
+  /** The expected number of entries read. */
   readonly taken: number;
-  /** With the sort that somebody else has to do then. */
+  /** The cost, including the sort that the parent would have to add. */
   readonly total: number;
 }
 
 export function planScan(planner: Planning, node: Scan, conditions: readonly Expression[], wish: Wish): Planned {
   const { table, columns, identity, alias } = node;
   const own = new Set(columns.map(({ id }) => id));
-  // a condition that waits for a sub-query may still give a span its values
+  // a predicate with a subquery can still provide the values of a span
   const paths = [
     pathOf(planner, node, table.rows, undefined, conditions, own, wish),
     ...table.indexes
@@ -73,7 +73,8 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
   ];
   const best = paths.reduce((a, b) => (b.total < a.total ? b : a));
   const checked = conditions.filter((condition) => !best.span.covered.has(condition));
-  // The scan checks those that never wait, unless one needs an earlier guard such as `kind = current_setting(…)`.
+  // The scan evaluates the synchronous predicates, unless one needs an earlier guard such as `kind =
+  // current_setting(…)`.
   const guardAt = checked.findIndex(
     (e) => mayWait(e) && !hasSideEffects(e) && !some(e, ({ type }) => type === "subquery"),
   );
@@ -161,7 +162,10 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
   return { operator, isOrdered: best.direction !== undefined };
 }
 
-/** Conditions that name no column of the table come first: with `$1 <> 0 AND id = 10 / $1` and a zero, no key is computed and nothing is read. */
+/**
+ * Evaluates predicates that reference no column of the table first: with `$1 <> 0 AND id = 10 / $1` and a zero, no key
+ * is computed and nothing is read.
+ */
 function guarded<T>(
   keys: (runtime: Runtime) => Soon<readonly T[]>,
   guards: readonly Expression[],
@@ -188,7 +192,7 @@ function storedColumn({ types }: Planning, table: Table, variable: Variable): St
   return { id: variable.columnNumber, type: variable.type, missing };
 }
 
-/** Whether the index has all rows that the conditions allow: a partial one needs its own condition among them. */
+/** Whether the index contains all matching rows. For a partial index, the predicates must imply its predicate. */
 function isComplete(
   planner: Planning,
   { columns, table }: Scan,
@@ -207,7 +211,7 @@ function columnsOf(planner: Planning, { columns, table }: Scan, index: StoredInd
         ? variableOf(variable)
         : part.expression && planner.bindStored(part.expression, columns, table.name);
     if (expression === undefined) break;
-    // Inverted, the key of `61` is the beginning of that of `61 00`, and may stand before it.
+    // When inverted, the key of `61` is a prefix of the key of `61 00`, and may sort before it.
     if (part.isDescending && expression.dataType.representation === "bytes") break;
     found.push({ expression, key: keyOf(expression) });
   }
@@ -248,14 +252,16 @@ function pathOf(
   return { index, secondary, span, direction, rows, taken, cost, total: cost + sorting };
 }
 
-/** Null equals nothing, so even a unique index may have many entries with it. */
+/** Null equals nothing, so even a unique index may have many entries with nulls. */
 function mayRepeatNulls({ columns }: Table, { key, nullsAreEqual }: Index, { equal }: Span): boolean {
   const isNotNull = (column: number | undefined): boolean =>
     columns.some((one) => one.number === column && one.isNotNull);
   return !nullsAreEqual && key.some(({ column }, i) => equal[i]?.operator !== "=" && !isNotNull(column));
 }
 
-/** Whether the index has the wished order, from its beginning or from its end. Columns with one value do not count. */
+/**
+ * The scan direction in which the index provides the required order, if any. Columns fixed to one value are ignored.
+ */
 function directionOf(
   index: StoredIndex,
   span: Span,
@@ -276,7 +282,7 @@ function directionOf(
     const key = keyOf(expression);
     if (fixed.has(key)) continue;
     const part = index.key[at];
-    // all columns of a unique index: no two rows are left to sort
+    // all columns of a unique index are used, so no ties remain
     if (part === undefined) return hasNoTies && index.key.length > 0 ? (direction ?? "forward") : undefined;
     if (columns[at]?.key !== key) return undefined;
     const isSame = part.isDescending === isDescending && part.nullsFirst === nullsFirst;

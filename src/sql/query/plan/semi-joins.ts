@@ -1,11 +1,12 @@
 /**
- * EXISTS and IN in a condition as joins.
+ * Decorrelates EXISTS and IN predicates into semi and anti joins.
  *
  *     WHERE EXISTS (SELECT 1 FROM b WHERE b.x = a.x AND b.y > 3)
  *     a SEMI JOIN (b WHERE b.y > 3) ON b.x = a.x
  *
- * The conditions that read outer columns are taken out of the query. If it still reads some afterwards, nothing is changed, and the query runs for each
- * outer row. NOT IN stays too: a null in its list makes it null, which no join does.
+ * Predicates that reference outer columns are pulled out of the subquery. If it is still correlated afterwards, it
+ * stays unchanged and runs for each outer row. NOT IN is not rewritten either: a null in its list makes it null, which
+ * no join does.
  */
 import type { Expression, QueryNode } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, isVolatile, variablesIn } from "../bound/expression.ts";
@@ -22,7 +23,7 @@ export function asSemiJoin(left: QueryNode, condition: Expression): Join | undef
   const taken: Expression[] = e.test === undefined ? [] : [...conjunctsOf(e.test)];
   const right = withoutOuter(e.query, outer, taken, e.kind === "exists");
   if (right === undefined || readsOuter(right, outer)) return undefined;
-  // without an equality the join compares all pairs, while the sub-query may stop early
+  // without an equality the join compares all pairs, whereas the subquery may stop early
   if (!taken.some((part) => part.type === "call" && part.call.name === "=")) return undefined;
   const ids = new Set([...variablesOf(right).map(({ id }) => id), ...outer]);
   if (taken.some((part) => hasQuery(part) || [...variablesIn(part)].every((id) => !ids.has(id)))) return undefined;
@@ -47,8 +48,8 @@ function readsOuter(node: QueryNode, outer: ReadonlySet<number>): boolean {
 const hasQuery = (e: Expression): boolean => e.type === "subquery";
 
 /**
- * The query without its outermost conditions that read outer columns; those go to `taken`. `isUnread`: nothing reads its columns. undefined: it does not
- * work for this query.
+ * Moves the query's outermost correlated predicates to `taken`, and returns the rest. `isUnread`: its columns are not
+ * used. Returns undefined if that is not possible.
  */
 function withoutOuter(
   node: QueryNode,
@@ -69,7 +70,7 @@ function withoutOuter(
     case "project": {
       const input = withoutOuter(node.input, outer, taken, isUnread);
       if (input === undefined) return undefined;
-      // EXISTS does not look at the columns, and the conditions need those below
+      // EXISTS ignores the output columns, and the predicates need the input columns
       if (isUnread) return input;
       const has = new Set(node.outputs.map(({ variable }) => variable.id));
       const beside = variablesOf(input).filter(({ id }) => !has.has(id));

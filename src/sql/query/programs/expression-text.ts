@@ -1,8 +1,11 @@
 /**
- * Expressions as text, for another node. A call travels as its name and the types of its arguments, and is looked up again there.
+ * Serializes expressions for another node. A call is sent as its name and argument types, and the receiver resolves it
+ * again.
  *
- * X1. Only what means the same on every node travels: built-in types, and functions that depend on nothing but their arguments.
- * X2. What is the same for all rows is computed before, and travels as a constant. So `made > now() - $1` can travel.
+ * X1. Only expressions with the same meaning on every node are sent: built-in types, and functions that depend only on
+ *     their arguments.
+ * X2. Subexpressions that are equal for all rows are evaluated first and sent as constants. So `made > now() - $1` can
+ *     be sent.
  */
 import { assert } from "../../../base/assert.ts";
 import { findCast } from "../../functions/casts.ts";
@@ -15,7 +18,7 @@ import { builtinTypes } from "../../values/type-registry.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { childrenOf, constantOf, isVolatile, mapChildren, some } from "../bound/expression.ts";
 
-/** X1. Records may contain the types of a catalog. */
+/** X1. Records may contain user-defined types. */
 export function isBuiltIn(type: SqlType): boolean {
   const { kind, representation, oid } = type.element ?? type;
   return kind !== "pseudo" && representation !== "record" && builtinTypes.byOid(oid) !== undefined;
@@ -41,7 +44,7 @@ export function canTravel(e: Expression, own: ReadonlySet<number>): boolean {
   return isFixed(e, own) || (isPlain(e) && childrenOf(e).every((child) => canTravel(child, withLet(e, own))));
 }
 
-/** The node itself, without those below it. */
+/** Checks the node itself, not its children. */
 function isPlain(e: Expression): boolean {
   if (e.type === "cast") return e.cast.volatility === "immutable";
   const call = e.type === "call" || e.type === "quantified" ? e.call : e.type === "distinct" ? e.equal : undefined;
@@ -49,7 +52,7 @@ function isPlain(e: Expression): boolean {
   return e.type !== "subquery" && e.type !== "session-call" && e.type !== "set-call";
 }
 
-/** X2, for an expression that can travel. */
+/** X2, for an expression that satisfies `canTravel`. */
 export function withConstants(
   e: Expression,
   own: ReadonlySet<number>,
@@ -67,7 +70,9 @@ interface StoredConstant {
 
 type StoredOrigin = Omit<CallOrigin, "types"> & { readonly types: readonly number[] };
 
-/** `data` has expressions after `withConstants`, and plain data around them. The casts hold by the names of the fields in `bound-tree.ts`. */
+/**
+ * `data` is plain data that contains results of `withConstants`. The casts rely on the field names in `bound-tree.ts`.
+ */
 export function toText(data: object): string {
   return JSON.stringify(data, (field, value: unknown) => {
     if (value === undefined || field === "location") return undefined;
@@ -85,7 +90,7 @@ export function toText(data: object): string {
   });
 }
 
-/** What `toText` has got. Throws if this node lacks a type or a function. */
+/** The inverse of `toText`. Throws if this node lacks a type or a function. */
 export function fromText(text: string): unknown {
   return JSON.parse(text, (field, value: unknown) => {
     if (field === "dataType") return typeOf(value as number);

@@ -1,4 +1,7 @@
-/** The states of a group's aggregates as bytes: a tablet has added some rows, and the gateway merges them into its own. */
+/**
+ * Encodes the partial aggregate states of a group. A tablet aggregates some rows, and the gateway merges the states
+ * into its own.
+ */
 import { assert } from "../../../base/assert.ts";
 import { ByteReader, ByteWriter } from "../../../base/bytes.ts";
 import { Average } from "../../functions/aggregates.ts";
@@ -8,12 +11,12 @@ import type { SqlValue } from "../../values/sql-value.ts";
 import { storedReader, writeStored } from "../../values/stored-value.ts";
 import { builtinTypes } from "../../values/type-registry.ts";
 
-/** Their states are those of `functions/aggregates.ts`. */
+/** Aggregates whose states are defined in `functions/aggregates.ts`. */
 const names = new Set("count sum avg min max bool_and bool_or every bit_and bit_or bit_xor".split(" "));
 
 const Tag = { none: 0, number: 1, bigint: 2, average: 3, value: 4 } as const;
 
-/** Sums of floating-point numbers are left out: their last digits would depend on where the pages end. */
+/** Floating-point sums are excluded, because their last digits would depend on page boundaries. */
 export function hasPartialStates({ name, argumentTypes: [type] }: ResolvedAggregate): boolean {
   const isFloat = type?.representation === "float4" || type?.representation === "float8";
   return names.has(name) && !(isFloat && (name === "sum" || name === "avg"));
@@ -25,7 +28,7 @@ export function encodeStates(aggregates: readonly ResolvedAggregate[], states: r
   return out.finish();
 }
 
-/** Changes `states`. The encoded ones are of later rows. */
+/** Merges into `states` in place. The encoded states cover later rows. */
 export function mergeStates(aggregates: readonly ResolvedAggregate[], states: unknown[], encoded: Uint8Array): void {
   const input = new ByteReader(encoded);
   for (const [i, { merge, argumentTypes }] of aggregates.entries()) {

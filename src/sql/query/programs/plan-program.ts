@@ -1,4 +1,6 @@
-/** Which part of a scan, and of the aggregation above it, tablets can do themselves (`row-program.ts`). */
+/**
+ * Decides which parts of a scan, and of the aggregation above it, are pushed down to the tablets (`row-program.ts`).
+ */
 import { utf8 } from "../../../base/bytes.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { StoredColumn } from "../../values/row-codec.ts";
@@ -11,7 +13,7 @@ import { canTravel, isBuiltIn, isKnownEverywhere, toText, withConstants } from "
 import { hasPartialStates } from "./partial-states.ts";
 import { PROGRAM_VERSION, type RowProgram } from "./row-program.ts";
 
-/** The aggregation that gets the rows of a scan, and nobody else. */
+/** An aggregation that is the only consumer of a scan. */
 export interface WishedGrouping {
   readonly keys: readonly Expression[];
   readonly aggregates: readonly AggregateCall[];
@@ -20,13 +22,13 @@ export interface WishedGrouping {
 }
 
 export interface ScanWork {
-  /** What the scan decodes. */
+  /** The columns that the scan decodes. */
   readonly columns: readonly { readonly variable: Variable; readonly stored: StoredColumn }[];
-  /** The scan needs no other columns, and the table has some. */
+  /** The table has further columns, which the scan does not need. */
   readonly hasUnusedColumns: boolean;
   readonly conditions: readonly Expression[];
   readonly grouping: WishedGrouping | undefined;
-  /** Where the variables of outer queries are. */
+  /** Locates the variables of outer queries. */
   readonly outside: Place;
 }
 
@@ -34,11 +36,11 @@ export interface PlannedProgram {
   readonly isGrouping: boolean;
   /** For EXPLAIN. */
   readonly steps: readonly string[];
-  /** undefined: in this run the gateway does everything. */
+  /** Returns undefined if nothing is pushed down in this execution. */
   readonly encode: (runtime: Runtime) => Uint8Array | undefined;
 }
 
-/** It travels with each request. */
+/** The program is sent with every request. */
 const PROGRAM_BYTES_MAX = 256 * 1024;
 
 export function planProgram({ columns, hasUnusedColumns, conditions, grouping, outside }: ScanWork): PlannedProgram {

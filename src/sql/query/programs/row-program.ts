@@ -1,10 +1,11 @@
 /**
- * What a tablet does with the rows of a large scan before it sends them (ADR 31): it leaves out rows and columns, or adds rows up. This file runs such a
- * program, in a reader thread. `plan-program.ts` makes it.
+ * A row program is the plan fragment that a tablet applies to the rows of a large scan before it sends them (ADR 31):
+ * filter, projection or partial aggregation. This file runs it in a reader thread. `plan-program.ts` builds it.
  *
- * W1. What comes out are stored rows again, so the gateway treats them as all others, and may get pages of both kinds in one scan.
- * W2. A group comes out as its first row, with the states of its aggregates in one more column. Whoever aggregates merges that column, and does not add
- *     the row.
+ * W1. The output is in the stored row format, so the gateway treats it like any other rows, and one scan may receive
+ *     pages of both kinds.
+ * W2. A group is output as its first row, with its aggregate states in an extra column. The aggregation on the gateway
+ *     merges that column instead of adding the row.
  *
  *     SELECT city, sum(n) FROM t WHERE n > 0 GROUP BY city
  *     in    (1, Oslo, 5) (2, Bern, 0) (3, Oslo, 2)
@@ -32,15 +33,15 @@ import { encodeStates } from "./partial-states.ts";
 import { openSizeProgram, SIZE_PROGRAM } from "./size-program.ts";
 
 export interface RowProgram {
-  /** Changes whenever a node of another version would understand a program otherwise. */
+  /** Changes whenever a node of another version would interpret a program differently. */
   readonly version: number;
-  /** Those that are read, by rising ids. `missing`: as in `StoredColumn`, and with the column's type. */
+  /** The columns to read, by ascending id. `missing` is as in `StoredColumn`, and has the column's type. */
   readonly columns: readonly {
     readonly id: number;
     readonly variableId: number;
     readonly missing: Expression & { readonly type: "constant" };
   }[];
-  /** Otherwise rows come out with all their columns. */
+  /** If false, output rows have all their columns. */
   readonly keepsColumnsOnly: boolean;
   readonly condition: Expression | undefined;
   readonly grouping: Grouping | undefined;
@@ -58,7 +59,7 @@ export const statesColumn: StoredColumn = { id: 0, type: byteaType, missing: nul
 /** Throws if this node cannot run the program. */
 export function openRowProgram(bytes: Uint8Array, kernels: Kernels): ProgramRun {
   if (equalBytes(bytes, SIZE_PROGRAM)) return openSizeProgram();
-  const program = fromText(fromUtf8(bytes)) as RowProgram; // of another member, by `plan-program.ts`
+  const program = fromText(fromUtf8(bytes)) as RowProgram; // built by `plan-program.ts` on another member
   if (program.version !== PROGRAM_VERSION) throw new RangeError(`a row program of version ${program.version}`);
   const columns = program.columns.map(({ id, missing }) => ({ id, type: missing.dataType, missing: missing.value }));
   const positions = new Map(program.columns.map(({ variableId }, i) => [variableId, i]));
@@ -80,7 +81,7 @@ export function openRowProgram(bytes: Uint8Array, kernels: Kernels): ProgramRun 
       return output.count;
     },
     get bytes() {
-      return budget.isSpent ? Number.POSITIVE_INFINITY : output.bytes; // then the answer is full
+      return budget.isSpent ? Number.POSITIVE_INFINITY : output.bytes; // marks the response as full
     },
     finish: () => output.finish(),
   };
@@ -91,7 +92,7 @@ class Rows {
   readonly #columns: readonly StoredColumn[] | undefined;
   readonly #rows: StoredRow[] = [];
 
-  /** Without `columns` rows stay whole. */
+  /** Without `columns`, rows are not projected. */
   constructor(columns: readonly StoredColumn[] | undefined) {
     this.#columns = columns;
   }
@@ -172,10 +173,10 @@ class Groups {
   }
 }
 
-/** Work of one request, after which it returns what it has. */
+/** The work limit of one request, after which it returns a partial result. */
 const REQUEST_WORK = 1_000_000_000;
 
-/** A reader thread has no watchdog and no timeout. So it leaves long calls to the gateway, as it does errors. */
+/** A reader thread has no watchdog and no timeout, so it leaves long calls to the gateway, as it does errors. */
 class ProgramBudget extends Budget {
   #work = 0;
 
@@ -199,11 +200,11 @@ function unavailable(): never {
 
 const throwing = new Proxy({}, { get: unavailable });
 
-/** PostgreSQL calls some functions immutable that do look at a setting. These throw here, and so the gateway computes them. */
+/** Some functions that PostgreSQL marks immutable do read a setting. They throw here, so the gateway evaluates them. */
 function runtimeWith(kernels: Kernels, budget: Budget): Runtime {
   // Own properties, because each call reads the budget and a proxy is slow.
   const known = { __proto__: throwing, kernels, types: builtinTypes, budget };
-  const environment = known as unknown as SqlEnvironment; // it throws for what it lacks
+  const environment = known as unknown as SqlEnvironment; // missing properties throw
   return new Runtime({
     environment,
     parameters: [],

@@ -1,9 +1,12 @@
-/** The row program that adds up the bytes of keys and values. Its answer is one row without a key, which no stored row is. */
+/**
+ * The row program that sums the sizes of keys and values. It returns one row with an empty key, which no stored row
+ * has.
+ */
 import { ByteReader, ByteWriter, EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
 import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
 
-/** No JSON, so a node that does not know it refuses it. */
+/** Not valid JSON, so a node that does not know this program rejects it. */
 export const SIZE_PROGRAM: Uint8Array = utf8("size");
 
 export function openSizeProgram(): ProgramRun {
@@ -18,7 +21,7 @@ export function openSizeProgram(): ProgramRun {
   };
 }
 
-/** Of a page of a scan with this program, whether it has run or not. */
+/** The bytes that a page of such a scan represents, whether or not the program ran. */
 export function sizeOfPage(rows: readonly StoredRow[]): number {
   let sum = 0;
   for (const [key, value] of rows) sum += key.length === 0 ? new ByteReader(value).u53() : key.length + value.length;

@@ -1,8 +1,10 @@
 /**
- * A join that looks up the partners of each left row until that has cost more than reading their table once. A hash join does the other left rows.
- * Without statistics the planner takes every index for a good one; if `status` has two values, each look-up reads half of the table.
+ * A lookup join that switches to a hash join for the remaining left rows once the lookups have cost more than one scan
+ * of the right table. Without statistics the planner assumes that every index is selective; if `status` has two values,
+ * each lookup reads half of the table.
  *
- * The size of the table is not known either. So its rows are counted, but only as far as the work so far pays for, and again after four times as much work.
+ * The table size is unknown too. So the join counts its rows, up to a limit proportional to the work so far, and counts
+ * again after four times as much work.
  * Source  the ski rental problem: Karlin et al. 1988, "Competitive Snoopy Caching"
  */
 import { assert } from "../../../base/assert.ts";
@@ -11,10 +13,10 @@ import type { SqlRow } from "../../values/sql-row.ts";
 import { type Batch, batchesOf, type Cursor, fromGenerator, type Operator } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
-/** In the units of `Runtime.spend`. Most joins end before. */
+/** In the units of `Runtime.spend`. Most joins finish earlier. */
 const FIRST_COUNT_WORK = 5_000;
 
-/** The left rows of one run, which both joins take from. */
+/** The left input of one execution, which both joins consume. */
 class LeftRows implements Cursor {
   isLookingUp = true;
   readonly #source: Cursor;
@@ -24,7 +26,7 @@ class LeftRows implements Cursor {
   #at = 0;
   #work = 0;
   #countAt = FIRST_COUNT_WORK;
-  /** What the run had spent when the last row was given. */
+  /** `Runtime.spent` when the last row was returned. */
   #given: number | undefined;
 
   constructor(source: Cursor, table: KeyRange, runtime: Runtime) {
@@ -33,7 +35,7 @@ class LeftRows implements Cursor {
     this.#runtime = runtime;
   }
 
-  /** For look-ups one row at a time, and none once the hash join is better. */
+  /** Feeds the lookup join one row at a time, and ends its input once the hash join is cheaper. */
   async next(): Promise<Batch | undefined> {
     this.#work += this.#runtime.spent - (this.#given ?? this.#runtime.spent);
     if (this.#at === this.#rows.length) [this.#rows, this.#at] = [(await this.#source.next()) ?? [], 0];
@@ -68,7 +70,10 @@ class LeftRows implements Cursor {
   }
 }
 
-/** `table`: the rows of the right side's table. `joins` makes both joins over a left side; they give the same variables. */
+/**
+ * `table`: the key range of the right table. `joins` builds both joins over a left input; they return the same
+ * variables.
+ */
 export function adaptiveJoin(
   left: Operator,
   table: KeyRange,
@@ -81,7 +86,7 @@ export function adaptiveJoin(
     assert(rows !== undefined, "a join is opened before its left side");
     return rows;
   };
-  // with lines of their own in EXPLAIN ANALYZE, so that no row counts twice
+  // separate EXPLAIN ANALYZE entries, so that no row is counted twice
   const [lookups, hashed] = joins({ variables: left.variables, shown: { ...left.shown }, open: taken });
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const source = left.open(runtime);

@@ -1,6 +1,6 @@
 /**
- * GROUP BY: one state for each aggregate and group, in a table in memory. Several grouping sets are several tables, filled in one pass.
- * Groups come out in the order in which their first rows came in.
+ * Hash aggregation: an in-memory table with one state per aggregate and group. Each grouping set has its own table, and
+ * all are filled in one pass. Groups are returned in the order of their first input rows.
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { isVariableSize } from "../../functions/metered-calls.ts";
@@ -27,10 +27,10 @@ export interface CompiledAggregate {
 }
 
 interface Group {
-  /** In its table. */
+  /** The group's index in its table. */
   readonly number: number;
   readonly keys: readonly SqlValue[];
-  /** Aggregates with ORDER BY or DISTINCT have theirs in `KeptArguments`. */
+  /** Aggregates with ORDER BY or DISTINCT buffer their input in `KeptArguments`. */
   readonly states: unknown[];
   /** For direct arguments, which may only read columns that the group shares. */
   readonly first: SqlRow;
@@ -39,12 +39,12 @@ interface Group {
 /** The groups of one grouping set. */
 interface GroupTable {
   readonly set: number;
-  /** By their numbers. */
+  /** Indexed by group number. */
   readonly groups: Group[];
   readonly byKey: RowMap<Group>;
   /** One for each aggregate. */
   readonly kept: readonly (KeptArguments | undefined)[];
-  /** Rows of the groups for which there was no room. */
+  /** The spilled rows of groups that did not fit in memory. */
   files: Partitions | undefined;
 }
 
@@ -54,7 +54,7 @@ export interface AggregateParts {
   readonly keyTypes: readonly SqlType[];
   readonly sets: readonly (readonly number[])[];
   readonly aggregates: readonly CompiledAggregate[];
-  /** Where a row has the states of a group that a tablet has added up (W2 of `programs/row-program.ts`); −1: nowhere. */
+  /** The column with the partial states from a tablet (W2 of `programs/row-program.ts`), or −1. */
   readonly statesAt: number;
   readonly hasSetNumber: boolean;
   readonly variables: readonly Variable[];
@@ -73,7 +73,7 @@ export function aggregate(parts: AggregateParts): Operator {
   };
 }
 
-/** Holds no state of a run, because sessions share plans. */
+/** Holds no execution state, because sessions share plans. */
 class HashAggregate {
   readonly #parts: AggregateParts;
   readonly #functions: readonly AggregateCall["aggregate"][];
@@ -132,7 +132,7 @@ class HashAggregate {
     return grown;
   }
 
-  /** The groups of a table come here in the order of their numbers. */
+  /** Called for the groups of a table in the order of their numbers. */
   async #finish({ kept }: GroupTable, group: Group, runtime: Runtime): Promise<readonly SqlValue[]> {
     const { aggregates } = this.#parts;
     const results: SqlValue[] = [];
@@ -149,7 +149,7 @@ class HashAggregate {
   async *#groupRows(table: GroupTable, runtime: Runtime): AsyncGenerator<Batch, void> {
     const { input, keys, sets, hasSetNumber } = this.#parts;
     const set = sets[table.set] as readonly number[];
-    // SELECT count(*) FROM nothing is a row
+    // SELECT count(*) over an empty input returns one row
     if (table.groups.length === 0 && set.length === 0)
       table.groups.push(this.#newGroup(0, [], nulls(input.variables.length)));
     let out: SqlRow[] = [];
@@ -172,8 +172,9 @@ class HashAggregate {
   }
 
   /**
-   * When there is no more room, kept arguments go to files. If the groups alone fill half of it, rows of further groups go to files too, and each file is
-   * grouped by itself afterwards: equal keys are in one file. Groups that are in memory go on growing there.
+   * When memory is full, the buffered arguments spill. If the groups alone fill half of it, the rows of new groups
+   * spill too, partitioned by key, and each file is aggregated separately afterwards. Groups that are in memory
+   * continue to grow there.
    */
   async *group(
     source: AsyncIterable<Batch>,
@@ -188,14 +189,14 @@ class HashAggregate {
     let held = 0;
     const account = async (bytes: number): Promise<void> => {
       const hasRoom = runtime.holdIfRoom(bytes, held);
-      if (!hasRoom) runtime.holdAnyway(bytes); // it is there already, and little
+      if (!hasRoom) runtime.holdAnyway(bytes); // already allocated, and small
       held += bytes;
       if (hasRoom) return;
       let freed = 0;
       for (const kept of allKept) freed += await kept.write();
       runtime.release(freed);
       held -= freed;
-      // Behind the last level all keys have the same hash, so they are few.
+      // After the last level all keys have the same hash, so there are few of them.
       if (held > freed && canDivide(level)) isFull = true;
     };
     try {

@@ -8,7 +8,7 @@ export function arrayOfItems(values: readonly SqlValue[]): SqlArray {
   return arrays.every((array) => array === null || array.items.length === 0) ? new SqlArray([]) : nestArrays(arrays);
 }
 
-/** a[i][j]; null outside of the array, and for another number of subscripts. */
+/** a[i][j]. Null if out of bounds, or for the wrong number of subscripts. */
 export function elementAt(array: SqlArray, subscripts: readonly number[]): SqlValue {
   if (subscripts.length !== array.lengths.length) return null;
   let index = 0;

@@ -1,6 +1,6 @@
 /**
- * Expressions become closures over a row. They are synchronous, except those that contain a sub-query or a function of the session: only the nodes above
- * it may give a promise, so CASE, AND and OR still compute nothing that they do not need.
+ * Compiles expressions to closures over a row. They are synchronous unless they contain a subquery or a session
+ * function. Only the ancestors of such a node may return a promise, so CASE, AND and OR still short-circuit.
  */
 import { BATCH_BYTES, LONG_WORK } from "../../budget/budget.ts";
 import { checked, sizeOf } from "../../values/value-size.ts";
@@ -24,13 +24,13 @@ export function mayWait(e: Expression): boolean {
   return e.type === "subquery" || e.type === "session-call" || childrenOf(e).some(mayWait);
 }
 
-/** What a row counts as covers an expression with this many nodes. */
+/** The base charge per row covers an expression with this many nodes. */
 const ROW_NODES = 50;
 const NODE_WORK = 200;
-/** Nodes that were compiled and whose work no expression charges. Compiling never waits, so one counter is enough. */
+/** Compiled nodes whose work no expression charges yet. Compilation is synchronous, so one counter suffices. */
 let unchargedNodes = 0;
 
-/** For expressions that never wait. */
+/** Compiles a synchronous expression. */
 export function compile(e: Expression, place: Place): Compute {
   const before = unchargedNodes++;
   const compute = compileNode(e, place);
@@ -202,7 +202,7 @@ function compileNode(e: Expression, place: Place): Compute {
   }
 }
 
-/** Charges a value that no function has made. */
+/** Charges a value that was not created by a function call. */
 function built(value: SqlValue, { budget }: Runtime): SqlValue {
   const size = sizeOf(value);
   if (size > BATCH_BYTES) checked(value);
@@ -210,7 +210,7 @@ function built(value: SqlValue, { budget }: Runtime): SqlValue {
   return value;
 }
 
-/** A constant that was too large to be folded into the plan (`budget/folding.ts`) is computed for the first row. */
+/** A constant that was too large to fold into the plan (`values/folding.ts`) is evaluated once, for the first row. */
 function oncePerRun(e: Expression, compute: Compute): Compute {
   if (!isFoldable(e)) return compute;
   return (row, runtime) =>
@@ -225,7 +225,7 @@ function isFoldable(e: Expression): boolean {
   spend();
   if (e.type === "cast") return e.cast.volatility === "immutable" && isFoldable(e.argument);
   if (e.type === "relabel") return isFoldable(e.argument);
-  // The last argument first: a long chain such as a + b + c + … then ends at once.
+  // Checks the last argument first, so that a long chain such as a + b + c + … ends immediately.
   if (e.type === "call")
     return e.call.volatility === "immutable" && e.args.findLast((arg) => !isFoldable(arg)) === undefined;
   return e.type === "constant";
@@ -251,7 +251,7 @@ function allTrue(conditions: readonly Compute[]): Compute {
   };
 }
 
-/** IS NULL of a record asks for all of its fields, and IS NOT NULL too: neither may be true. */
+/** For a record, IS NULL and IS NOT NULL both test all fields, so both may be false. */
 function isNull(value: SqlValue, isNegated: boolean): boolean {
   if (value instanceof SqlRecord) return value.fields.every((field) => (field === null) !== isNegated);
   return (value === null) !== isNegated;
@@ -330,7 +330,7 @@ function compileQuantified(e: Expression & { readonly type: "quantified" }, plac
   const array = compile(e.array, place);
   const isEquality = (isAll && call.name === "<>") || (!isAll && call.name === "=");
   const [type, other] = call.argumentTypes as readonly [SqlType, SqlType];
-  // a list that is the same for all rows becomes a set of keys, once in a run
+  // a list that is constant across rows becomes a hash set, built once per execution
   if (isEquality && type.oid === other.oid && variablesIn(e.array).size === 0 && !isVolatile(e.array)) {
     const owner = {};
     const keysOf = (runtime: Runtime): KeySet | null => {
@@ -369,7 +369,7 @@ function compileQuantified(e: Expression & { readonly type: "quantified" }, plac
   };
 }
 
-/** For every expression. */
+/** Compiles any expression, including asynchronous ones. */
 export function compileSoon(e: Expression, place: Place): ComputeSoon {
   if (!mayWait(e)) return compile(e, place);
   switch (e.type) {
@@ -433,8 +433,9 @@ export function compileSoon(e: Expression, place: Place): ComputeSoon {
 }
 
 /**
- * All arguments count: those that wait are computed first, and the rest of the node is an ordinary closure over their results. In the test of a
- * sub-query they are computed before the query, too, because the test runs for each of its rows.
+ * For nodes that need all their arguments: evaluates the asynchronous ones first, and the rest as a synchronous closure
+ * over their results. Those in the test of a subquery are also evaluated before the subquery, because the test runs for
+ * each of its rows.
  */
 function compileAbove(e: Expression, place: Place): ComputeSoon {
   const parts: { readonly compute: ComputeSoon; readonly slot: number }[] = [];

@@ -1,4 +1,4 @@
-/** What a compiled expression is. */
+/** The types of compiled expressions. */
 import type { Soon } from "../../soon.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -6,5 +6,5 @@ import type { Runtime } from "./runtime.ts";
 
 export type Compute = (row: SqlRow, runtime: Runtime) => SqlValue;
 
-/** May have to wait. */
+/** May be asynchronous. */
 export type ComputeSoon = (row: SqlRow, runtime: Runtime) => Soon<SqlValue>;

@@ -3,7 +3,8 @@
  * both inputs are partitioned into files by key, and the files are joined in pairs. The rows of a single key cannot be
  * partitioned, so their file is read again for each matching left row. If the order of the left input is required, its
  * rows are numbered before they are spilled, and the result is sorted by that number.
- * Source  DeWitt et al. 1984, "Implementation Techniques for Main Memory Database Systems", section 3.4 (the GRACE join)
+ * Source  DeWitt et al. 1984, "Implementation Techniques for Main Memory Database Systems", section 3.4 (the GRACE
+ *         join)
  */
 import { isVariableSize } from "../../functions/metered-calls.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
@@ -45,7 +46,7 @@ export function hashJoin(parts: JoinParts, keys: HashKeys): Operator {
   };
 }
 
-/** Holds no state of a run, because sessions share plans. */
+/** Holds no execution state, because sessions share plans. */
 class HashJoin {
   readonly #parts: JoinParts;
   readonly #keys: HashKeys;
@@ -71,7 +72,7 @@ class HashJoin {
     const rightKey = (row: SqlRow): RowKey | undefined => this.#keyOf(this.#keys.right, row, runtime);
     let rows: SqlRow[] = [];
     let files: Partitions | undefined;
-    /** Of the rows in files. Two are enough to know. */
+    /** Up to two distinct keys of the spilled rows, enough to detect whether there are several. */
     const someKeys = new Set<RowKey | undefined>();
     let held = 0;
     try {
@@ -126,7 +127,7 @@ class HashJoin {
       }
       const joined = (async function* (self: HashJoin) {
         for (const [i, file] of rights.files.entries()) {
-          const other = others.files[i] as RowFile; // both have as many
+          const other = others.files[i] as RowFile; // both sides have the same number of files
           if (other.count > 0 || self.#keepsRight) yield* self.join(other.rows(), file.rows(), level + 1, runtime);
         }
       })(this);

@@ -1,4 +1,7 @@
-/** Joins without an equality: all pairs are compared, or the right side runs again for each left row on which it depends. */
+/**
+ * Nested loop joins, for joins without an equality: all pairs are compared, or a correlated right side is re-executed
+ * for each left row.
+ */
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -24,7 +27,7 @@ export interface JoinParts {
   readonly left: Operator;
   readonly right: Operator;
   readonly variables: readonly Variable[];
-  /** Over the joined row; undefined: always true. */
+  /** Evaluated on the joined row. Undefined: always true. */
   readonly condition: ComputeSoon | undefined;
   readonly shown: ShownOperator;
 }
@@ -43,21 +46,21 @@ export class Output {
   #fullRows: number;
   #bytes = 0;
   /**
-   * `isNumbered`: left rows have a number as their last column, and the joined rows get it too. `firstRows`: of the first batch; each one has twice as
-   * many as the one before, up to the usual size.
+   * `isNumbered`: left rows have a sequence number as their last column, which is copied to the joined rows.
+   * `firstRows`: the size of the first batch; it doubles with each batch, up to the normal size.
    */
   constructor(runtime: Runtime, isNumbered = false, firstRows: number = batchRows) {
     this.#fullRows = firstRows;
     this.#runtime = runtime;
     this.#isNumbered = isNumbered;
   }
-  /** The next left row, without its number. */
+  /** Starts the next left row, and returns it without its number. */
   begin(row: SqlRow): SqlRow {
     if (!this.#isNumbered) return row;
     this.#number = row.at(-1) ?? null;
     return row.slice(0, -1);
   }
-  /** The right side of a lateral join has computed these rows for one left row, so nothing else holds them. */
+  /** Counts rows that the right side of a lateral join computed for one left row, because nothing else holds them. */
   computed(batch: Batch): void {
     for (const row of batch) this.#bytes += bytesOf(row);
   }
@@ -88,7 +91,7 @@ export class Output {
   }
 }
 
-/** Joins one left row with right rows. `matched` gets a 1 at the position of each right row that it fits. */
+/** Joins one left row with right rows. Sets `matched` to 1 at the position of each matching right row. */
 async function* probe(
   { kind, right, condition }: JoinParts,
   row: SqlRow,
@@ -123,15 +126,15 @@ async function* probe(
   if (output.isFull) yield output.take();
 }
 
-/** Right rows that can be read again and again. */
+/** A materialized right side that can be rescanned. */
 export interface KeptSide {
   readonly count: number;
   batches(): AsyncIterable<Batch> | readonly Batch[];
-  /** False: none of them fits this left row. */
+  /** False if no right row can match this left row. */
   mayFit(row: SqlRow): boolean;
 }
 
-/** Compares all pairs. The order of the left side stays. */
+/** Compares all pairs. Preserves the order of the left side. */
 export async function* allPairs(
   parts: JoinParts,
   lefts: AsyncIterable<Batch>,
@@ -154,7 +157,7 @@ export async function* allPairs(
   }
 }
 
-/** `fill` is there for a lateral join: it gives the left row to the right side, which then runs anew. */
+/** `fill` is set for a lateral join: it passes the left row to the right side, which is then re-executed. */
 export function nestedLoop(parts: JoinParts, fill: ((row: SqlRow, runtime: Runtime) => void) | undefined): Operator {
   const { left, right, variables, shown } = parts;
 
@@ -202,7 +205,7 @@ export function nestedLoop(parts: JoinParts, fill: ((row: SqlRow, runtime: Runti
   };
 }
 
-/** One request for the partners of all rows. Each step of the result leaves the slots filled for its row. */
+/** Fetches the matches of all rows in one request. Each step of the iterator leaves the slots filled for its row. */
 async function keyedPartners(
   rows: Batch,
   keyed: KeyedRows,

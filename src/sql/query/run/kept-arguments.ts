@@ -1,6 +1,6 @@
 /**
- * The arguments of one aggregate with ORDER BY or DISTINCT, for all groups of a table, until their groups are complete. If they do not fit into memory they
- * go to a file with the numbers of their groups, and that is sorted once.
+ * Buffers the arguments of one aggregate with ORDER BY or DISTINCT, for all groups of a table, until the groups are
+ * complete. If they do not fit in memory, they spill to a file with their group numbers, which is sorted once.
  */
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -22,20 +22,23 @@ import {
 
 interface OfGroup {
   readonly rows: Sortable<readonly SqlValue[]>[];
-  /** Of the rows in memory. */
+  /** Deduplicates the rows in memory. */
   readonly seen: RowMap<true> | undefined;
 }
 
 export class KeptArguments {
   readonly #call: AggregateCall;
   readonly #order: readonly CompiledSortKey[];
-  /** Those of ORDER BY. With DISTINCT the arguments follow: so equal ones are neighbours, and `array_agg(DISTINCT x)` is in order as in PostgreSQL. */
+  /**
+   * The ORDER BY keys, followed by the arguments for DISTINCT. Duplicates are then adjacent, and `array_agg(DISTINCT
+   * x)` is sorted as in PostgreSQL.
+   */
   readonly #keys: readonly Omit<CompiledSortKey, "compute">[];
   readonly #keyOf: ((values: readonly SqlValue[]) => RowKey) | undefined;
   readonly #runtime: Runtime;
   readonly #groups = new RowMap<OfGroup>();
   #bytes = 0;
-  /** Its rows: the number of the group, the values of the keys, the arguments. */
+  /** Row layout: group number, sort key values, arguments. */
   #file: RowFile | undefined;
   #sorted: AsyncGenerator<Batch, void> | undefined;
   #batch: Batch = [];
@@ -71,7 +74,7 @@ export class KeptArguments {
     return bytes;
   }
 
-  /** Moves what is in memory to the file. Returns how many bytes that has freed. */
+  /** Spills the buffered arguments. Returns the number of bytes freed. */
   async write(): Promise<number> {
     if (this.#groups.size === 0) return 0;
     this.#file ??= await RowFile.create(this.#format(), this.#runtime);
@@ -92,7 +95,7 @@ export class KeptArguments {
     return new RowFormat([numberType(this.#runtime), ...types], this.#runtime.environment.types);
   }
 
-  /** Adds the arguments of a group to `start`, in their order. After the last `add`, and for rising numbers. */
+  /** Adds the arguments of a group to `start`, in order. Call it after the last `add`, with ascending group numbers. */
   async stateOf(group: number, start: unknown): Promise<unknown> {
     const runtime = this.#runtime;
     const { aggregate } = this.#call;
@@ -131,7 +134,7 @@ export class KeptArguments {
     }
   }
 
-  /** May be called again. */
+  /** Idempotent. */
   async close(): Promise<void> {
     const file = this.#file;
     this.#file = undefined;

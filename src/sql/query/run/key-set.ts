@@ -1,8 +1,8 @@
 /**
- * A set of keys that is asked while it grows, so it cannot be divided into files and done part by part.
+ * A key set that is queried while it grows, so it cannot be partitioned and processed one partition at a time.
  *
- * When memory is full its keys go to a file as one run, in buckets by their hashes. A Bloom filter for each run stays in memory, a byte for each key. So
- * a key that is there costs one read, and most others none.
+ * When memory is full, the keys spill to a file as one run, in hash buckets. A Bloom filter for each run stays in
+ * memory, at one byte per key. So a spilled key costs one read, and most absent keys cost none.
  * Source  O'Neil et al. 1996, "The Log-Structured Merge-Tree"; Bloom 1970
  */
 import { concatBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
@@ -56,7 +56,7 @@ export class KeySet {
     return false;
   }
 
-  /** Wait for the result if there is one. */
+  /** The caller must await the promise, if one is returned. */
   add(key: RowKey): Promise<void> | undefined {
     if (this.#keys.has(key)) return undefined;
     this.#keys.set(key, true);
@@ -97,7 +97,7 @@ export class KeySet {
     this.#held = 0;
   }
 
-  /** May be called again. A set that has made no file can still be asked. */
+  /** Idempotent. A set that has not spilled can still be queried. */
   close(): Promise<void> | undefined {
     this.#release();
     const file = this.#file;

@@ -1,6 +1,7 @@
 /**
- * FOR UPDATE and its like: rows are locked as they are taken, so LIMIT 1 locks one row. Their table is locked as by a writer (L5 of `catalog/catalog-change.ts`):
- * a rewrite gives rows other keys, where their locks would keep nobody out.
+ * Locking clauses such as FOR UPDATE. Rows are locked as they are consumed, so LIMIT 1 locks one row. The table is
+ * locked as for a write (L5 of `catalog/catalog-change.ts`), because a table rewrite gives rows new keys, which their
+ * locks would not protect.
  */
 import type { RowLockState } from "../../../txn/transaction-service.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -10,7 +11,7 @@ import { rowChanged } from "../query-plan.ts";
 import { type Batch, batchesOf, fromGenerator, type Operator, type ShownOperator } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
-/** As many at once, if the query does not say how many it takes. */
+/** The number of rows locked in one batch if the query has no limit. */
 const lockedAtOnceMax = 100;
 
 export interface LockDemand {
@@ -18,7 +19,7 @@ export interface LockDemand {
   readonly limit: ((runtime: Runtime) => number) | undefined;
   /** The consumer may stop after any row, so rows are locked one at a time. */
   readonly mayStop: boolean;
-  /** It is part of a sub-query or a lateral join, which runs for each outer row. */
+  /** The operator is part of a subquery or a lateral join, which runs for each outer row. */
   readonly isRepeated: boolean;
 }
 
@@ -29,7 +30,7 @@ export function lockRows(
   shown: ShownOperator,
 ): Operator {
   const positions = locks.map(({ key }) => input.variables.findIndex(({ id }) => id === key.id));
-  // Rows of a join are locked one after the other, and not one table after the other.
+  // A join is locked row by row, not table by table.
   const atOnce = locks.length > 1 ? 1 : lockedAtOnceMax;
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const { writes, session } = runtime.execution;
@@ -45,7 +46,8 @@ export function lockRows(
           const position = positions[i] as number; // one for each lock
           const keys = rows.map((row) => row[position] as Uint8Array);
           let states: readonly RowLockState[];
-          if (wait !== "wait") await session?.lockForWrites(table); // as in PostgreSQL, only rows are not waited for
+          // As in PostgreSQL, NOWAIT and SKIP LOCKED apply only to rows
+          if (wait !== "wait") await session?.lockForWrites(table);
           try {
             const withTable = wait === "wait" ? session?.lockRows(table, keys, strength) : undefined;
             states = await (withTable ?? writes.lock(keys, strength, wait));

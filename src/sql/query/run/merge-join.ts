@@ -1,6 +1,6 @@
 /**
- * Joins by equality of two inputs that both come in the order of their keys, as two tables do that are read by their primary keys. Only the right rows of
- * one key are kept, and the order of the left side stays.
+ * Merge join: an equi-join of two inputs that are sorted by their join keys, such as two tables read by primary key. It
+ * buffers only the right rows of one key, and preserves the order of the left side.
  * Source  Blasgen & Eswaran 1977, "Storage and Access in Relational Data Bases", method 1
  */
 import type { SqlRow } from "../../values/sql-row.ts";
@@ -26,7 +26,7 @@ export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right
       computes.map((compute) => compute(row, runtime));
     const output = new Output(runtime);
     const rights = batchesOf(right, runtime);
-    /** The right rows that come next are those from `at` on. undefined: there are no more. */
+    /** The current right batch, unread from `at` on. Undefined at the end of the input. */
     let ahead: Batch | undefined = [];
     let at = 0;
     let lastKey: readonly SqlValue[] | undefined;
@@ -61,7 +61,7 @@ export function mergeJoin(parts: JoinParts, keys: Pick<HashKeys, "left" | "right
           }
           let hasMatch = false;
           for (let i = 0; i < partners.count; i++) {
-            const other = partners.loaded(i) ?? ((await partners.from(i))[0] as SqlRow); // by the bound
+            const other = partners.loaded(i) ?? ((await partners.from(i))[0] as SqlRow); // the index is in bounds
             if (runtime.budget.isDue) await runtime.spend(0);
             const joined = [...row, ...other];
             const value = condition === undefined ? true : condition(joined, runtime);

@@ -1,12 +1,13 @@
 /**
- * Operators run a plan. Each pulls batches of rows from those below it.
+ * Operators execute a plan. Each pulls batches of rows from its inputs.
  *
- * `next` gives a promise only where it has to wait. A point read therefore costs one promise, and the operators above it none.
+ * `next` returns a promise only if it has to wait. A point read therefore costs one promise, and the operators above it
+ * none.
  *
- * A consumer may stop early (LIMIT, EXISTS, a cursor), and batching must not show in what happens until then:
+ * A consumer may stop early (LIMIT, EXISTS, a cursor), and batching must not be observable until then:
  * V1. An operator that fails for a row first returns the rows before it. The error is raised by the next call, if any.
- * V2. An operator whose expressions have side effects returns one row a batch, and from then on no operator that
- *     streams collects rows.
+ * V2. An operator whose expressions have side effects returns one row per batch, and from then on no streaming operator
+ *     buffers rows.
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { follow, type Soon } from "../../soon.ts";
@@ -18,10 +19,10 @@ import { bytesOf, Runtime } from "./runtime.ts";
 
 export type Batch = readonly SqlRow[];
 
-/** Computes one value after the other, so side effects keep their order. Waits only if a value does. */
+/** Computes the values sequentially, so side effects keep their order. Asynchronous only if a value is. */
 export function mapInOrder<T, R>(items: readonly T[], compute: (item: T) => Soon<R>, done: R[] = []): Soon<R[]> {
   while (done.length < items.length) {
-    const value = compute(items[done.length] as T); // by the bound
+    const value = compute(items[done.length] as T); // the index is in bounds
     if (value instanceof Promise) {
       return value.then((known: R) => {
         done.push(known);
@@ -33,33 +34,33 @@ export function mapInOrder<T, R>(items: readonly T[], compute: (item: T) => Soon
   return done;
 }
 
-/** Small enough that a turn stays short, large enough that the costs of a batch do not count. */
+/** Small enough to block the event loop only briefly, large enough to amortize the overhead of a batch. */
 export const batchRows = 500;
 
 export interface Cursor {
-  /** Some rows, never none; undefined at the end. */
+  /** Returns a non-empty batch, or undefined at the end. */
   next(): Soon<Batch | undefined>;
-  /** May be called at any time, and again. */
+  /** May be called at any time. Idempotent. */
   close(): Soon<void>;
 }
 
 export interface Operator {
-  /** What stands where in its rows. */
+  /** The layout of its rows. */
   readonly variables: readonly Variable[];
   /** For EXPLAIN. */
   readonly shown: ShownOperator;
   open(runtime: Runtime): Cursor;
-  /** For rows that are read by their keys: a join asks for those of many rows at once. */
+  /** Set for lookups by key, so that a join can batch the lookups of many rows. */
   readonly keyed?: KeyedRows;
-  /** It reads rows by their keys, and does nothing else that may have to wait. */
+  /** The operator reads rows by key, and does nothing else that may wait. */
   readonly isDirect?: boolean;
-  /** It is direct, and gives each row that it finds. */
+  /** The operator is direct, and returns every row that it finds. */
   readonly isByKey?: boolean;
 }
 
 export interface KeyedRows {
   keys(runtime: Runtime): Soon<readonly Uint8Array[]>;
-  /** The rows, from the values that the keys have. */
+  /** Builds the rows from the values that were read for the keys. */
   take(keys: readonly Uint8Array[], values: readonly (Uint8Array | undefined)[], runtime: Runtime): Batch | undefined;
 }
 
@@ -68,14 +69,14 @@ export type ShownDetail = readonly [name: string, what: string | readonly Expres
 export interface ShownOperator {
   /** `Seq Scan on users u` */
   readonly title: string;
-  /** `Filter: (age > 30)`, in order. Text is made of it only when somebody asks. */
+  /** Lines such as `Filter: (age > 30)`, in order. Formatted on demand. */
   readonly details: readonly ShownDetail[];
   readonly inputs: readonly Operator[];
   readonly rows: number;
   readonly cost: number;
 }
 
-/** One run of a whole plan. Its files are gone after its last rows, after an error, and when it is closed. */
+/** Starts one execution of a plan. Its temporary files are removed after the last row, after an error, and on close. */
 export function start(operator: Operator, execution: Execution): QueryRows {
   const isDirect = operator.isDirect === true;
   const runtime = new Runtime(execution, !isDirect);
@@ -83,7 +84,7 @@ export function start(operator: Operator, execution: Execution): QueryRows {
   const cursor = open(operator, runtime);
   if (isDirect) return cursor;
   let isAtEnd = false;
-  // V2 ends here: the caller gets full batches, as far as it wants the rows.
+  // V2 ends here: the caller receives full batches, up to `rowsWanted`.
   const filled = async (first: Batch, rowsWanted: number): Promise<Batch> => {
     const rows = [...first];
     for (let bytes = 0; rows.length < Math.min(rowsWanted, batchRows) && bytes < BATCH_BYTES; ) {
@@ -121,11 +122,11 @@ export function start(operator: Operator, execution: Execution): QueryRows {
   };
 }
 
-/** Opens an operator; under EXPLAIN ANALYZE it counts what comes out. */
+/** Opens an operator. Under EXPLAIN ANALYZE, also measures its output. */
 export function open(operator: Operator, runtime: Runtime): Cursor {
   const { measures } = runtime;
   if (measures === undefined) return operator.open(runtime);
-  // a select list shares the line of its input, and is opened first: only it counts
+  // a projection shares the line of its input and is opened first, so only it is measured
   const above = runtime.measured;
   runtime.measured = operator.shown;
   const cursor = operator.open(runtime);
@@ -151,7 +152,7 @@ export function open(operator: Operator, runtime: Runtime): Cursor {
   };
 }
 
-/** A cursor over a generator: for operators whose work is worth more than its promises. */
+/** A cursor over a generator, for operators whose work outweighs the overhead of promises. */
 export function fromGenerator(batches: AsyncGenerator<Batch, void>): Cursor {
   return {
     next: async () => {
@@ -179,7 +180,7 @@ export function* failAfter(rows: Batch, error: unknown, runtime: Runtime): Gener
 
 export const emptyCursor: Cursor = { next: () => undefined, close: () => undefined };
 
-/** These rows at once. */
+/** A cursor that returns these rows as one batch. */
 export function fromRows(rows: Batch): Cursor {
   let left: Batch | undefined = rows.length === 0 ? undefined : rows;
   return {
@@ -192,7 +193,7 @@ export function fromRows(rows: Batch): Cursor {
   };
 }
 
-/** All batches of an operator, closed at the end however the loop ends. */
+/** Iterates over the batches of an operator, and closes it however the loop ends. */
 export async function* batchesOf(operator: Operator, runtime: Runtime): AsyncGenerator<Batch, void> {
   const cursor = open(operator, runtime);
   try {

@@ -1,19 +1,20 @@
 /**
- * Where variables are when an expression is compiled: in the row, in a slot of the run, or in a row of an outer query.
+ * Locates variables when an expression is compiled: in the row, in a runtime slot, or in a row of an outer query.
  *
- * Every sub-query and every lateral join is a frame. Its plan reads outer values from slots of the run, and the frame's owner fills them before each run
- * of the plan. A frame has slots of its own, also for a variable that another frame reads: two plans of one statement may be half way at the same time.
+ * Every subquery and every lateral join has a frame. Its plan reads outer values from runtime slots, which the frame's
+ * owner fills before each execution of that plan. Each frame has its own slots, even for a variable that another frame
+ * also reads, because two plans of one statement may be in progress concurrently.
  *
  *     SELECT (SELECT max(y) FROM b WHERE b.x = a.x) FROM a
- *     the frame of the sub-query has a slot for a.x; each row of a sets it
+ *     the frame of the subquery has a slot for a.x; each row of a sets it
  */
 import type { QueryNode, Variable } from "../bound/bound-tree.ts";
 import type { Operator } from "./operator.ts";
 
-/** Makes a plan for a query inside of an expression. */
+/** Plans a subquery of an expression. */
 export type PlanInner = (node: QueryNode, frame: Frame) => Operator;
 
-/** Numbers of slots are unique in a plan. */
+/** Allocates slot numbers, which are unique within a plan. */
 export class Slots {
   #next = 0;
   take(): number {
@@ -25,7 +26,7 @@ export class Frame {
   readonly slots: Slots;
   readonly outer: Place;
   readonly #bySlot = new Map<number, { readonly variable: Variable; readonly slot: number }>();
-  /** Its plan reads rows that others share and that may be computed anew. */
+  /** The frame's plan reads shared rows that may be recomputed. */
   readsShared = false;
 
   constructor(outer: Place) {
@@ -39,7 +40,7 @@ export class Frame {
     return read.slot;
   }
 
-  /** What the owner has to fill. */
+  /** The slots that the owner must fill. */
   get reads(): readonly { readonly variable: Variable; readonly slot: number }[] {
     return [...this.#bySlot.values()];
   }
@@ -55,7 +56,7 @@ export class Place {
   readonly frame: Frame | undefined;
   readonly planInner: PlanInner;
   readonly #positions: ReadonlyMap<number, number>;
-  /** Variables of `let` and of sub-queries that ran before. */
+  /** Slots of `let` variables and of precomputed subqueries. */
   readonly #lets: ReadonlyMap<number, number>;
 
   constructor(
@@ -92,12 +93,12 @@ export class Place {
     });
   }
 
-  /** Rows of a query inside: everything else comes through its frame. */
+  /** The place for the rows of a subquery. All other variables come through its frame. */
   inside(positions: ReadonlyMap<number, number>, frame: Frame): Place {
     return new Place(positions, { slots: this.slots, frame, planInner: this.planInner });
   }
 
-  /** The same surroundings over other rows. */
+  /** The same context with another row layout. */
   over(positions: ReadonlyMap<number, number>): Place {
     return new Place(positions, { slots: this.slots, frame: this.frame, planInner: this.planInner, lets: this.#lets });
   }

@@ -1,5 +1,5 @@
 /**
- * Rows in a temporary file, one after the other:
+ * Spill files. Rows are stored sequentially:
  *
  *     length of the row · for each column: length + 1, or 0 for null · value
  */
@@ -16,15 +16,15 @@ import type { RowKey } from "./row-map.ts";
 import type { Runtime } from "./runtime.ts";
 import type { TemporaryFile } from "./temporary-files.ts";
 
-/** Written and read at once. */
+/** The size of one read or write. */
 const pieceBytes = 128 * 1024;
 
-/** How the columns of some rows are stored. */
+/** Encodes and decodes rows with given column types. */
 export class RowFormat {
   readonly #types: readonly SqlType[];
   readonly #registry: SqlTypes;
   readonly #readers: readonly StoredReader[];
-  /** For one value after the other. A new writer for each took most of the time. */
+  /** Reused for every value. Allocating a writer per value took most of the time. */
   readonly #column = new ByteWriter();
 
   constructor(types: readonly SqlType[], registry: SqlTypes) {
@@ -50,7 +50,7 @@ export class RowFormat {
     out.patchU32(start, out.length - start - 4);
   }
 
-  /** The rows that are complete in these bytes, `most` at most, and what is left. */
+  /** Decodes up to `most` complete rows, and returns the remaining bytes. */
   readSome(bytes: Uint8Array, most: number): { readonly rows: Batch; readonly rest: Uint8Array } {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     const rows: SqlRow[] = [];
@@ -75,7 +75,7 @@ export class RowFormat {
   }
 }
 
-/** For the rows of an operator. `more`: columns behind its own. */
+/** The format of an operator's rows. `more`: extra trailing columns. */
 export function rowFormat(
   { variables }: Pick<Operator, "variables">,
   { environment }: Runtime,
@@ -84,7 +84,7 @@ export function rowFormat(
   return new RowFormat([...variables.map(({ type }) => type), ...more], environment.types);
 }
 
-/** It gives way between its rows (R3 of `runtime.ts`): thousands of them fit into one piece. */
+/** Yields to the event loop between rows (R3 of `runtime.ts`), because one chunk holds thousands of them. */
 export class RowFile {
   readonly #file: TemporaryFile;
   readonly #format: RowFormat;
@@ -102,7 +102,7 @@ export class RowFile {
     return new RowFile(await runtime.files.create(), format, runtime);
   }
 
-  /** Wait for the result if there is one. */
+  /** The caller must await the promise, if one is returned. */
   add(row: SqlRow): Promise<void> | undefined {
     const { budget } = this.#runtime;
     const before = this.#out.length;
@@ -119,12 +119,12 @@ export class RowFile {
     await this.#file.append(bytes);
   }
 
-  /** All rows, in their order, as often as somebody wants. Nothing is added afterwards. */
+  /** Reads all rows in order. May be called repeatedly, but no rows may be added afterwards. */
   async *rows(): AsyncGenerator<Batch, void> {
     await this.#flush();
     let rest: Uint8Array = new Uint8Array(0);
     for (let at = 0; ; ) {
-      // A long row is read at once: adding piece by piece would copy it again each time.
+      // A long row is read in one call, because appending chunk by chunk would copy it each time.
       const rowBytes = rest.length < 4 ? 0 : new DataView(rest.buffer, rest.byteOffset).getUint32(0, true);
       const piece = await this.#file.read(at, Math.max(pieceBytes, 4 + rowBytes - rest.length));
       at += piece.length;
@@ -145,13 +145,13 @@ export class RowFile {
   }
 }
 
-/** As many files for the rows of one operator. A partition that is still too large is divided again, by other bits of its keys. */
+/** Hash bits per partitioning level. A partition that is still too large is partitioned again by other bits. */
 const partitionBits = 4;
 const levelsMax = 32 / partitionBits;
 
 export const canDivide = (level: number): boolean => level < levelsMax;
 
-/** Rows in files by their keys: equal keys are in one file. */
+/** Rows that are hash-partitioned into files, so equal keys are in the same file. */
 export class Partitions {
   readonly #files: readonly RowFile[];
   readonly #level: number;

@@ -1,11 +1,11 @@
-/** Tables in memory with rows as keys: for grouping, joining and removing duplicates. Null equals null here. */
+/** In-memory hash tables keyed by rows, for grouping, joins and deduplication. Null equals null here. */
 import { hashOf } from "../../values/comparison.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 
 export type RowKey = boolean | number | bigint | string | null;
 
-/** One value that is the same for equal rows only. */
+/** Returns a function that maps rows to keys, which are equal only for equal rows. */
 export function keyMaker(types: readonly Pick<SqlType, "keyOf">[]): (values: readonly SqlValue[]) => RowKey {
   const [first] = types;
   if (first !== undefined && types.length === 1) {
@@ -34,20 +34,20 @@ export function keyMaker(types: readonly Pick<SqlType, "keyOf">[]): (values: rea
 /** As a `Map` compares them: NaN equals NaN. */
 export const isSameKey = (a: RowKey | undefined, b: RowKey | undefined): boolean => a === b || Object.is(a, b);
 
-/** One `Map` with so many keys grows in less than a millisecond. */
+/** A single `Map` with this many keys resizes in less than a millisecond. */
 const wholeKeysMax = 8192;
 const partsCount = 64;
-/** The highest bits of a hash choose the part, because the lowest ones choose the file (`row-file.ts`). */
+/** The highest hash bits select the shard, because the lowest select the spill file (`row-file.ts`). */
 const slotBits = 12;
-/** The first part gets twice as many keys as the last one. Parts of one size would all grow at the same moment. */
+/** The first shard gets twice as many keys as the last. Shards of equal size would all resize at the same time. */
 const partOfSlot = Uint8Array.from(
   { length: 1 << slotBits },
   (_, slot) => partsCount * (2 ** (slot / (1 << slotBits)) - 1),
 );
 
 /**
- * A `Map` that never stops the thread for long. V8 doubles a full `Map` in one step, which takes some 50 ms for half a million keys. So a large one is
- * divided into parts by the hashes of its keys. Its entries have no order.
+ * A `Map` that never blocks the event loop for long. V8 doubles a full `Map` in one step, which takes about 50 ms for
+ * half a million keys, so a large one is sharded by key hash. Its entries are unordered.
  */
 export class RowMap<V> {
   #parts: Map<RowKey, V>[] = [new Map<RowKey, V>()];

@@ -1,4 +1,4 @@
-/** Operators that look at one row at a time: select list, conditions, VALUES, LIMIT. */
+/** Operators that process one row at a time: projection, filter, VALUES, LIMIT. */
 
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { sizeOf } from "../../values/value-size.ts";
@@ -22,7 +22,7 @@ import {
 } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
-/** A wide row is more work than a row counts as. */
+/** A wide row costs more than the base charge per row. */
 const COLUMN_WORK = 500;
 
 export function oneRow(shown: ShownOperator): Operator {
@@ -30,8 +30,8 @@ export function oneRow(shown: ShownOperator): Operator {
 }
 
 /**
- * A batch becomes another one. Waits only if the input or `map` does, so a point read costs one promise an operator.
- * `map` adds its results to `rows`, and returns how many rows of the batch it has used: it stops when the budget is due.
+ * Maps each batch to a new one. Waits only if the input or `map` does, so a point read costs one promise per operator.
+ * `map` appends its results to `rows` and returns the number of input rows consumed; it stops when the budget is due.
  */
 function mapped(input: Operator, runtime: Runtime, map: (batch: Batch, rows: SqlRow[]) => Soon<number>): Cursor {
   const cursor = open(input, runtime);
@@ -67,7 +67,7 @@ function mapped(input: Operator, runtime: Runtime, map: (batch: Batch, rows: Sql
     rest = used < batch.length ? batch.slice(used) : undefined;
     return rows.length > 0 ? rows : later();
   };
-  // many empty batches behind each other must not grow the stack
+  // many consecutive empty batches must not grow the stack
   const later = (): Promise<Batch | undefined> => Promise.resolve().then(pull);
   return { next: pull, close: () => cursor.close() };
 }
@@ -104,7 +104,7 @@ export function project(
   };
 }
 
-/** With expressions that may wait. */
+/** A projection with asynchronous expressions. */
 export function projectSoon(
   input: Operator,
   variables: readonly Variable[],
@@ -125,7 +125,7 @@ export function projectSoon(
             const next = compute(row, runtime);
             const value = next instanceof Promise ? await next : next;
             out.push(value);
-            bytes += sizeOf(value); // a sub-query may have paused, and then the step does not know about its value
+            bytes += sizeOf(value); // a subquery may have paused, so the current step has not counted its value
             if (bytes >= BATCH_BYTES) runtime.budget.checkRoom(bytes);
           }
           rows.push(out);
@@ -190,7 +190,7 @@ export function filter(
   };
 }
 
-/** At most one batch of rows whose values never wait: most INSERT statements have these. */
+/** At most one batch of rows with synchronous values, as in most INSERT statements. */
 export function fewValues(
   variables: readonly Variable[],
   rows: readonly (readonly Compute[])[],
@@ -248,7 +248,7 @@ export function either(test: Compute, inputs: readonly [Operator, Operator], sho
   };
 }
 
-/** The rows of one input after those of the other. All have these variables. */
+/** Concatenates the inputs, which all have these variables. */
 export function append(inputs: readonly Operator[], variables: readonly Variable[], shown: ShownOperator): Operator {
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     for (const input of inputs) yield* batchesOf(input, runtime);
@@ -257,7 +257,7 @@ export function append(inputs: readonly Operator[], variables: readonly Variable
 }
 
 export interface FirstGroupsParts {
-  /** Rows that it does not tell apart come one after the other, and are a group. */
+  /** Ties are adjacent and form a group. */
   readonly isTie: (a: SqlRow, b: SqlRow, runtime: Runtime) => boolean;
   readonly count: (runtime: Runtime) => number;
   readonly counts: "rows" | "groups";

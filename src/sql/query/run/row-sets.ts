@@ -1,8 +1,8 @@
 /**
  * DISTINCT, UNION, INTERSECT and EXCEPT: operators that compare whole rows.
  *
- * Keys are kept in memory as long as there is room. After that, rows with other keys go to files, equal keys to the same one, and each file is done by
- * itself.
+ * Keys are held in memory while they fit. After that, rows with new keys spill to files, partitioned by key, and each
+ * file is processed separately.
  * Source  Graefe 1993, "Query Evaluation Techniques for Large Databases", sections 4.3 and 5.3 (hybrid hashing)
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
@@ -19,7 +19,7 @@ import { byNumbers, numberType } from "./sort.ts";
 
 type Source = AsyncIterable<Batch>;
 
-/** The memory of one table of keys, and the files that begin when it is full. */
+/** Tracks the memory of one key table, and creates spill files when it is full. */
 class Overflow {
   files: Partitions | undefined;
   readonly #runtime: Runtime;
@@ -33,7 +33,7 @@ class Overflow {
     this.#level = level;
   }
 
-  /** The table has grown. What the last batch has brought stays, because it is little. */
+  /** Accounts for growth of the table. The keys of the last batch stay in memory, because they are small. */
   async grown(bytes: number): Promise<void> {
     const [runtime, before] = [this.#runtime, this.#held];
     this.#held += bytes;
@@ -62,8 +62,8 @@ interface Keyed {
 }
 
 /**
- * The first row of each key. `keepsOrder`: in the order of the source, also if files are needed. For that the rows in files get a number as their last
- * column, and those that are left are sorted by it.
+ * Returns the first row of each key. `keepsOrder` preserves the input order even after spilling: spilled rows get a
+ * sequence number as their last column, and the surviving rows are sorted by it.
  */
 async function* firstRows(
   source: Source,
@@ -144,14 +144,14 @@ export interface SetOperationParts {
   readonly isAll: boolean;
   readonly left: Operator;
   readonly right: Operator;
-  /** Where each column of the result stands in the rows of both sides. */
+  /** The position of each result column in the left and right rows. */
   readonly leftAt: readonly number[];
   readonly rightAt: readonly number[];
   readonly variables: readonly Variable[];
   readonly shown: ShownOperator;
 }
 
-/** A row as the other positions say. The same array if they are its own. */
+/** Returns a function that selects these positions of a row. It returns the row itself if nothing changes. */
 export function pick(positions: readonly number[], width: number): (row: SqlRow) => SqlRow {
   const isSame = positions.length === width && positions.every((position, i) => position === i);
   return isSame ? (row) => row : (row) => positions.map((position) => row[position] ?? null);
@@ -172,7 +172,7 @@ export function setOperation(parts: SetOperationParts): Operator {
     }
   }
 
-  /** Counts the rows of the right side, then goes through the left one. With ALL a right row is used up by one left row. */
+  /** Counts the right rows per key, then streams the left side. With ALL, each left row consumes one right row. */
   async function* compare(lefts: Source, rights: Source, level: number, runtime: Runtime): AsyncGenerator<Batch, void> {
     const counts = new RowMap<number>();
     const overflow = new Overflow(runtime, columns, level);
@@ -216,7 +216,7 @@ export function setOperation(parts: SetOperationParts): Operator {
       counts.clear();
       overflow.release();
       for (const [i, file] of leftFiles?.files.entries() ?? []) {
-        const other = overflow.files?.files[i] as typeof file; // both have as many
+        const other = overflow.files?.files[i] as typeof file; // both sides have the same number of files
         yield* compare(file.rows(), other.rows(), level + 1, runtime);
       }
     } finally {

@@ -1,5 +1,5 @@
 /**
- * Rows that are read again, in any order. The first ones are in memory, and those for which there is no room are in a file, in pages.
+ * Materialized rows with random access. The first rows are in memory, and the rest spill to a file in pages.
  * Source  PostgreSQL 15, src/backend/utils/sort/tuplestore.c, for the idea.
  */
 import { ByteWriter } from "../../../base/bytes.ts";
@@ -10,11 +10,11 @@ import type { RowFormat } from "./row-file.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 import type { TemporaryFile } from "./temporary-files.ts";
 
-/** Whoever reads the rows needs memory too. */
+/** The consumer of the rows needs memory too. */
 const memoryShare = 0.5;
 /** As `bytesOf` counts them. */
 const pageBytes = 32 * 1024;
-/** More than a binary search looks at, because it begins again for each page that is missing. */
+/** More pages than a binary search visits, because the search restarts after each page miss. */
 const loadedPagesMax = 40;
 
 interface Page {
@@ -26,7 +26,7 @@ interface Page {
 
 export class RowStore {
   count = 0;
-  /** Of all rows, as if they were in memory. */
+  /** The size of all rows, as if they were in memory. */
   bytes = 0;
   readonly #runtime: Runtime;
   readonly #formatOf: () => RowFormat;
@@ -35,7 +35,7 @@ export class RowStore {
   #held = 0;
   #rest: PagedRows | undefined;
 
-  /** `mayWrite` false: nobody will close it, so it fails with 53200 instead of making a file. */
+  /** `mayWrite` is false if the store will never be closed. It then fails with 53200 instead of spilling. */
   constructor(runtime: Runtime, formatOf: () => RowFormat, mayWrite = true) {
     this.#runtime = runtime;
     this.#formatOf = formatOf;
@@ -47,7 +47,7 @@ export class RowStore {
     return this.#rest === undefined ? this.#first : undefined;
   }
 
-  /** Wait for the result if there is one. */
+  /** The caller must await the promise, if one is returned. */
   add(rows: Batch): Promise<void> | undefined {
     let bytes = 0;
     for (const row of rows) bytes += bytesOf(row);
@@ -63,12 +63,12 @@ export class RowStore {
     return undefined;
   }
 
-  /** undefined: `from` has to fetch it first. */
+  /** Returns undefined if `from` must load the row first. */
   loaded(position: number): SqlRow | undefined {
     return position < this.#first.length ? this.#first[position] : this.#rest?.loaded(position);
   }
 
-  /** Some rows, beginning with this one. */
+  /** Returns a batch that starts at this position. */
   from(position: number): Soon<Batch> {
     const isFirst = this.#rest === undefined || position < this.#first.length;
     return isFirst ? this.#first.slice(position, position + batchRows) : (this.#rest as PagedRows).from(position);
@@ -83,7 +83,7 @@ export class RowStore {
     }
   }
 
-  /** May be called again. Rows in memory can still be read, and no longer count. */
+  /** Idempotent. Rows in memory stay readable, but are no longer charged. */
   close(): Promise<void> | undefined {
     this.#runtime.release(this.#held);
     this.#held = 0;
@@ -96,7 +96,7 @@ class PagedRows {
   readonly #format: RowFormat;
   #file: TemporaryFile | undefined;
   readonly #pages: Page[] = [];
-  /** The one that was used last is the last. */
+  /** An LRU cache; the most recently used page is last. */
   readonly #loaded = new Map<Page, Batch>();
   /** The newest rows, which do not fill a page yet. */
   #tail: SqlRow[] = [];

@@ -1,12 +1,12 @@
 /**
- * What one run of a plan has beside the rows: values of outer queries, results that are kept, and how much work and memory it has used.
+ * The state of one execution of a plan: values of outer queries, cached results, and work and memory accounting.
  *
- * R1. Plans keep nothing of a run, so sessions run one plan at the same time.
- * R2. What a run holds in memory stays below `memoryBytesMax`, or the statement fails with 53200. Operators that write files use all of it
- *     first, so the others may go a quarter above it.
- * R3. After `workUnitsMax` rows the run gives way to the rest of the node. Rows that go to a file or come from one count too.
- *     So does the work of functions: a loop over rows calls `spend(0)` when `budget.isDue`.
- * R4. All memory of a run is also charged to the session's budget (`budget/budget.ts`).
+ * R1. Plans hold no execution state, so sessions can run one plan concurrently.
+ * R2. The memory of an execution stays below `memoryBytesMax`, or the statement fails with 53200. Operators that can
+ *     spill use all of it first, so the others may exceed it by a quarter.
+ * R3. After `workUnitsMax` rows the execution yields to the event loop. Rows written to or read from a spill file count
+ *     too. So does the work of functions: a loop over rows calls `spend(0)` when `budget.isDue`.
+ * R4. All memory of an execution is also charged to the session's budget (`budget/budget.ts`).
  */
 import { assert } from "../../../base/assert.ts";
 import { BATCH_BYTES, type Budget, BYTE_WORK } from "../../budget/budget.ts";
@@ -22,10 +22,10 @@ import type { TemporaryFiles } from "./temporary-files.ts";
 /** R3. A row costs about a microsecond in most operators. */
 export const workUnitsMax = 2000;
 
-/** Keys are made outside of the watchdog, so the estimate bounds them: 300 MB of strings, or a million integers. */
+/** Keys are built outside the watchdog, so this estimate bounds them: 300 MB of strings, or a million integers. */
 const TOUCH_WORK_MAX = 1_250_000_000;
 
-/** Operators with less in memory do not write files, unless the limit itself is so small. */
+/** Operators that hold less than this do not spill, unless the memory limit itself is that small. */
 const spilledBytesMin = 256 * 1024;
 
 export interface Closer {
@@ -37,9 +37,9 @@ export class Runtime {
   readonly environment: SqlEnvironment;
   readonly budget: Budget;
   readonly parameters: readonly SqlValue[];
-  /** Values of outer rows, by the number that compiling gave them. */
+  /** Values of outer rows, indexed by the slot numbers assigned at compile time. */
   readonly slots: SqlValue[] = [];
-  /** Rises when rows that several places share were computed anew, so that results made of them are not used again. */
+  /** Incremented when shared rows are recomputed, which invalidates results derived from them. */
   epoch = 0;
   /** V2 of `operator.ts`: a side effect has happened, so operators pass on each row before they compute the next. */
   isStepwise = false;
@@ -51,9 +51,9 @@ export class Runtime {
   measured: object | undefined;
   #kept: Map<object, unknown> | undefined;
   #heldBytes = 0;
-  /** What operators that write files were allowed above the limit. */
+  /** The memory granted to spilling operators above the limit. */
   #extraBytes = 0;
-  /** R4. Values that stay until the end of the run, and those of the batch that the caller has now. */
+  /** R4. Values retained until the execution ends, and those of the batch that the caller currently holds. */
   #retainedBytes = 0;
   #batchBytes = 0;
   #createdBefore: number;
@@ -61,7 +61,7 @@ export class Runtime {
   /** All work so far, in rows. */
   spent = 0;
 
-  /** Somebody calls `end`, so files may stay until then. */
+  /** The owner will call `end`, so files may stay open until then. */
   readonly hasEnd: boolean;
   #closers: Set<Closer> | undefined;
 
@@ -75,7 +75,7 @@ export class Runtime {
     this.measures = execution.measures;
   }
 
-  /** One thing for each part of a plan that keeps something during a run. */
+  /** Returns the per-execution state of a plan node, creating it on first use. */
   kept<T>(owner: object, make: () => T): T {
     this.#kept ??= new Map();
     let value = this.#kept.get(owner) as T | undefined;
@@ -87,14 +87,14 @@ export class Runtime {
     this.#kept?.delete(owner);
   }
 
-  /** For those to whom `holdIfRoom` has said no. */
+  /** For operators that must spill because `holdIfRoom` returned false. */
   get files(): TemporaryFiles {
     const { temporaryFiles } = this.execution;
     assert(temporaryFiles !== undefined, "without files a run fails when it has no room");
     return temporaryFiles;
   }
 
-  /** For what no operator owns: results of sub-queries. It is closed at the end of the run, or by `close`. */
+  /** Registers a resource that no operator owns, such as a subquery result. `end` or `close` closes it. */
   own<T extends Closer>(closer: T): T {
     (this.#closers ??= new Set()).add(closer);
     return closer;
@@ -105,7 +105,7 @@ export class Runtime {
     return closer.close();
   }
 
-  /** May be called again. */
+  /** Idempotent. */
   end(): Promise<void> | undefined {
     this.budget.release(this.#retainedBytes + this.#batchBytes);
     this.#retainedBytes = 0;
@@ -118,7 +118,7 @@ export class Runtime {
     })();
   }
 
-  /** R3. Wait for the result if there is one. */
+  /** R3. The caller must await the promise, if one is returned. */
   spend(rows: number): Promise<void> | undefined {
     this.#work += rows;
     this.spent += rows;
@@ -128,7 +128,7 @@ export class Runtime {
     return this.execution.pause?.();
   }
 
-  /** R3. Counts the work of making a key of these values. Fails with 54000 if that would take too long. */
+  /** R3. Charges the work of building a key from these values. Fails with 54000 if that would take too long. */
   touch(values: readonly SqlValue[]): void {
     let work = 0;
     for (const value of values) work += workOf(value);
@@ -136,14 +136,14 @@ export class Runtime {
     this.budget.spend(work);
   }
 
-  /** R4. Memory that cannot go to a file, and to which `work_mem` does not apply: the result of a sub-query. */
+  /** R4. Charges memory that cannot spill and is exempt from `work_mem`: the result of a subquery. */
   retain(bytes: number): void {
     if (!this.hasEnd) return this.budget.checkRoom(bytes);
     this.budget.hold(bytes);
     this.#retainedBytes += bytes;
   }
 
-  /** R4. The caller has a batch, and may keep it for long: its client does not read, or it is a cursor. */
+  /** R4. Charges a batch that the caller may hold for long, because its client is not reading or it is a cursor. */
   handedOver(batch: readonly SqlRow[]): void {
     const { budget } = this;
     budget.release(this.#batchBytes);
@@ -176,8 +176,9 @@ export class Runtime {
   }
 
   /**
-   * False: there is no room, and the caller moves its rows into a file. One that has few rows gets room anyway, because many small files would cost more
-   * than a little memory. `share`: how much of all memory the caller takes at most.
+   * Returns false if the memory is not available, and the caller must spill. A caller with few rows is granted it
+   * anyway, because many small files would cost more than a little memory. `share`: the caller's maximum fraction of
+   * the limit.
    */
   holdIfRoom(bytes: number, ownBytes: number, share = 1): boolean {
     const { memoryBytesMax, temporaryFiles } = this.execution;
@@ -192,7 +193,7 @@ export class Runtime {
     return true;
   }
 
-  /** For a little more than there is room for. */
+  /** Charges a small amount even if it exceeds the limit. */
   holdAnyway(bytes: number): void {
     this.budget.hold(bytes);
     this.#heldBytes += bytes;
@@ -208,7 +209,7 @@ export class Runtime {
   }
 }
 
-/** About what a row takes in memory. */
+/** The approximate memory of a row. */
 export function bytesOf(row: SqlRow): number {
   let bytes = 32 + 8 * row.length;
   for (const value of row) {
@@ -230,7 +231,7 @@ export function workOf(value: SqlValue): number {
 
 const runtimes = new WeakMap<Execution, Runtime>();
 
-/** For expressions outside of plans: one for each run of a statement. */
+/** The runtime for expressions outside plans. There is one per execution of a statement. */
 export function runtimeOf(execution: Execution): Runtime {
   let runtime = runtimes.get(execution);
   if (runtime === undefined) runtimes.set(execution, (runtime = new Runtime(execution)));

@@ -1,4 +1,4 @@
-/** Reading stored rows: ranges of a table, rows that an index names, and single rows by their keys. */
+/** Reads stored rows: table scans, index scans and point lookups. */
 import type { KeyRange } from "../../../keyspace/key-range.ts";
 import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
@@ -22,15 +22,15 @@ import {
 } from "./operator.ts";
 import { type Runtime, workUnitsMax } from "./runtime.ts";
 
-/** Beginning a range costs as much as so many rows. */
+/** The cost of starting a range scan, in rows. */
 const rangeWork = 20;
-/** Decoding a shorter row is part of what a row counts as. */
+/** The base charge per row covers decoding a shorter row. */
 const LONG_ROW_BYTES = 256;
 
-/** What of a row is needed. */
+/** The parts of a row that the query needs. */
 export interface RowParts {
   readonly columns: readonly StoredColumn[];
-  /** `key` and `stored` stand behind the columns. */
+  /** `key` and `stored` follow the columns. */
   readonly hasKey: boolean;
   readonly hasStored: boolean;
   readonly types: SqlTypes;
@@ -58,17 +58,17 @@ export interface ScanParts {
   readonly table: Table;
   readonly parts: RowParts;
   readonly variables: readonly Variable[];
-  /** In the order of their keys; undefined: there can be no rows. */
+  /** The ranges in key order. Empty if no rows can match. */
   readonly ranges: (runtime: Runtime) => Soon<readonly KeyRange[]>;
-  /** The ranges are those of a secondary index, whose entries name the rows. */
+  /** The ranges belong to a secondary index, whose entries point to the rows. */
   readonly isIndex: boolean;
   readonly isReversed: boolean;
   readonly condition: Compute | undefined;
-  /** How many rows the query takes at most, if it says so. */
+  /** The maximum number of rows that the query takes, if known. */
   readonly limit: ((runtime: Runtime) => number) | undefined;
-  /** How many it probably reads, if the query ends early. */
+  /** The expected number of rows read, if the query stops early. */
   readonly firstRows: number | undefined;
-  /** What tablets do with the rows, if they are many. */
+  /** The row program that tablets run if the scan is large. */
   readonly program: ((runtime: Runtime) => Uint8Array | undefined) | undefined;
   readonly shown: ShownOperator;
 }
@@ -105,7 +105,7 @@ export function scan({
     const keys = entries.map(([, value]) => rowOfEntry(table.rows, value));
     if (!needsRow) return keys.map((key) => [key, key]);
     const values = await runtime.execution.reads.get(keys);
-    // an entry without its row would be a broken index; the row decides
+    // an entry without its row would mean a corrupt index; the row is authoritative
     return keys.flatMap((key, i): readonly StoredRow[] => {
       const value = values[i];
       return value === undefined ? [] : [[key, value]];
@@ -114,11 +114,11 @@ export function scan({
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const all = await ranges(runtime);
     const most = limit?.(runtime);
-    // with a condition more rows may be needed than are wanted
+    // with a filter, the scan may have to read more rows than the limit
     const limited = most === undefined || condition !== undefined ? {} : { limit: most };
     const options = { isReversed, ...limited, firstRows, program: program && (() => program(runtime)) };
     for (const range of isReversed ? all.toReversed() : all) {
-      if (all.length > 1) await runtime.spend(rangeWork); // also if it has no rows
+      if (all.length > 1) await runtime.spend(rangeWork); // even if the range is empty
       for await (const page of runtime.execution.reads.scan(range, options)) {
         const pause = runtime.spend(page.length);
         if (pause !== undefined) await pause;
@@ -146,7 +146,7 @@ export interface LookupParts {
   readonly shown: ShownOperator;
 }
 
-/** Rows by their whole keys: at most one promise for all of them. */
+/** Point lookups by full key, with at most one promise for all of them. */
 export function lookup({ parts, variables, keys, condition, isDirect, shown }: LookupParts): Operator {
   const decode = rowDecoder(parts);
   const read = (wanted: readonly Uint8Array[], runtime: Runtime): Soon<Batch | undefined> =>
@@ -182,7 +182,9 @@ export function lookup({ parts, variables, keys, condition, isDirect, shown }: L
     for (let i = 0; i < wanted.length; i++) keep(wanted[i] as Uint8Array, values[i], rows, runtime);
     return rows.length === 0 ? undefined : rows;
   };
-  /** `id = any($1)` with thousands of values. Keys that had to be waited for may be so many. */
+  /**
+   * Reads in batches, because asynchronously computed keys may be numerous: `id = any($1)` with thousands of values.
+   */
   async function* inParts(wanted: Promise<readonly Uint8Array[]>, runtime: Runtime): AsyncGenerator<Batch, void> {
     const all = await wanted;
     for (let at = 0; at < all.length; at += batchRows) {

@@ -1,4 +1,4 @@
-/** Functions that return sets: in FROM, and in the select list. */
+/** Set-returning functions in FROM and in the select list. */
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlRecord, SqlValue } from "../../values/sql-value.ts";
 import type { SetFunction, Variable } from "../bound/bound-tree.ts";
@@ -37,7 +37,7 @@ async function start(
   })();
 }
 
-/** The next row of all sets side by side; those that have ended give nulls. undefined: all have ended. */
+/** Advances all sets in lockstep. Exhausted sets yield nulls. Returns undefined when all are exhausted. */
 function advance(
   sets: readonly CompiledSet[],
   iterators: readonly Iterator<readonly SqlValue[]>[],

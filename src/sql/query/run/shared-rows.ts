@@ -1,4 +1,4 @@
-/** WITH: rows that several places read, and queries that read what they have found themselves. */
+/** Executes materialized and recursive CTEs. */
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { Cte, Variable, WithChange } from "../bound/bound-tree.ts";
 import type { Execution } from "../query-plan.ts";
@@ -20,7 +20,7 @@ import { pick } from "./row-sets.ts";
 import { RowStore } from "./row-store.ts";
 import type { Runtime } from "./runtime.ts";
 
-/** The rows of one CTE in one run. They are computed when somebody reads them, and only as far as that. */
+/** The rows of one CTE in one execution. They are computed lazily, only as far as they are read. */
 class SharedRows {
   readonly rows: RowStore;
   #source: AsyncGenerator<Batch, void> | undefined;
@@ -63,10 +63,10 @@ export interface SharedQuery {
   readonly operator: Operator;
 }
 
-/** A change in WITH, and RETURNING, have plans and runs of their own. They find the rows of the statement's WITH here. */
+/** Data-modifying CTEs and RETURNING have their own plans and runtimes. They find the statement's CTE rows here. */
 const statementRows = new WeakMap<Execution, Map<Cte, SharedRows>>();
 
-/** Puts the CTEs around a query. It may be opened again with other outer values, so they begin anew each time. */
+/** Wraps a query in its CTEs. It may be reopened with other outer values, so the CTEs restart each time. */
 export function withShared(
   input: Operator,
   queries: readonly SharedQuery[],
@@ -95,7 +95,7 @@ export function withShared(
     const end = begin(runtime);
     const changed: SharedRows[] = [];
     try {
-      // every change runs to its end, whatever the query reads of it
+      // every data-modifying CTE runs to completion, however much of it the query reads
       for (const { cte, plan } of changes) {
         const types = (plan.columns ?? []).map(({ type }) => type);
         const store = new RowStore(runtime, () => new RowFormat(types, runtime.environment.types));
@@ -147,7 +147,7 @@ export function sharedScan(cte: Cte, variables: readonly Variable[], shown: Show
   return { variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
-/** What the round before has found. */
+/** Scans the rows of the previous iteration. */
 export function workScan(cte: Cte, variables: readonly Variable[], shown: ShownOperator): Operator {
   return {
     variables,
@@ -176,7 +176,7 @@ export interface RecursiveParts {
   readonly shown: ShownOperator;
 }
 
-/** Runs `step` over the rows of the round before, until a round finds nothing new. */
+/** Runs `step` over the rows of the previous iteration, until an iteration finds no new rows. */
 export function recursiveUnion(parts: RecursiveParts): Operator {
   const { cte, isAll, start, step, variables, shown } = parts;
   const keyOf = keyMaker(variables.map(({ type }) => type));

@@ -1,6 +1,6 @@
 /**
- * Sorting in pieces, so that no turn of the node's thread takes long: short runs are sorted at once, then merged two and two.
- * The order of equal rows stays. What does not fit into memory goes to files as sorted runs, which are merged at the end.
+ * A stable merge sort that never blocks the event loop for long: short runs are sorted synchronously, then merged
+ * pairwise. Rows that do not fit in memory spill to files as sorted runs, which are merged at the end.
  * Source  Knuth, The Art of Computer Programming, volume 3, section 5.4.1
  */
 import { Heap } from "../../../base/heap.ts";
@@ -13,11 +13,11 @@ import { type Batch, batchesOf, batchRows, fromGenerator, type Operator, type Sh
 import { RowFile, type RowFormat, rowFormat } from "./row-file.ts";
 import { bytesOf, type Runtime, workOf } from "./runtime.ts";
 
-/** Sorted at once: less than a millisecond. */
+/** Rows sorted in one synchronous call, which takes less than a millisecond. */
 const runRows = 1000;
 /** A run ends early when comparing each of its rows once is this much work. */
 const runWork = 4_000_000;
-/** So many files of one size are merged into one, because each takes a descriptor and a buffer. */
+/** The merge fan-in: this many files of one size are merged into one, because each needs a descriptor and a buffer. */
 const filesAtOnce = 32;
 
 export interface CompiledSortKey {
@@ -94,7 +94,8 @@ async function mergeRuns<T>(
   stepRows: number,
   runtime: Runtime,
 ): Promise<T[]> {
-  const out = new Array<T>(left.length + right.length); // one that grows would be copied in one turn, again and again
+  // Preallocated, because growing would copy it repeatedly without yielding
+  const out = new Array<T>(left.length + right.length);
   let [i, j] = [0, 0];
   while (i + j < out.length) {
     for (let at = i + j, end = Math.min(out.length, at + stepRows); at < end; at++) {
@@ -132,7 +133,7 @@ class SortedRuns {
       const written = file.add(item);
       if (written !== undefined) await written;
     }
-    // As digits are carried when one counts.
+    // Merges cascade like the carries of a counter.
     for (let count = ++this.#added; count % filesAtOnce === 0; count /= filesAtOnce) {
       const parts = this.#files.slice(-filesAtOnce);
       const whole = await RowFile.create(format, this.#runtime);
@@ -143,7 +144,7 @@ class SortedRuns {
     }
   }
 
-  /** All rows in order. Of equal ones those of earlier runs come first. */
+  /** Merges all runs. Ties are returned in the order of their runs. */
   async *merged(
     last: readonly Sortable<SqlRow>[],
     files: readonly RowFile[] = this.#files,
@@ -199,7 +200,7 @@ class SortedRuns {
   }
 }
 
-/** `limit`: a query that takes only the first rows keeps not many more in memory. */
+/** With `limit`, the sort holds not many more rows in memory than the query takes (top-N). */
 export function sort(
   input: Operator,
   keys: readonly CompiledSortKey[],
@@ -212,10 +213,11 @@ export function sort(
   return { variables: input.variables, shown, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
-/** Of a column that counts rows. */
-export const numberType = ({ environment }: Runtime): SqlType => environment.types.byName("float8") as SqlType; // built in
+/** The type of a sequence number column. */
+// Built in
+export const numberType = ({ environment }: Runtime): SqlType => environment.types.byName("float8") as SqlType;
 
-/** Rows in the order of their last column, which is a number, and without it. */
+/** Sorts rows by the sequence number in their last column, and removes that column. */
 export async function* byNumbers(
   source: AsyncIterable<Batch>,
   format: RowFormat,
@@ -232,13 +234,13 @@ export const ascending = (type: SqlType): Omit<CompiledSortKey, "compute"> => ({
   nullsFirst: false,
 });
 
-/** These keys, for rows that have their values from the column `first` on. */
+/** Sort keys that read their values from consecutive columns, starting at `first`. */
 export const columnKeys = (
   keys: readonly Omit<CompiledSortKey, "compute">[],
   first: number,
 ): readonly CompiledSortKey[] => keys.map((key, i) => ({ ...key, compute: (row) => row[first + i] ?? null }));
 
-/** `most`: the caller takes no more rows. */
+/** `most`: the maximum number of rows that the caller takes. */
 export async function* sortedRows(
   source: AsyncIterable<Batch>,
   formatOf: () => RowFormat,
@@ -270,7 +272,7 @@ export async function* sortedRows(
         if (budget.isDue) await runtime.spend(0);
         const before = budget.createdBytes;
         items.push({ item: row, values: keys.map(({ compute }) => compute(row, runtime)) });
-        bytes += bytesOf(row) + 32 + 8 * keys.length + budget.createdBytes - before; // with the keys that were computed
+        bytes += bytesOf(row) + 32 + 8 * keys.length + budget.createdBytes - before; // includes the computed keys
         if (bytes < BATCH_BYTES) continue;
         await account(bytes);
         bytes = 0;
@@ -285,7 +287,7 @@ export async function* sortedRows(
     }
     const sorted = await sortItems(items, compare, runtime);
     if (!runs.isEmpty) {
-      yield* runs.merged(sorted); // LIMIT takes what it wants
+      yield* runs.merged(sorted); // the LIMIT operator stops early
       return;
     }
     const end = Math.min(sorted.length, most);

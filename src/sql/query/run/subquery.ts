@@ -1,6 +1,6 @@
 /**
- * Queries inside of expressions. One that reads nothing of the outer row runs at most once, when its value is needed first. The others run again for
- * other values of the outer columns, and results for the last few thousand of those are kept.
+ * Executes subqueries in expressions. An uncorrelated subquery runs at most once, when its value is first needed. A
+ * correlated one is re-executed for new outer values, and the last few thousand results are cached.
  */
 import { checkItemCount, checkLength, ITEM_BYTES } from "../../budget/size-limits.ts";
 import { sizeOf } from "../../values/value-size.ts";
@@ -21,9 +21,9 @@ import { keyMaker, type RowKey } from "./row-map.ts";
 import { RowStore } from "./row-store.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 
-/** Results of a correlated sub-query that one run keeps. */
+/** The number of results of a correlated subquery that one execution caches. */
 const resultsMax = 5000;
-/** For longer outer values the query runs again, because their keys would take too much memory. */
+/** Results for larger outer values are not cached, because their keys would take too much memory. */
 const keptOuterBytesMax = 4000;
 
 type Compile = (e: Expression, place: Place) => Compute;
@@ -60,12 +60,13 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
         const value = follow(
           follow(dropped, () => result.collect(runtime)),
           (collected) => {
-            if (isFirst && collected.rows === undefined) runtime.retain(collected.bytes); // stored rows charge themselves
+            // A row store charges its own memory
+            if (isFirst && collected.rows === undefined) runtime.retain(collected.bytes);
             return collected;
           },
         );
         known.last = { epoch, value };
-        // the next rows find the value itself, and do not wait
+        // later rows read the resolved value without waiting
         if (value instanceof Promise) {
           return value.then((collected) => {
             known.last = { epoch, value: collected };
@@ -80,7 +81,7 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
     };
   }
 
-  /** The value for one outer row, after which the result needs no memory and no file. */
+  /** Evaluates the result for one outer row, then releases its memory and files. */
   const once = (done: Result, row: SqlRow, runtime: Runtime): Soon<SqlValue> =>
     follow(result.value(done, row, runtime), (value) => follow(drop(done, runtime), () => value));
   const keyOf = keyMaker(reads.map(({ variable: { type } }) => ({ keyOf: (value) => exactKeyOf(type, value) })));
@@ -104,9 +105,9 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
 
 interface Result {
   readonly value: SqlValue;
-  /** Of a comparison of rows. */
+  /** For a row comparison. */
   readonly row?: SqlRow | undefined;
-  /** Of ANY and ALL: what the test looks through. */
+  /** For ANY and ALL: the rows that the test searches. */
   readonly rows?: RowStore;
   /** Rows by the values that `=` compares. */
   readonly keys?: KeySet;
@@ -119,7 +120,7 @@ interface Results {
   readonly value: (result: Result, row: SqlRow, runtime: Runtime) => Soon<SqlValue>;
 }
 
-/** A small result can still be used afterwards. */
+/** Releases a result. A small one stays usable. */
 function drop({ rows, keys }: Result, runtime: Runtime): Soon<void> {
   return follow(rows && runtime.close(rows), () => keys && runtime.close(keys));
 }
@@ -161,7 +162,7 @@ function plainResult({ kind }: Expression & SubqueryExpression, operator: Operat
   return { value: own, collect: (runtime) => onlyRow(operator, runtime, one) };
 }
 
-/** The first rows. A scan that has more stops there. */
+/** Reads only the first batch, then closes the operator. */
 function firstBatch<T>(operator: Operator, runtime: Runtime, map: (rows: readonly SqlRow[] | undefined) => T): Soon<T> {
   const cursor = open(operator, runtime);
   const end = (rows: readonly SqlRow[] | undefined): Soon<T> => {
@@ -183,7 +184,7 @@ async function onlyRow<T>(operator: Operator, runtime: Runtime, map: (row: SqlRo
   return map(only);
 }
 
-/** ANY, ALL and comparisons of rows: `test` over each row of the query, with the outer row beside it. */
+/** ANY, ALL and row comparisons: evaluates `test` on each row of the subquery together with the outer row. */
 function testOf(
   { kind, test }: Expression & SubqueryExpression,
   operator: Operator,
@@ -210,7 +211,7 @@ function testOf(
   }
   const isAll = kind === "all";
   const equality = isAll ? undefined : equalityOf(test, operator.variables, place, compile);
-  /** `before`: what the earlier rows have given. */
+  /** `before`: the result for the earlier rows. */
   const tested = (rows: Batch, before: SqlValue, runtime: Runtime): SqlValue => {
     let result = before;
     for (const inner of rows) {
@@ -275,7 +276,7 @@ interface Equality {
   readonly keyOf: (values: readonly SqlValue[]) => RowKey;
 }
 
-/** `outer = inner`, one or several times: then a set of keys finds the row. */
+/** Recognizes a conjunction of `outer = inner`, which a hash set can evaluate. */
 function equalityOf(
   test: Expression,
   variables: readonly Variable[],

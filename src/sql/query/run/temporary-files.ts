@@ -1,6 +1,6 @@
 /**
- * Files for rows that do not fit into memory. They are gone when the query ends, and those of a process that died when the next one starts.
- * Nothing is synced: after a crash nobody needs them.
+ * Spill files. They are removed when the query ends; those of a crashed process are removed at the next start. They are
+ * never synced, because they are not needed after a crash.
  */
 import type { Disk, DiskFile } from "../../../ports/disk.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -15,7 +15,7 @@ export class TemporaryFiles {
     this.#folder = folder;
   }
 
-  /** The folder belongs to these files alone. */
+  /** The directory must be reserved for these files. */
   static async open(disk: Disk, folder: string): Promise<TemporaryFiles> {
     await disk.makeFolder(folder);
     for (const name of await disk.list(folder)) await disk.remove(`${folder}/${name}`);
@@ -47,10 +47,11 @@ export class TemporaryFile {
   async append(bytes: Uint8Array): Promise<void> {
     const at = this.#length;
     this.#length += bytes.length;
-    await this.#file.write([bytes], at, { isBackground: true }); // the system may hold a write up while other files are synced
+    // The OS may delay a write while other files are synced
+    await this.#file.write([bytes], at, { isBackground: true });
   }
 
-  /** Fewer bytes at the end of the file. */
+  /** Returns fewer bytes at the end of the file. */
   async read(at: number, length: number): Promise<Uint8Array> {
     const target = new Uint8Array(Math.min(length, this.#length - at));
     await this.#file.read(target, at);

@@ -39,10 +39,10 @@ class NotLoaded extends Error {
   }
 }
 
-/** Rows with more columns: the values of PARTITION BY, those of ORDER BY, and the number of their group of peers. */
+/** Rows with extra columns: the PARTITION BY values, the ORDER BY values, and the peer group number. */
 export class Partition {
   readonly rows: RowStore;
-  /** The peers of the row at hand: where they begin, where they end, and their number. */
+  /** The start, end and number of the current row's peer group. */
   peerStart = 0;
   peerEnd = 0;
   peerGroup = -1;
@@ -51,7 +51,7 @@ export class Partition {
     this.rows = rows;
   }
 
-  /** Only inside of `read`. */
+  /** May only be called inside `read`. */
   at(position: number): SqlRow {
     const row = this.rows.loaded(position);
     if (row === undefined) throw new NotLoaded(position);
@@ -67,7 +67,7 @@ export class Partition {
     }
   }
 
-  /** The first position from `low` to `high` whose row is not before. */
+  /** Binary search for the first position from `low` to `high` at which `isBefore` is false. */
   search(low: number, high: number, isBefore: (row: SqlRow) => boolean): number {
     while (low < high) {
       const middle = (low + high) >>> 1;
@@ -77,7 +77,7 @@ export class Partition {
     return low;
   }
 
-  /** The next group of peers becomes the present one. Most are small, so the steps begin small. */
+  /** Advances to the next peer group. Most groups are small, so the search starts with small steps. */
   nextPeers(): Soon<void> {
     this.peerGroup++;
     this.peerStart = this.peerEnd++;
@@ -138,7 +138,7 @@ export class Frames {
     }
     const [key] = order as readonly [CompiledSortKey];
     const value = rows.at(row)[this.#orderAt] as SqlValue;
-    // a null has only its peers in reach
+    // only the peers of a null are within its range
     if (value === null) return isEnd ? rows.peerEnd : rows.peerStart;
     const limit = (bound.limitOf as RangeLimit)(value, offset, runtime.environment); // RANGE has one
     return rows.search(0, count, (other) => {
@@ -147,7 +147,7 @@ export class Frames {
     });
   }
 
-  /** Rows of the frame that EXCLUDE takes out. */
+  /** Whether EXCLUDE removes the row `other` from the frame. */
   isExcluded(rows: Partition, row: number, other: number): boolean {
     const { frame } = this.#parts;
     if (frame.exclude === "none") return false;

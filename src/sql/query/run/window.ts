@@ -44,7 +44,7 @@ export function window(parts: WindowParts): Operator {
   return { variables: parts.variables, shown: parts.shown, open: (runtime) => fromGenerator(aggregator.run(runtime)) };
 }
 
-/** Holds no state of a run, because sessions share plans. */
+/** Holds no execution state, because sessions share plans. */
 class WindowAggregate {
   readonly #parts: WindowParts;
   /** The number of input columns. The values of PARTITION BY and ORDER BY are appended to them. */

@@ -1,11 +1,11 @@
 /**
- * Two oracles that need no second database: a condition, its opposite and "unknown" divide the rows (TLP, Rigger & Su 2020), and a condition that no
- * optimization sees chooses the same ones (NoREC, Rigger & Su 2020).
+ * Two test oracles that need no second database. A predicate, its negation and "unknown" partition the rows (TLP,
+ * Rigger & Su 2020), and a predicate hidden from the optimizer selects the same rows (NoREC, Rigger & Su 2020).
  */
 import { expect } from "vitest";
 import type { QueryGenerator } from "./random-query.ts";
 
-/** For one random condition. `rows` gives a line for each row of a query, sorted. */
+/** Checks one random predicate. `rows` returns the sorted rows of a query, one line each. */
 export async function checkDividedRows(
   generator: QueryGenerator,
   rows: (sql: string) => Promise<readonly string[]>,

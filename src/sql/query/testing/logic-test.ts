@@ -1,5 +1,5 @@
 /**
- * The format of sqllogictest: records between empty lines.
+ * The sqllogictest format: records separated by empty lines.
  * Source  sqlite.org/sqllogictest, "About SQLLogicTest"
  *
  *     statement ok                 query IT rowsort        statement error 42703
@@ -7,8 +7,8 @@
  *                                  ----
  *                                  1 x
  *
- * Here a row is a line, with one space between its values. NULL is NULL, an empty text `(empty)`; a space in a text is `␣`. `statement error` names the
- * SQLSTATE, and perhaps a part of the message behind it.
+ * Here a row is one line, with one space between values. NULL is NULL, an empty string is `(empty)`, and a space in a
+ * string is `␣`. `statement error` is followed by the SQLSTATE and, optionally, part of the message.
  */
 export type LogicRecord =
   | { readonly type: "statement"; readonly sql: string; readonly error: string | undefined; readonly line: number }
@@ -16,7 +16,7 @@ export type LogicRecord =
       readonly type: "query";
       readonly sql: string;
       readonly isSorted: boolean;
-      /** As in the file, one string a row. */
+      /** As in the file, one string per row. */
       readonly rows: readonly string[];
       readonly line: number;
     };
@@ -61,10 +61,10 @@ export function showRow(row: readonly (string | null)[]): string {
     .join(" ");
 }
 
-/** Rows as texts, or an error as `SQLSTATE message @position`. */
+/** Rows of strings, or an error as `SQLSTATE message @position`. */
 export type LogicOutcome = readonly (readonly (string | null)[])[] | string;
 
-/** Plays a file, and tells each record that has another result. Empty: there is none. */
+/** Runs a file and reports each record whose result differs. Empty if all match. */
 export async function playLogicTest(
   name: string,
   text: string,

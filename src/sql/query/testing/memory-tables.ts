@@ -1,6 +1,6 @@
 /**
- * Tables in memory for tests of the query engine: a catalog, and their rows in the format of the storage.
- * Definitions are data, so that the same tables can be made in PostgreSQL (`createSql`).
+ * In-memory tables for query engine tests: a catalog, and rows in the storage format.
+ * Definitions are data, so that the same tables can be created in PostgreSQL (`createSql`).
  */
 import { compareBytes } from "../../../base/bytes.ts";
 import { containsKey, type KeyRange } from "../../../keyspace/key-range.ts";
@@ -23,9 +23,12 @@ export interface TableDefinition {
   readonly columns: readonly (readonly [name: string, type: string])[];
   /** Names of columns. */
   readonly primaryKey?: readonly string[];
-  /** Each with its columns; `-x` is descending, `(x + 1)` an expression, and `WHERE …` at the end makes it a partial one. */
+  /**
+   * Each with its columns; `-x` is descending, `(x + 1)` an expression, and `WHERE …` at the end makes it a partial
+   * one.
+   */
   readonly indexes?: readonly (readonly string[])[];
-  /** As texts; null is NULL. */
+  /** Values as strings; null is NULL. */
   readonly rows: readonly (readonly (string | null)[])[];
 }
 
@@ -54,7 +57,7 @@ function computed(program: Uint8Array | undefined, page: readonly StoredRow[]): 
   return run.finish();
 }
 
-/** The same tables for PostgreSQL. */
+/** The SQL that creates the same tables in PostgreSQL. */
 export function createSql(tables: readonly TableDefinition[], views: readonly ViewDefinition[] = []): string {
   const statements = tables.flatMap(({ name, columns, primaryKey, indexes = [], rows }) => [
     `CREATE TABLE ${name} (${[
@@ -189,7 +192,8 @@ export class MemoryTables implements StatementReads {
         const { type, typmod } = typed[i] as (typeof typed)[number];
         return text === null ? null : type.coerce(type.parse(text, typmod, environment), typmod, true);
       });
-      const compute = (sql: string): SqlValue => expressionOf(sql).evaluate(values, execution) as SqlValue; // it never waits
+      // It never waits
+      const compute = (sql: string): SqlValue => expressionOf(sql).evaluate(values, execution) as SqlValue;
       const of = (parts: readonly IndexPart[]): readonly SqlValue[] =>
         parts.map(({ column = 0, expression }) =>
           expression === undefined ? (values[column - 1] as SqlValue) : compute(expression.sql),
@@ -260,7 +264,7 @@ export class MemoryTables implements StatementReads {
       const page = rows.slice(at, at + 3);
       this.counts.scanned += page.length;
       if (!page.every(([key]) => containsKey(range, key))) throw new Error("a row outside of the range");
-      // Pages of both kinds in turn, as after a program that did not run.
+      // Alternates between pages of both kinds, as when a program did not run.
       yield at % 9 === 0 || isReversed ? page : (computed(program?.(), page) ?? page);
     }
   }

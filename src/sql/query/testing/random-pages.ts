@@ -1,6 +1,7 @@
 /**
- * Random queries of the kind that applications send: a few rows by a key, or one page in some order. The planner has a short cut for most of them, which
- * the queries of `random-query.ts` hardly ever meet. Each has one right answer, because its order ends in keys.
+ * Random queries typical of applications: a few rows by key, or one page in some order. The planner has fast paths for
+ * most of them, which the queries of `random-query.ts` rarely reach. Each has one correct result, because its ORDER BY
+ * ends in unique keys.
  */
 import type { Prng } from "../../../base/prng.ts";
 import type { TableDefinition } from "./memory-tables.ts";
@@ -74,7 +75,7 @@ function condition(random: Prng, table: string): string {
     () => `(${one(a)} AND ${one(b)} OR (${one(a)} OR ${one(a)}) AND ${one()})`,
     () => `(${table}.${a}, ${table}.${b}) ${pick(random, ["<", "<=", ">", ">="])} ${pair()}`,
     () => `(${table}.${a}, ${table}.${b}) IN (${pair()}, ${pair()}, ${pair()})`,
-    // in the place of `$1 IS NULL`, something that is not folded before the run
+    // a substitute for `$1 IS NULL` that is not constant-folded
     () => `(${pick(random, ["now() IS NULL", "now() IS NOT NULL", "now() > NULL"])} OR ${one()})`,
     () => `${table}.${a} IS ${pick(random, ["", "NOT "])}NULL`,
   ])();
@@ -85,7 +86,7 @@ function where(random: Prng, tables: readonly string[]): string {
   return parts.length === 0 ? "" : ` WHERE ${parts.join(" AND ")}`;
 }
 
-/** `keys` tell all rows apart. */
+/** `keys` identify each row uniquely. */
 function page(random: Prng, sortable: readonly string[], keys: readonly string[], limitPercent = 80): string {
   const direction = (): string => pick(random, ["", "", " DESC", " DESC", " NULLS FIRST"]);
   const first = Array.from({ length: random.below(3) }, () => pick(random, sortable));

@@ -1,6 +1,6 @@
 /**
- * Random queries with one right answer: what PostgreSQL says. They avoid what the language leaves open (ties without order, errors that depend on which
- * row is computed first), and nothing else.
+ * Random queries with one correct result, the one that PostgreSQL returns. They avoid only unspecified behavior:
+ * unordered ties, and errors that depend on the order of evaluation.
  */
 import type { Prng } from "../../../base/prng.ts";
 import type { TableDefinition } from "./memory-tables.ts";
@@ -14,7 +14,7 @@ interface Column {
 
 export interface RandomQuery {
   readonly sql: string;
-  /** All rows are in one order. */
+  /** The rows have a total order. */
   readonly isOrdered: boolean;
 }
 
@@ -73,7 +73,7 @@ export function randomTables(random: Prng): readonly TableDefinition[] {
 export class QueryGenerator {
   readonly #random: Prng;
   readonly #tables: readonly TableDefinition[];
-  /** Now and then an expression of another type than its place wants. */
+  /** Occasionally generates an expression of the wrong type. */
   readonly #hasErrors: boolean;
   #names = 0;
 
@@ -192,7 +192,7 @@ export class QueryGenerator {
     }
   }
 
-  /** One value whatever the rows: an aggregate. */
+  /** An aggregate, so that the subquery always returns one value. */
   #scalarQuery(type: Type, outer: readonly Column[]): string {
     const { from, columns } = this.#from(1);
     const where = this.#chance(60)

@@ -1,4 +1,4 @@
-/** Plans and runs one query over tables in memory, and shows the result as PostgreSQL's text. */
+/** Plans and runs one query over in-memory tables, and returns the result in PostgreSQL's text format. */
 import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";

@@ -1,6 +1,6 @@
 /**
- * A small database for tests of queries: CREATE TABLE, CREATE INDEX, CREATE VIEW and INSERT as SQL, everything else is a query. Rows live in
- * `MemoryTables`, which is made anew after changes.
+ * A small database for query tests. It handles CREATE TABLE, CREATE INDEX, CREATE VIEW and INSERT, and treats
+ * everything else as a query. Rows are stored in `MemoryTables`, which is rebuilt after changes.
  */
 import type { Node } from "@pgsql/types";
 import { as, nameOf, namesOf, type NodeOf } from "../../syntax/node-tag.ts";
