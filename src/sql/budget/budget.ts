@@ -1,13 +1,13 @@
 /**
- * The memory and the CPU time that the statements of one session may use (ADR 60).
+ * Limits the memory and CPU time of the statements of one session (ADR 60).
  *
- * A step is what a statement does in one turn of the event loop. Work is counted in units of about a nanosecond. It
- * is an estimate that only decides when to read the CPU clock, so estimating too much costs little.
+ * A step is the work of a statement in one event-loop iteration. Work is counted in units of about a nanosecond. It is
+ * an estimate that only decides when to read the CPU clock, so overestimating is cheap.
  *
- * U1. What a session holds stays within the limit for a statement, and what all sessions hold within the pool (53200).
+ * U1. A session's memory stays within the statement limit, and the total of all sessions within the pool (53200).
  * U2. After `SLICE_MS` of work or `BATCH_BYTES` of new values the budget is due: row loops end their batch and pause.
- * U3. A step ends at the statement's timeout (57014), and after `stepMsMax` of CPU time (54000). A call that may take
- *     long runs under the watchdog, so this also holds inside a function that checks nothing.
+ * U3. A step is aborted at the statement timeout (57014), and after `stepMsMax` of CPU time (54000). A potentially long
+ *     call runs under the watchdog, so this also holds inside a function that checks nothing.
  */
 import type { Clock } from "../../ports/clock.ts";
 import type { Watchdog } from "../../ports/watchdog.ts";
@@ -23,16 +23,21 @@ export const LONG_WORK = 10_000_000;
 export const BATCH_BYTES: number = 4 * 1024 * 1024;
 const SLICE_WORK = 1_000_000;
 const SLICE_MS = 1;
-/** After a longer step the statement rests for a part of that time, because other requests need several turns each. */
+/**
+ * After a longer step the statement sleeps for a fraction of that time, because other requests need several event-loop
+ * iterations each.
+ */
 const LONG_STEP_MS = 40;
 const REST_SHARE = 0.25;
-/** The heap is inspected whenever a session has created this many bytes. Thousands of sessions may do so at once. */
+/**
+ * The heap is inspected whenever a session has allocated this many bytes. Thousands of sessions may do so concurrently.
+ */
 const HEAP_CHECK_BYTES = 2 * 1024 * 1024;
 /**
- * The watchdog counts elapsed time, as election timers do. An interrupted call starts again with more time if it got
- * less than a share of a CPU meanwhile. For a call whose estimate is within about a step, the share is high, so the
- * load of the host does not make it fail. Any other call would probably fail again and could cost the node its
- * leadership, so it starts again only on a node that is not healthy anyway.
+ * The watchdog measures wall-clock time, as election timers do. An interrupted call is retried with more time if it got
+ * less than a given share of a CPU. For a call estimated at about one step or less, that share is high, so host load
+ * does not make it fail. Any other call would probably fail again and could cost the node its leadership, so it is
+ * retried only on a node that is already unhealthy.
  */
 const BUSY_SHARE = 0.8;
 const STARVED_SHARE = 0.2;
@@ -68,7 +73,7 @@ export class Budget {
   isDue = false;
   /** The size of the values that this step has created. */
   stepBytes = 0;
-  /** The same for all steps so far. */
+  /** The size of the values that all steps so far have created. */
   createdBytes = 0;
   readonly #pool: MemoryPool;
   readonly #options: BudgetOptions;
@@ -88,7 +93,7 @@ export class Budget {
     this.#pool = options.pool ?? MemoryPool.unlimited();
   }
 
-  /** A statement starts. 0: it has no timeout. */
+  /** Starts a statement. A timeout of 0 means none. */
   begin(timeoutMs: number): void {
     const { clock } = this.#options;
     this.#deadlineMs =
@@ -98,7 +103,9 @@ export class Budget {
 
   // Memory
 
-  /** U1. Whether an operator that can spill to disk may keep more. Half of each limit is left to those that cannot. */
+  /**
+   * U1. Whether an operator that can spill may hold more memory. Half of each limit is reserved for those that cannot.
+   */
   hasRoom(bytes: number): boolean {
     const pool = this.#pool;
     return 2 * (this.#heldBytes + bytes) <= pool.statementBytesMax && 2 * (pool.heldBytes + bytes) <= pool.bytesMax;
@@ -134,7 +141,7 @@ export class Budget {
     this.#pool.heldBytes += bytes;
   }
 
-  /** Without an argument: everything, because the session has no statement and no cursor left. */
+  /** Without an argument, releases everything, because the session has no statement or cursor left. */
   release(bytes: number = this.#heldBytes): void {
     const released = Math.min(bytes, this.#heldBytes); // an operator may close after its session
     this.#heldBytes -= released;
@@ -147,7 +154,7 @@ export class Budget {
     if ((this.#work += work) >= SLICE_WORK) this.#checkpoint();
   }
 
-  /** A new value of this size exists. */
+  /** Records the creation of a value of this size. */
   created(bytes: number, work: number = bytes * BYTE_WORK): void {
     this.stepBytes += bytes;
     this.createdBytes += bytes;
@@ -155,8 +162,8 @@ export class Budget {
   }
 
   /**
-   * U3. Runs a function without side effects, which may be interrupted and may run again. `bytes`: the size of its
-   * input, for which it probably needs as much memory again. `work`: its estimate.
+   * U3. Runs a side-effect-free function, which may be interrupted and retried. `bytes`: the size of its input, for
+   *     which it probably needs as much memory again. `work`: its estimated work.
    */
   watched<T>(bytes: number, compute: () => T, work: number = Number.POSITIVE_INFINITY): T {
     if (this.#isWatched) return compute();
@@ -197,7 +204,7 @@ export class Budget {
     }
   }
 
-  /** U2. Lets the rest of the node run. */
+  /** U2. Yields to the event loop. */
   pause(): Promise<void> | undefined {
     const { clock, pause } = this.#options;
     this.#endStep();
@@ -216,7 +223,8 @@ export class Budget {
       this.#stepStartMs = steps?.watchdog.cpuMs() ?? 0;
       clock?.afterTurn(() => this.#endStep());
     } else if (!this.isDue) {
-      // The statement has not ignored a request to pause. The time may be that of another session, or of the collector.
+      // The statement has not ignored a request to pause. The time may belong to another session or to garbage
+      // collection.
       this.#stepStartMs += Math.max(0, this.#stepMs() - 2 * SLICE_MS);
     }
     const stepMs = this.#updateDue();
@@ -269,7 +277,7 @@ export class Budget {
 
 export const statementTimeout = (): SqlError => new SqlError("57014", "canceling statement due to statement timeout");
 
-/** The SQL error for a limit of V8 that a statement has reached; undefined for any other error. */
+/** Converts an error from a V8 limit to an SQL error. Returns undefined for any other error. */
 export function limitErrorOf(error: unknown): SqlError | undefined {
   if (!(error instanceof RangeError)) return undefined;
   if (/call stack/i.test(error.message)) return new SqlError("54001", "stack depth limit exceeded", { cause: error });

@@ -6,7 +6,7 @@
 import { SqlError } from "../sql-error.ts";
 import { checkItemCount, checkLength } from "./size-limits.ts";
 
-/** A built-in function gets at most this many characters at once. */
+/** The maximum number of characters per call of a built-in function. */
 const PIECE_LENGTH = 256 * 1024;
 /** V8 applies Boyer-Moore, which is linear, to the last 250 characters of a pattern. */
 const LINEAR_PATTERN_LENGTH = 250;
@@ -110,7 +110,7 @@ export function replaceEach(text: string, pattern: RegExp, by: (match: string, .
   return out.finish();
 }
 
-/** Pieces that a built-in function may get. A surrogate pair stays together. */
+/** Splits a string into chunks that are safe for built-in functions. Surrogate pairs are not split. */
 export function* piecesOf(text: string): Iterable<string> {
   for (let at = 0, end = 0; at < text.length; at = end) {
     end = at + PIECE_LENGTH;
@@ -119,7 +119,7 @@ export function* piecesOf(text: string): Iterable<string> {
   }
 }
 
-/** Applies a function that maps each character by itself to one piece after the other. */
+/** Applies a function that maps each character independently, one chunk at a time. */
 export function mapPieces(text: string, map: (piece: string) => string): string {
   if (text.length <= PIECE_LENGTH) return map(text);
   const out = new TextBuilder();

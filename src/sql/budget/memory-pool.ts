@@ -4,12 +4,12 @@ export type BudgetLimit = "statement-memory" | "node-memory" | "step-time";
 
 export class MemoryPool {
   readonly bytesMax: number;
-  /** For one statement, together with the open cursors of its session. */
+  /** The limit for one statement plus the open cursors of its session. */
   readonly statementBytesMax: number;
   heldBytes = 0;
-  /** What sessions keep between transactions (`session-memory.ts`). It may also reach `bytesMax`. */
+  /** Memory that sessions retain between transactions (`session-memory.ts`). It may also reach `bytesMax`. */
   sessionBytes = 0;
-  /** Statements that have failed, by the limit that they reached. */
+  /** The number of failed statements, by the limit that they reached. */
   readonly rejections: Record<BudgetLimit, number> = { "statement-memory": 0, "node-memory": 0, "step-time": 0 };
 
   constructor({ bytesMax, statementBytesMax }: Pick<MemoryPool, "bytesMax" | "statementBytesMax">) {

@@ -1,6 +1,7 @@
 /**
- * What a session keeps between its transactions: prepared statements and settings. All sessions of a node share one
- * limit. It is separate from that of statements, so idle sessions cannot take the memory that queries need.
+ * Accounts for the memory that a session retains between transactions: prepared statements and settings. All sessions
+ * of a node share one limit. It is separate from the statement limit, so idle sessions cannot take the memory that
+ * queries need.
  */
 import { SqlError } from "../sql-error.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -20,7 +21,7 @@ export class SessionMemory {
     this.#pool = pool;
   }
 
-  /** Negative: frees memory. Fails with 53200, and then charges nothing. */
+  /** A negative amount frees memory. Charges nothing if it fails with 53200. */
   add(bytes: number): void {
     if (this.#isClosed) return; // a statement may finish after its session
     const pool = this.#pool;
@@ -35,7 +36,7 @@ export class SessionMemory {
     pool.sessionBytes += bytes;
   }
 
-  /** The settings now have this size. Their largest size stays charged, because a rollback may restore them. */
+  /** Records the current size of the settings. The peak stays charged, because a rollback may restore them. */
   growSettings(bytes: number): void {
     if (bytes <= Math.max(this.#settingsBytes, FREE_SETTINGS_BYTES)) return;
     this.add(bytes - this.#settingsBytes);
@@ -49,7 +50,7 @@ export class SessionMemory {
 }
 
 const OBJECT_BYTES = 48;
-/** The further rows of a long VALUES list are kept as JSON, which is about this much longer than their text. */
+/** The remaining rows of a long VALUES list are stored as JSON, which is about this many times as long as their SQL. */
 const PACKED_GROWTH = 20;
 const treeSizes = new WeakMap<object, number>();
 

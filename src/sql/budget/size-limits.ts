@@ -8,9 +8,9 @@ import { SqlError } from "../sql-error.ts";
 export const VALUE_BYTES_MAX: number = 64 * 1024 * 1024;
 /** Enough for the largest bytea in hexadecimal. */
 const ROW_BYTES_MAX = 2 * VALUE_BYTES_MAX + 1024 * 1024;
-/** Elements of an array. */
+/** The maximum number of array elements. */
 export const ITEMS_MAX = 5_000_000;
-/** What an element of an array, a field or a JSON value adds to its container. */
+/** The overhead of an array element, a field or a JSON value in its container. */
 export const ITEM_BYTES = 8;
 
 export function checkLength(bytes: number): void {

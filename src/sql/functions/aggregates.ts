@@ -1,4 +1,6 @@
-/** count, sum, avg, min, max and their relatives. States can be merged, so that each tablet may aggregate its own rows. */
+/**
+ * count, sum, avg, min, max and related aggregates. States can be merged, so each tablet can aggregate its own rows.
+ */
 import { SqlError } from "../sql-error.ts";
 import type { Numeric } from "../values/numeric.ts";
 import { addNumeric, divideNumeric, numericOf } from "../values/numeric-arithmetic.ts";
@@ -9,7 +11,10 @@ import { addIntervals, divideInterval } from "./interval-arithmetic.ts";
 
 const lax = { isStrict: false } as const;
 
-/** An aggregate whose state is a value of SQL, NULL until the first row comes. The casts hold because only `combine` makes states. */
+/**
+ * An aggregate whose state is an SQL value, NULL until the first row. The casts are safe because only `combine` creates
+ * states.
+ */
 function folding(
   combine: (a: SqlValue, b: SqlValue) => SqlValue,
   finish = (state: SqlValue): SqlValue => state,
@@ -26,7 +31,7 @@ function folding(
   };
 }
 
-/** A number as long as it is exact, then a bigint: sums of int4 hardly ever need one. */
+/** Uses a number while the sum is exact, then a bigint, which sums of int4 rarely need. */
 function addExactly(a: SqlValue, b: SqlValue): SqlValue {
   if (typeof a === "number" && typeof b === "number") {
     const sum = a + b;
@@ -56,7 +61,7 @@ function averaging<T extends SqlValue>(
   return {
     start: (): Average<T> => new Average<T>(0, undefined),
     add(state, _, value) {
-      const average = state as Average<T>; // `start` made it, here and below
+      const average = state as Average<T>; // created by `start`, here and below
       average.count++;
       average.sum = average.sum === undefined ? (value as T) : add(average.sum, value as T);
       return average;
@@ -86,7 +91,7 @@ function addFloats(a: number, b: number): number {
 
 const counting: AggregateBody = {
   start: () => 0,
-  add: (state) => (state as number) + 1, // `start` gives a number, here and below
+  add: (state) => (state as number) + 1, // `start` returns a number, here and below
   merge: (left, right) => (left as number) + (right as number),
   finish: (state) => BigInt(state as number),
 };
@@ -103,7 +108,7 @@ const extremes: readonly FunctionDefinition[] = [
       aggregate(`max(${type}) ${type}`, () => greater),
     ]),
   ..."float4 float8 numeric text bpchar interval timetz anyarray anyenum".split(" ").flatMap((type) => {
-    // Of equal values such as 1.0 and 1.00, PostgreSQL returns the last, but the first of strings with padding.
+    // Among equal values such as 1.0 and 1.00, PostgreSQL returns the last, except for padded strings.
     const isLastKept = type !== "bpchar";
     const extreme = (name: string, sign: 1 | -1): FunctionDefinition =>
       aggregate(`${name}(${type}) ${type}`, ({ typeOf }) =>

@@ -13,7 +13,7 @@ const lax = { isStrict: false } as const;
 const isSame = (a: SqlValue, b: SqlValue, element: SqlType): boolean =>
   a === null || b === null ? a === b : element.equals(a, b);
 
-/** NULL counts as an empty array where an item is added. */
+/** NULL counts as an empty array when an element is added. */
 const itemsOf = (array: SqlArray | null): SqlArray => array ?? new SqlArray([]);
 
 function add(array: SqlArray | null, item: SqlValue, isAtEnd: boolean): SqlArray {
@@ -68,7 +68,7 @@ function positionOf(array: SqlArray, item: SqlValue, from: number | null, elemen
   return null;
 }
 
-/** Keys of the items, so that comparing two arrays takes no time for each pair. */
+/** A hash set of the elements, so that comparing two arrays is not quadratic. */
 const keysOf = ({ items }: SqlArray, element: SqlType): ReadonlySet<unknown> =>
   new Set(items.flatMap((item) => (item === null ? [] : [element.keyOf(item)])));
 

@@ -78,7 +78,7 @@ function checkUtf8(encoding: string): void {
   }
 }
 
-/** Version 4: random, but for six bits. */
+/** Version 4: random except for six bits. */
 function randomUuid(bytes: Uint8Array): string {
   const own = bytes.slice();
   own[6] = ((own[6] ?? 0) & 0x0f) | 0x40;
@@ -105,7 +105,8 @@ export const byteaFunctions: readonly FunctionDefinition[] = [
   ...["substr", "substring"].map((name) =>
     fn(
       `${name}(bytea, int4, int4=) bytea`,
-      (_, bytes: Uint8Array, start: number, length) => slice(bytes, start, length as number | undefined), // declared as int4
+      // Declared as int4
+      (_, bytes: Uint8Array, start: number, length) => slice(bytes, start, length as number | undefined),
     ),
   ),
   fn("position(bytea, bytea) int4", (_, bytes: Uint8Array, searched: Uint8Array) => positionOf(bytes, searched)),

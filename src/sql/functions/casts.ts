@@ -1,5 +1,5 @@
 /**
- * Which types convert into which others, when, and how.
+ * Casts: which conversions exist, in which contexts, and their implementations.
  * Source  PostgreSQL 15, pg_cast, and src/backend/parser/parse_coerce.c, find_coercion_pathway().
  */
 import { meteredCast } from "./metered-calls.ts";
@@ -29,8 +29,8 @@ import { nameOfText } from "../values/text-types.ts";
 import type { CastContext, ResolvedCast, Volatility } from "./resolved-call.ts";
 
 /**
- * From pg_cast: i implicit, a in assignments, e only explicit. A = behind it: the value stays as it is.
- * The types whose names begin with reg are the numbers of oid, and convert like it.
+ * From pg_cast: i implicit, a assignment, e explicit. A trailing = marks a binary-compatible cast. The reg* types are
+ * aliases of oid, and convert like it.
  */
 const table = `
 bool    bpchar:a int4:e text:a varchar:a
@@ -93,7 +93,10 @@ function entryOf(from: SqlType, to: SqlType): Entry | undefined {
 
 type Convert = ResolvedCast["convert"];
 
-/** Types whose text depends on no setting, and those that are read without one. An index may have such a cast: `(data ->> 'id')::int`. */
+/**
+ * Types whose output, and types whose input, depend on no setting. An index may use such a cast: `(data ->>
+ * 'id')::int`.
+ */
 const fixedTexts = /^(bool|int[248]|numeric|oid|uuid|jsonb?)$/;
 const fixedInputs = /^(bool|int[248]|numeric|oid|uuid|jsonb?|float[48]|bytea)$/;
 
@@ -103,8 +106,8 @@ const volatilityOfText = ({ schema, name }: SqlType, fixed: RegExp): Volatility 
 const isString = (type: SqlType): boolean => type.category === "S";
 
 /**
- * Undefined: there is no conversion, or none in this context. `implicit` finds the fewest, `explicit` all of them. A literal without a type converts
- * to everything. Two equal types need no cast, and get one that changes nothing but the typmod.
+ * Returns undefined if there is no cast in this context. `implicit` allows the fewest casts, `explicit` all. An untyped
+ * literal converts to any type. For two equal types, the cast only applies the typmod.
  */
 export function findCast(from: SqlType, to: SqlType, context: CastContext): ResolvedCast | undefined {
   const cast = (
@@ -141,7 +144,7 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
   }
   if (from.element !== undefined && to.element !== undefined) return arrayCast(from.element, to.element, cast, context);
   if (from.kind === "pseudo" && from.name !== "record") return undefined;
-  // Everything has a text, and text can be read as everything.
+  // I/O conversion: every type converts to and from text.
   const throughText: Convert = (environment, value, typmod, isExplicit) => {
     const parsed = to.parse(from.textOf(value, environment), -1, environment);
     return typmod < 0 ? parsed : to.coerce(parsed, typmod, isExplicit);
@@ -189,7 +192,7 @@ export function checkedBigint(value: bigint): bigint {
 
 type Step = (environment: SqlEnvironment, value: SqlValue) => SqlValue;
 
-// The casts below are safe: the source's representation says what the value is.
+// The casts below are safe, because the source type's representation determines the value's type.
 function conversion(from: SqlType, to: SqlType): Step {
   if (from.category === "N" && to.category === "N") return numberConversion(from, to);
   switch (`${from.name} ${to.name}`) {
@@ -264,7 +267,7 @@ function dateOf(at: bigint): number {
 
 const timeOf = (at: bigint): number | null => (isFiniteTimestamp(at) ? splitTimestamp(at).micros : null);
 
-/** Numbers go through the form that both sides share: number, bigint or numeric. */
+/** Converts numbers through the representation that both types share: number, bigint or numeric. */
 function numberConversion(from: SqlType, to: SqlType): Step {
   const range = to.name === "int2" ? "smallint" : "integer";
   const toOid = (value: bigint | number): number => {
@@ -281,7 +284,8 @@ function numberConversion(from: SqlType, to: SqlType): Step {
       if (from.representation === "numeric") {
         return (_, value) => checkedInteger(Number(integerOfNumeric(value as Numeric, range)), range);
       }
-      if (from.name !== "int4" && from.name !== "int8") return (_, value) => (value as number) | 0; // oids above 2^31 become negative
+      // Oids above 2^31 become negative
+      if (from.name !== "int4" && from.name !== "int8") return (_, value) => (value as number) | 0;
       return (_, value) => checkedInteger(Number(value), range);
     case "bigint":
       if (from.representation === "numeric") {
@@ -317,7 +321,7 @@ function numberConversion(from: SqlType, to: SqlType): Step {
 const exactOf = (value: SqlValue): Numeric | undefined =>
   value instanceof Numeric ? value : typeof value === "bigint" ? numericOf(value) : undefined;
 
-/** A number in jsonb as a number of SQL, `true` as a boolean. */
+/** Converts a jsonb number to an SQL number, or a jsonb boolean to an SQL boolean. */
 function jsonbConversion(to: SqlType): Step {
   return (environment, value) => {
     const { root } = value as Jsonb;
@@ -342,5 +346,5 @@ function jsonbConversion(to: SqlType): Step {
   };
 }
 
-/** Only what `numberConversion` looks at. */
+/** Has only the fields that `numberConversion` reads. */
 const numericLike = { name: "numeric", representation: "numeric" } as SqlType;

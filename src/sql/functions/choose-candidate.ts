@@ -1,12 +1,12 @@
 /**
- * Chooses among functions or operators with one name.
- * Source  PostgreSQL 15, chapters 10.2 and 10.3 of its documentation; src/backend/parser/parse_func.c, func_match_argtypes() and
- *         func_select_candidate().
+ * Overload resolution for functions and operators.
+ * Source  PostgreSQL 15, chapters 10.2 and 10.3 of its documentation; src/backend/parser/parse_func.c,
+ *         func_match_argtypes() and func_select_candidate().
  */
 import type { SqlType, SqlTypes, TypeCategory } from "../values/sql-type.ts";
 import { canCoerce, isPolymorphic, matchGenerics } from "./common-type.ts";
 
-/** A definition for a number of arguments: its variadic argument is repeated as often as the call needs it. */
+/** A definition expanded to the call's argument count, by repeating its variadic argument. */
 export interface Candidate<T> {
   readonly definition: T;
   readonly arguments: readonly string[];
@@ -54,7 +54,8 @@ function select<T>(
   types: SqlTypes,
 ): Candidate<T> | undefined {
   const isExact = (name: string, i: number): boolean =>
-    !isUnknown(actual[i] as SqlType) && types.byName(name)?.oid === actual[i]?.oid; // one for each argument, here and below
+    // One for each argument, here and below
+    !isUnknown(actual[i] as SqlType) && types.byName(name)?.oid === actual[i]?.oid;
   let left = withMost(candidates, isExact);
   if (left.length === 1) return left[0];
   left = withMost(left, (name, i) => {
@@ -72,7 +73,7 @@ function select<T>(
   return sameAsKnown(narrowed, actual, types);
 }
 
-/** Those that meet the condition in the most arguments; all of them if none does in any. */
+/** The candidates that pass the test for the most arguments; all of them if none passes for any. */
 function withMost<T>(
   candidates: readonly Candidate<T>[],
   test: (name: string, index: number) => boolean,
@@ -82,7 +83,10 @@ function withMost<T>(
   return candidates.filter((_, i) => counts[i] === most);
 }
 
-/** What literals without a type probably are: text if a candidate takes text there, otherwise what all candidates agree on. Undefined: they do not. */
+/**
+ * Infers the category of untyped literals: string if any candidate takes one there, otherwise the category that all
+ * candidates agree on. Returns undefined if they disagree.
+ */
 function byCategories<T>(
   candidates: readonly Candidate<T>[],
   actual: readonly SqlType[],
@@ -109,7 +113,7 @@ function byCategories<T>(
   return kept.length > 0 ? kept : candidates;
 }
 
-/** If all arguments with a type have the same, the others probably have it too. */
+/** If all typed arguments have the same type, assumes that type for the untyped ones. */
 function sameAsKnown<T>(
   candidates: readonly Candidate<T>[],
   actual: readonly SqlType[],

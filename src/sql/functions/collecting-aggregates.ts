@@ -1,4 +1,4 @@
-/** Aggregates that put their rows together: strings, arrays and JSON. */
+/** Aggregates that collect their input into strings, arrays and JSON. */
 import { concatBytes } from "../../base/bytes.ts";
 import { LONG_WORK } from "../budget/budget.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
@@ -18,14 +18,14 @@ const laxStable = { isStrict: false, volatility: "stable" } as const;
 
 interface Collected<T> {
   readonly items: T[];
-  /** Of the arguments, as `sizeOf` counts them. The result is about as large. */
+  /** The size of the arguments, by `sizeOf`. The result is about as large. */
   size: number;
 }
 
-/** What a kept item takes in memory beside its content. */
+/** The memory overhead of a collected item. */
 const KEPT_BYTES = 40;
 
-/** Keeps one thing for each row, in the order of the rows. `T` is what `keep` makes, so the casts hold. */
+/** Collects one item per row, in row order. `T` is the result type of `keep`, so the casts are safe. */
 function collecting<T>(
   keep: (environment: SqlEnvironment, args: readonly SqlValue[]) => T | undefined,
   finish: (items: readonly T[]) => SqlValue,
@@ -54,7 +54,7 @@ function collecting<T>(
 }
 
 interface Piece<T> {
-  /** Stands before the text, except before the first. */
+  /** Precedes the text, except for the first piece. */
   readonly separator: T | null;
   readonly text: T;
 }
@@ -68,7 +68,7 @@ function joinText(pieces: readonly Piece<string>[]): string {
   return joinChecked(pieces.map(({ text, separator }, i) => (i === 0 ? text : (separator ?? "") + text)));
 }
 
-/** So many texts are joined as soon as they are there. A million at the end would stop the thread for a fifth of a second. */
+/** Strings are joined in batches of this size. Joining a million at the end would block the event loop for 0.2 s. */
 const joinedAtOnce = 1000;
 
 interface JoinedText {
@@ -77,7 +77,7 @@ interface JoinedText {
   length: number;
 }
 
-/** Its states are what `start` makes, so the casts hold. */
+/** `start` creates all states, so the casts are safe. */
 function joiningText(): AggregateBody {
   const piecesOf = (state: unknown): Piece<string>[] => [
     ...(state as JoinedText).joined,
@@ -113,7 +113,7 @@ const joinBytes = (pieces: readonly Piece<Uint8Array>[]): Uint8Array =>
   concatBytes(pieces.flatMap(({ text, separator }, i) => (i === 0 || separator === null ? [text] : [separator, text])));
 
 function jsonList({ typeOf }: CallTypes): AggregateBody {
-  // A new line before arrays and objects, as PostgreSQL has it.
+  // A newline before arrays and objects, as in PostgreSQL.
   const between = isStructured(typeOf(0)) ? ", \n " : ", ";
   return collecting(
     (environment, [value = null]) => toJsonText(value, typeOf(0), environment),

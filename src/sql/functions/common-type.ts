@@ -1,5 +1,5 @@
 /**
- * One type for several expressions, and the types behind `anyelement` and its family.
+ * Resolves the common type of several expressions, and polymorphic types such as `anyelement`.
  * Source  PostgreSQL 15, chapter 10.5 of its documentation; src/backend/parser/parse_coerce.c, select_common_type() and
  *         check_generic_type_consistency().
  */
@@ -12,8 +12,8 @@ const isUnknown = (type: SqlType): boolean => type.name === "unknown";
 export const canCoerce = (from: SqlType, to: SqlType): boolean => findCast(from, to, "implicit") !== undefined;
 
 /**
- * The type of a CASE, a UNION's column, an array's items. Literals without a type follow the others; text if there are none. Undefined: they are of
- * different categories, and the caller says where (42804).
+ * The common type of CASE branches, a UNION column or array elements. Untyped literals take the type of the others, or
+ * text if there are none. Returns undefined if the categories differ; the caller then reports 42804.
  */
 export function commonType(candidates: readonly SqlType[], types: SqlTypes): SqlType | undefined {
   const known = candidates.filter((type) => !isUnknown(type));
@@ -33,12 +33,12 @@ const compatible = new Set(["anycompatible", "anycompatiblearray", "anycompatibl
 export const isPolymorphic = (name: string): boolean => simple.has(name) || compatible.has(name);
 
 export interface Generics {
-  /** What stands for `anyelement` and for `anycompatible`. */
+  /** The actual types of `anyelement` and `anycompatible`. */
   readonly element: SqlType | undefined;
   readonly compatible: SqlType | undefined;
 }
 
-/** Undefined: the arguments do not agree, so the signature does not fit. */
+/** Returns undefined if the argument types are inconsistent, so the signature does not match. */
 export function matchGenerics(
   declared: readonly string[],
   actual: readonly SqlType[],
@@ -69,7 +69,7 @@ export function matchGenerics(
   return { element, compatible: common };
 }
 
-/** The type that a name in a signature means in this call. */
+/** Resolves a type name of a signature for this call. */
 export function actualType(name: string, { element, compatible: common }: Generics, types: SqlTypes): SqlType {
   const inner = compatible.has(name) ? common : element;
   const found = !isPolymorphic(name)

@@ -1,4 +1,7 @@
-/** =, <>, <, >, <= and >= for all types. Numbers, text and times of the usual types have code of their own, because every filter runs it. */
+/**
+ * =, <>, <, >, <= and >= for all types. The common number, text and time types have specialized code, because every
+ * filter runs it.
+ */
 import { orders } from "../values/comparison.ts";
 import { isFiniteDate, joinTimestamp, splitTimestamp, TIMESTAMP_END, timestampOfDate } from "../values/date-time.ts";
 import { instantOf } from "../values/date-types.ts";
@@ -58,7 +61,7 @@ const same = (names: string, code: Readonly<Record<Symbols, Evaluate>>): readonl
 
 const floats = byOrder((_, a, b) => orders.float8.compare(a, b));
 
-/** For types whose own order is known only in the call: arrays, enums, records. */
+/** For types whose order is known only per call: arrays, enums, records. */
 const polymorphic = (name: string): readonly FunctionDefinition[] =>
   symbols.map((symbol) =>
     genericOperator(`${name} ${symbol} ${name} bool`, ({ typeOf }) => {
@@ -72,9 +75,9 @@ const LATE_DATE = splitTimestamp(TIMESTAMP_END).days + 7;
 const midnightOf = (date: number): bigint =>
   isFiniteDate(date) ? joinTimestamp(Math.min(date, LATE_DATE), 0) : timestampOfDate(date);
 
-/** A date is its midnight, and a time without a zone is one in the session's zone. */
+/** A date counts as its midnight, and a timestamp without a zone is in the session's zone. */
 const instant = (type: string, value: SqlValue, environment: SqlEnvironment): bigint => {
-  const local = type === "date" ? midnightOf(value as number) : (value as bigint); // its type says so
+  const local = type === "date" ? midnightOf(value as number) : (value as bigint); // guaranteed by its type
   return type === "timestamptz" ? local : instantOf(local, environment);
 };
 const times = ["date", "timestamp", "timestamptz"].flatMap((left, _, names) =>

@@ -52,7 +52,7 @@ import {
 const stable = { volatility: "stable" } as const;
 const DAY = BigInt(MICROS_PER_DAY);
 
-/** A time of day stays one: 23:00 + 2 hours is 01:00. */
+/** A time of day wraps around: 23:00 + 2 hours is 01:00. */
 const addToTime = (time: number, { micros }: Interval): number => Number((((BigInt(time) + micros) % DAY) + DAY) % DAY);
 
 const addDays = (date: number, days: number): number => (isFiniteDate(date) ? checkedDate(date + days) : date);
@@ -62,7 +62,7 @@ function daysBetween(a: number, b: number): number {
   return a - b;
 }
 
-/** The offset that the session's clocks have at an instant. */
+/** The UTC offset of the session's zone at an instant. */
 const offsetAt = (at: bigint, environment: SqlEnvironment): number =>
   isFiniteTimestamp(at) ? Number((localOf(at, environment) - at) / 1_000_000n) : 0;
 
@@ -125,7 +125,7 @@ const int = (value: SqlValue | undefined): number => (value as number | undefine
 
 type Period = readonly (bigint | null)[];
 
-/** The ends of a period come in any order. If only one is known it is the start, and the answer may be unknown. */
+/** The ends of a period may be in either order. If only one is known, it is the start, and the result may be null. */
 function overlap(first: Period, second: Period): boolean | null {
   const sorted = (period: Period): readonly bigint[] =>
     period.filter((at) => at !== null).sort((a, b) => Number(a - b));
@@ -143,7 +143,8 @@ const overlaps = (type: string, add: AddTo, volatility: "immutable" | "stable"):
       fn(
         `overlaps(${type}, ${first}, ${type}, ${second}) bool`,
         (environment, a, b, c, d) => {
-          const at = (value: SqlValue): bigint | null => (value === null ? null : BigInt(value as number)); // times are numbers or bigints
+          // Times are numbers or bigints
+          const at = (value: SqlValue): bigint | null => (value === null ? null : BigInt(value as number));
           const end = (start: bigint | null, other: SqlValue): bigint | null =>
             other instanceof Interval ? (start === null ? null : add(start, other, environment)) : at(other);
           return overlap([at(a), end(at(a), b)], [at(c), end(at(c), d)]);
@@ -179,7 +180,7 @@ const parts: readonly FunctionDefinition[] = (["extract", "date_part"] as const)
   ];
 });
 
-/** Midnight of the session's day: `age(x)` counts up to it. */
+/** Midnight of the current day in the session's zone, the reference point of `age(x)`. */
 const today = (env: SqlEnvironment): bigint =>
   joinTimestamp(splitTimestamp(localOf(env.transactionTimestamp, env)).days, 0);
 
@@ -189,7 +190,7 @@ function truncateInstant(unit: string, at: bigint, environment: SqlEnvironment, 
   return checkedOrInfinite(isLongUnit(unit) ? instantOf(cut, environment, zone) : at - (local - cut));
 }
 
-/** CURRENT_TIMESTAMP and its relatives, which the grammar has instead of functions. */
+/** CURRENT_TIMESTAMP and related values, which the grammar treats as keywords instead of functions. */
 const moments: readonly FunctionDefinition[] = [
   ...["now()", "transaction_timestamp()"].map((name) =>
     fn(`${name} timestamptz`, (env) => env.transactionTimestamp, stable),

@@ -1,11 +1,11 @@
 /**
- * How functions and operators are written down: PostgreSQL's signature as text, and the code.
+ * Helpers that define a function or operator from its PostgreSQL signature and its implementation.
  *
  *     fn("left(text, int4) text", (_, text: string, count: number) => …)
- *     fn("jsonb_set(jsonb, text[], jsonb, bool=) jsonb", …)        the last argument may be left out, and is undefined then
- *     fn("make_interval(years int4=, months int4=) interval", …)    arguments with names: make_interval(months => 3)
- *     generic("array_length(anyarray, int4) int4", …)               made for the types of a call
- *     setOf("json_each(json) key text, value json", …)              a function for FROM
+ *     fn("jsonb_set(jsonb, text[], jsonb, bool=) jsonb", …)        optional last argument, undefined if omitted
+ *     fn("make_interval(years int4=, months int4=) interval", …)    named arguments: make_interval(months => 3)
+ *     generic("array_length(anyarray, int4) int4", …)               instantiated for the types of a call
+ *     setOf("json_each(json) key text, value json", …)              a set-returning function
  *     operator("int4 + int4 int4", …), operator("- int4 int4", …)
  *
  * Without options a function is strict (NULL in, NULL out) and immutable.
@@ -16,24 +16,24 @@ import type { Evaluate, ResolvedAggregate, ResolvedSetCall, ResolvedWindowCall, 
 
 export interface Signature {
   readonly name: string;
-  /** Names of types. An operator with one argument stands before it. */
+  /** Type names. An operator with one argument is a prefix operator. */
   readonly arguments: readonly string[];
   readonly argumentNames: readonly (string | undefined)[];
-  /** How many at the end may be left out. */
+  /** The number of optional trailing arguments. */
   readonly optionalCount: number;
-  /** The last argument comes any number of times. */
+  /** The last argument may be repeated any number of times. */
   readonly isVariadic: boolean;
   readonly result: string;
-  /** For sets whose columns have names. */
+  /** For set-returning functions with named columns. */
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   readonly isStrict: boolean;
   readonly volatility: Volatility;
 }
 
-/** What a generic function may look at when it is made for a call. */
+/** The types that a generic function is instantiated with. */
 export interface CallTypes {
   readonly types: SqlTypes;
-  /** Of the argument at this position; with variadic arguments also beyond those in the signature. */
+  /** The type of the argument at this position, including variadic arguments beyond the signature. */
   readonly typeOf: (index: number) => SqlType;
   readonly resultType: SqlType;
 }

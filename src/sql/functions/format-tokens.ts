@@ -1,5 +1,5 @@
 /**
- * Cuts the patterns of to_char, to_date and to_timestamp into fields and text between them.
+ * Tokenizes the patterns of to_char, to_date and to_timestamp into fields and literal text.
  * Source  PostgreSQL 15, src/backend/utils/adt/formatting.c, parse_format() and DCH_keywords.
  */
 
@@ -9,7 +9,7 @@ export interface FieldToken {
   readonly type: "field";
   /** In upper case: `YYYY`, `MONTH`. */
   readonly field: string;
-  /** How it was written, which decides between MONDAY, Monday and monday. */
+  /** The original spelling, which selects MONDAY, Monday or monday. */
   readonly written: string;
   /** FM: without padding. */
   readonly isShort: boolean;
@@ -24,7 +24,7 @@ export const romanMonths: readonly string[] = "i ii iii iv v vi vii viii ix x xi
 /** ASCII white space and punctuation. */
 export const isSeparator = (character: string): boolean => /^[\t-\r -/:-@[-`{-~]$/.test(character);
 
-/** The longer before the shorter. */
+/** Longer names come before shorter ones. */
 const fields = [
   ..."A.D. A.M. B.C. P.M. Y,YYY SSSSS IYYY IDDD HH24 HH12 SSSS YYYY MONTH".split(" "),
   ..."DDD DAY IYY MON TZH TZM FF1 FF2 FF3 FF4 FF5 FF6 YYY".split(" "),

@@ -1,9 +1,9 @@
 /**
- * Finds the function or operator that a call means. The errors are PostgreSQL's; the caller adds the position.
+ * Resolves a call to a function or operator. The errors match PostgreSQL's; the caller adds the position.
  *
  *     const { call } = resolveFunction("abs", [int4], types);     evaluate: call.evaluate(environment, -1)
- *     resolveOperator("+", int4, int8, types)                      int4 + int8 has code of its own, so nothing is cast
- *     resolveOperator("-", undefined, int4, types)                 with one argument
+ *     resolveOperator("+", int4, int8, types)                      int4 + int8 has its own code, so nothing is cast
+ *     resolveOperator("-", undefined, int4, types)                 a prefix operator
  */
 import { meteredAggregate, meteredCall, meteredRows } from "./metered-calls.ts";
 import { SqlError } from "../sql-error.ts";
@@ -38,7 +38,7 @@ export interface CallForm {
   readonly isVariadic?: boolean;
 }
 
-/** Undefined: there is no function of this name at all. Then it may be one of the session's, or of the catalog's. */
+/** Returns undefined if no function has this name. It may still be a session or catalog function. */
 export function kindOfFunction(name: string): ResolvedFunction["type"] | undefined {
   return functionsNamed(name)[0]?.type;
 }
@@ -53,7 +53,7 @@ export function resolveOperator(
   const candidates = operatorsNamed(name === "!=" ? "<>" : name)
     .filter((definition) => definition.arguments.length === actual.length)
     .map((definition) => ({ definition, arguments: definition.arguments }));
-  // A literal beside a typed operand has that type, if there is such an operator.
+  // An untyped literal takes the type of the other operand, if such an operator exists.
   const assumed =
     left !== undefined && isUnknown(left) !== isUnknown(right)
       ? actual.map(() => (isUnknown(left) ? right : left))
@@ -114,7 +114,7 @@ export function resolveFunction(
 
 const isUnknown = (type: SqlType): boolean => type.name === "unknown";
 
-/** None if the definition cannot take so many arguments, or not with these names. */
+/** Returns no candidate if the definition does not accept this number of arguments, or these names. */
 function candidateOf(
   definition: FunctionDefinition,
   count: number,
@@ -141,7 +141,7 @@ function candidateOf(
   return [{ definition, arguments: declared.slice(0, count) }];
 }
 
-/** Where each argument of the call stands in the definition. Undefined: a name is wrong, or an argument is missing. */
+/** The position of each call argument in the definition. Undefined if a name is wrong or an argument is missing. */
 function positionsOf(
   definition: FunctionDefinition,
   argumentNames: readonly (string | undefined)[],
@@ -152,7 +152,7 @@ function positionsOf(
   return isWhole && !positions.includes(-1) && new Set(positions).size === positions.length ? positions : undefined;
 }
 
-/** A name of a type called as a function is a cast: `text(1)`, `int8('5')`. */
+/** A type name called as a function is a cast: `text(1)`, `int8('5')`. */
 function castCall(name: string, actual: readonly SqlType[], types: SqlTypes): ResolvedCall | undefined {
   const [from] = actual;
   const to = types.byName(name);
@@ -182,7 +182,7 @@ function finish(
   const generics = matchGenerics(declared, actual, types) ?? noGenerics;
   const text = types.byName("text");
   const argumentTypes = declared.map((name, i) => {
-    const given = actual[i] as SqlType; // the candidate has as many
+    const given = actual[i] as SqlType; // the candidate has the same arity
     if (name === "any" || name === "record") return isUnknown(given) && text !== undefined ? text : given;
     return actualType(name, generics, types);
   });
@@ -231,7 +231,7 @@ function finish(
   }
 }
 
-/** Arguments as the function wants them, where the call has them by name or as an array. */
+/** Wraps `evaluate` to reorder named arguments, or to spread a VARIADIC array. */
 function arranged(
   name: string,
   evaluate: Evaluate,

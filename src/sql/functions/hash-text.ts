@@ -1,5 +1,6 @@
 /**
- * `hashtext()`, with which programs make keys of advisory locks from names. They share these with programs on PostgreSQL, so the numbers are the same.
+ * `hashtext()`, which applications use to derive advisory lock keys from names. They share these keys with applications
+ * on PostgreSQL, so the hash values are identical.
  * Source  Jenkins 2006, lookup3; hash_bytes() in src/common/hashfn.c of PostgreSQL 15, for little-endian machines.
  */
 const rotated = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits));
@@ -20,7 +21,7 @@ function hashWords(bytes: Uint8Array, seed: bigint): readonly [number, number] {
     (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24);
   const start = (0x9e3779b9 + bytes.length + 3_923_095) | 0;
   let [a, b, c] = [start, start, start];
-  // Each step changes the words in the same way, and then gives each the role of the one before.
+  // Each step applies the same operations, and then rotates the roles of the words.
   const mix = (first: number, second: number, third: number): void => {
     [a, b, c] = [(a + first) | 0, (b + second) | 0, (c + third) | 0];
     for (const bits of MIX_BITS) [a, b, c] = [b, (c + b) | 0, (a - c) ^ rotated(c, bits)];

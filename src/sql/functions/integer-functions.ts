@@ -1,4 +1,4 @@
-/** Arithmetic of int2, int4 and int8. A result outside of its type is an error, never another number. */
+/** Arithmetic on int2, int4 and int8. Overflow is an error and never wraps around. */
 import { SqlError } from "../sql-error.ts";
 import { divisionByZero, numericOf } from "../values/numeric-arithmetic.ts";
 import { checkedBigint, outOfRange } from "./casts.ts";
@@ -99,7 +99,7 @@ function leastMultiple(a: bigint, b: bigint): bigint {
   return product < 0n ? -product : product;
 }
 
-/** 32,178! is the first that the format cannot hold. */
+/** 32,178! is the first factorial that numeric cannot hold. */
 const FACTORIAL_MAX = 32_177n;
 
 function factorial(n: bigint): bigint {

@@ -1,5 +1,6 @@
 /**
- * Calculates with times and intervals. The months of an interval count first, then its days, then the time: 31 January + 1 month is the last of February.
+ * Arithmetic on timestamps and intervals. The months of an interval are applied first, then its days, then its time: 31
+ * January + 1 month is the last day of February.
  * Source  PostgreSQL 15, src/backend/utils/adt/timestamp.c.
  */
 import { daysInMonth, daysOfCivil } from "../../base/civil-days.ts";
@@ -30,7 +31,7 @@ export function checkedInterval(months: number, days: number, micros: bigint): I
   return new Interval(months + 0, days + 0, micros);
 }
 
-/** A wall clock's time after months and days have passed. */
+/** Adds months and days to a local time. */
 function addDate(local: bigint, months: number, days: number): bigint {
   if (months === 0 && days === 0) return local;
   const { year, month, day, micros } = localTimeOf(local);
@@ -45,7 +46,7 @@ export function addToTimestamp(at: bigint, { months, days, micros }: Interval): 
   return checkedTimestamp(addDate(at, months, days) + micros);
 }
 
-/** Months and days pass on the clocks of the session's zone: a day later it is the same time, also when clocks change in between. */
+/** Adds months and days in the session's local time: a day later has the same time of day, even across a DST change. */
 export function addToInstant(at: bigint, interval: Interval, environment: SqlEnvironment): bigint {
   if (!isFiniteTimestamp(at)) return at;
   const { months, days, micros } = interval;
@@ -61,14 +62,14 @@ export function negateInterval({ months, days, micros }: Interval): Interval {
   return checkedInterval(-months, -days, -micros);
 }
 
-/** For subtraction from a timestamp, which has no use for the limits of an interval. */
+/** Negates an interval without a range check, for subtraction from a timestamp. */
 export const opposite = ({ months, days, micros }: Interval): Interval => new Interval(0 - months, 0 - days, -micros);
 
 export function addIntervals(a: Interval, b: Interval): Interval {
   return checkedInterval(a.months + b.months, a.days + b.days, a.micros + b.micros);
 }
 
-/** The time between two moments, in days of 24 hours. */
+/** The difference between two timestamps, in days of 24 hours. */
 export function subtractTimestamps(a: bigint, b: bigint): Interval {
   if (!isFiniteTimestamp(a) || !isFiniteTimestamp(b))
     throw new SqlError("22008", "cannot subtract infinite timestamps");
@@ -78,7 +79,7 @@ export function subtractTimestamps(a: bigint, b: bigint): Interval {
 
 const micro = (seconds: number): number => roundEven(seconds * 1_000_000) / 1_000_000;
 
-/** Fractions go down: half a month is 15 days, half a day 12 hours. */
+/** Fractions carry into smaller units: half a month is 15 days, half a day 12 hours. */
 export function scaleInterval({ months, days, micros }: Interval, factor: number): Interval {
   if (Number.isNaN(factor)) throw intervalOutOfRange();
   const wholeMonths = Math.trunc(months * factor);
@@ -113,7 +114,7 @@ export function divideInterval(interval: Interval, by: number): Interval {
   return checkedInterval(wholeMonths, total + Math.trunc(moreDays), BigInt(time));
 }
 
-/** Years, months and days as people count them: from 31 January to 1 March is a month and a day. */
+/** The difference in calendar years, months and days: from 31 January to 1 March is a month and a day. */
 export function ageBetween(a: bigint, b: bigint): Interval {
   if (!isFiniteTimestamp(a) || !isFiniteTimestamp(b)) throw new SqlError("22008", "timestamp out of range");
   const isNegative = a < b;
@@ -133,7 +134,7 @@ export function ageBetween(a: bigint, b: bigint): Interval {
   return new Interval(sign * months + 0, sign * days + 0, BigInt(sign * micros));
 }
 
-/** 30 days become a month, 24 hours a day, and all parts get one sign. */
+/** 30 days become a month, 24 hours a day, and all fields get the same sign. */
 export function justify(interval: Interval, areHours: boolean, areDays: boolean): Interval {
   let { months, days, micros } = interval;
   if (areHours) {
@@ -161,7 +162,7 @@ export function justify(interval: Interval, areHours: boolean, areDays: boolean)
   return checkedInterval(months, days, micros);
 }
 
-/** The beginning of the stride that a moment lies in. */
+/** The start of the bin that contains the timestamp. */
 export function binOf(stride: Interval, at: bigint, origin: bigint): bigint {
   if (!isFiniteTimestamp(at)) return at;
   if (!isFiniteTimestamp(origin)) throw new SqlError("22008", "origin out of range");

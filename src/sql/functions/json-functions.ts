@@ -21,7 +21,7 @@ import { toJsonKey, toJsonNode, toJsonText } from "./to-json.ts";
 
 const wrap = (node: JsonNode | undefined): Jsonb | null => (node === undefined ? null : new Jsonb(node));
 
-/** As ->> shows it. */
+/** The text that ->> returns. */
 const plain = (node: JsonNode | undefined): string | null =>
   node === undefined || node === null ? null : typeof node === "string" ? node : jsonbText(node);
 
@@ -33,7 +33,7 @@ const kindOfNode = (node: JsonNode): string => {
 };
 
 const member = ({ root }: Jsonb, key: string): JsonNode | undefined => (isObject(root) ? root.get(key) : undefined);
-/** A single value is stored as an array of one, and `->` shows that. */
+/** A scalar is stored as a one-element array, which `->` exposes. */
 const item = ({ root }: Jsonb, index: number): JsonNode | undefined =>
   isObject(root) ? undefined : (isList(root) ? root : [root]).at(index);
 /** A path is an array of text. */
@@ -110,7 +110,7 @@ const changes: readonly FunctionDefinition[] = [
   operator("jsonb ? text bool", exists),
   operator("jsonb ?| text[] bool", existsAny),
   operator("jsonb ?& text[] bool", existsAll),
-  // For Knex and others, where `?` stands for a parameter.
+  // For clients such as Knex, where `?` is a parameter placeholder.
   fn("jsonb_exists(jsonb, text) bool", exists),
   fn("jsonb_exists_any(jsonb, text[]) bool", existsAny),
   fn("jsonb_exists_all(jsonb, text[]) bool", existsAll),
@@ -185,7 +185,7 @@ const sets: readonly FunctionDefinition[] = (["json", "jsonb"] as const).flatMap
       checkKind(name, kindOfJson(value as string), "object");
       for (const { key = "", text } of jsonSlices(value as string)) yield [key, text, plainOfJson(text)];
     } else {
-      const { root } = value as Jsonb; // the type says so, here and below
+      const { root } = value as Jsonb; // guaranteed by the type, here and below
       checkKind(name, kindOfNode(root), "object");
       if (isObject(root)) for (const [key, node] of root) yield [key, new Jsonb(node), plain(node)];
     }

@@ -1,9 +1,9 @@
 /**
- * Rows from JSON objects: `json_populate_record`, `json_to_recordset` and their relatives.
+ * Builds rows from JSON objects: `json_populate_record`, `json_to_recordset` and related functions.
  * Source  PostgreSQL 15, populate_record_field() in src/backend/utils/adt/jsonfuncs.c; table 9.47 of its documentation.
  *
- * A member becomes the field of its name. null is NULL for every type. An array fills an array and an object a composite value; anything else is read from
- * its text, as a literal would be.
+ * A member sets the field of the same name. null becomes NULL for every type. An array fills an array, and an object a
+ * composite value. Anything else is parsed from its text, like a literal.
  */
 import { SqlError } from "../sql-error.ts";
 import { jsonbText } from "../values/jsonb-text.ts";
@@ -18,7 +18,7 @@ type Fields = readonly CompositeField[];
 
 const textOf = (json: string | Jsonb): string => (typeof json === "string" ? json : jsonbText(json.root));
 
-/** Fields without a member are those of `base`. */
+/** Fields without a matching member take their values from `base`. */
 export function recordOfJson(
   json: string | Jsonb,
   fields: Fields,
@@ -43,7 +43,7 @@ export function recordOfJson(
   );
 }
 
-/** One row for each object of an array. `name` is that of the function, for errors. */
+/** One row for each object of an array. `name` is the function name, for errors. */
 export function* recordsOfJson(
   name: string,
   json: string | Jsonb,
@@ -77,7 +77,7 @@ function valueOfJson(text: string, field: CompositeField, environment: SqlEnviro
   return typmod < 0 ? value : type.coerce(value, typmod, false);
 }
 
-/** The first item of each level says whether there is another dimension. */
+/** The first element of each level determines whether there is another dimension. */
 function arrayOfJson(text: string, item: CompositeField, environment: SqlEnvironment): SqlArray {
   const lengths: number[] = [];
   let level = [text];
@@ -109,7 +109,7 @@ function fieldsOf(name: string, type: SqlType): Fields {
 
 const laxStable = { isStrict: false, volatility: "stable" } as const;
 
-/** PostgreSQL still accepts this argument, and does not read it. */
+/** PostgreSQL still accepts this argument, but ignores it. */
 const unused = { json: ", use_json_as_text bool=", jsonb: "" };
 
 export const jsonRecordFunctions: readonly FunctionDefinition[] = (["json", "jsonb"] as const).flatMap((type) => [

@@ -1,4 +1,7 @@
-/** The parts of a json value as they stand in its text. The text is known to be JSON, so finding the end of a part is enough. */
+/**
+ * Slices the members and elements out of the text of a json value. The text is valid JSON, so finding the end of each
+ * part is enough.
+ */
 import { parseJson } from "../values/json-parser.ts";
 
 const string = /"[^"\\]*(?:\\[^][^"\\]*)*"/y;
@@ -40,7 +43,7 @@ function endOfValue(text: string, at: number): number {
   return text.length;
 }
 
-/** The members of an object or the items of an array. None for anything else. */
+/** The members of an object or the elements of an array. Empty for a scalar. */
 export function* jsonSlices(text: string): Iterable<JsonSlice> {
   const start = matchAt(space, text, 0);
   const isObject = text.charAt(start) === "{";
@@ -51,7 +54,7 @@ export function* jsonSlices(text: string): Iterable<JsonSlice> {
     if (isObject) {
       const end = matchAt(string, text, at);
       key = stringOfJson(text.slice(at, end));
-      at = matchAt(space, text, matchAt(space, text, end) + 1); // behind the colon
+      at = matchAt(space, text, matchAt(space, text, end) + 1); // after the colon
     }
     const end = endOfValue(text, at);
     yield { key, text: text.slice(at, end) };
@@ -67,14 +70,14 @@ export function stringOfJson(text: string): string {
   return typeof tree === "string" ? tree : inner;
 }
 
-/** What ->> gives: a string without quotes, SQL's NULL for null. */
+/** The result of ->>: a string without its quotes, and SQL NULL for null. */
 export function plainOfJson(text: string): string | null {
   const kind = kindOfJson(text);
   if (kind === "null") return null;
   return kind === "string" ? stringOfJson(text.trim()) : text;
 }
 
-/** The last member with a key wins. */
+/** With duplicate keys, the last member wins. */
 export function jsonMember(text: string, key: string): string | null {
   if (kindOfJson(text) !== "object") return null;
   let found: string | null = null;

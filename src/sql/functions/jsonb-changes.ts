@@ -1,5 +1,5 @@
 /**
- * Changes to jsonb values, which make new ones, and containment.
+ * Copy-on-write updates of jsonb values, and containment.
  * Source  PostgreSQL 15, src/backend/utils/adt/jsonfuncs.c and jsonb_util.c, JsonbDeepContains().
  */
 import { SqlError } from "../sql-error.ts";
@@ -58,7 +58,7 @@ function indexOf(step: string, position: number): number {
   return index;
 }
 
-/** `jsonb_set`, `jsonb_insert` and `#-`. Fails with 22023 for a single value. */
+/** `jsonb_set`, `jsonb_insert` and `#-`. Fails with 22023 for a scalar. */
 export function changeRoot(root: JsonNode, path: readonly (string | null)[], change: Change): JsonNode {
   if (isScalar(root))
     throw new SqlError("22023", `cannot ${change.type === "delete" ? "delete" : "set"} path in scalar`);
@@ -67,7 +67,7 @@ export function changeRoot(root: JsonNode, path: readonly (string | null)[], cha
   return addsNothing && isEmpty ? root : changeAt(root, path, change);
 }
 
-/** Walks down the path and changes what is at its end. A path that leads nowhere changes nothing. */
+/** Follows the path and changes the value at its end. A path that does not exist changes nothing. */
 function changeAt(node: JsonNode, path: readonly (string | null)[], change: Change, position = 1): JsonNode {
   const [step, ...rest] = path;
   if (step === undefined) return node;
@@ -108,7 +108,7 @@ function changeAt(node: JsonNode, path: readonly (string | null)[], change: Chan
 /** An array grows to the index that is assigned. */
 const ITEMS_MAX = 1_000_000;
 
-/** `SET j['a'][2] = …`. What is missing on the way is made: an array for a number, otherwise an object. */
+/** `SET j['a'][2] = …`. Missing containers on the path are created: an array for a number, otherwise an object. */
 export function assignAt(
   node: JsonNode | undefined,
   path: readonly (string | number)[],

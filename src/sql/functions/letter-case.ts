@@ -1,10 +1,10 @@
 /**
- * Small and capital letters as PostgreSQL has them in a UTF-8 locale: one character for one. JavaScript makes `SS` of `ß`, and looks at the neighbours of
- * a sigma.
+ * Case mapping as in PostgreSQL with a UTF-8 locale: always one character to one. JavaScript maps `ß` to `SS`, and maps
+ * a sigma depending on its context.
  */
 import { mapPieces } from "../budget/long-strings.ts";
 
-/** Without these two, the whole text can be changed at once. */
+/** Apart from these two, the whole string can be converted in one call. */
 const ODD_CAPITALS = /[İΣ]/g;
 
 export const lowerCase = (text: string): string => mapPieces(text, lowerPiece);

@@ -1,6 +1,6 @@
 /**
- * LIKE and SIMILAR TO. A pattern of LIKE is cut at its % signs; each piece is looked for behind the one before, so that the time is at most the length
- * of the text times that of a piece.
+ * LIKE and SIMILAR TO. A LIKE pattern is split at its % signs, and each piece is searched for after the previous one.
+ * The time is therefore at most the length of the string times that of a piece.
  */
 import { listOf, searcher } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
@@ -22,7 +22,7 @@ export function likeTest(pattern: string): Test {
   return test;
 }
 
-/** Patterns take an object for each character. */
+/** A compiled pattern needs one object per character. */
 const PATTERN_LENGTH_MAX = 1_000_000;
 
 function checkPatternLength({ length }: string): void {
@@ -45,7 +45,7 @@ function compile(pattern: string): Test {
     isEscaped = !isEscaped && character === "\\";
   }
   if (isEscaped) {
-    // PostgreSQL only sees the mistake if the text goes on where the pattern ends.
+    // PostgreSQL only reports the error if the string continues past the end of the pattern.
     const goesOn = compile(`${pattern.slice(0, -1)}_%`);
     return (text) => {
       if (goesOn(text)) throw new SqlError("22025", "LIKE pattern must not end with escape character");
@@ -59,7 +59,7 @@ function compile(pattern: string): Test {
   return (text) => matchPieces(charactersOf(text), pieces);
 }
 
-/** Without `_` the engine's own searches do. */
+/** Without `_`, the built-in string searches suffice. */
 function compilePlain(pieces: readonly string[]): Test {
   const [start = "", ...rest] = pieces;
   const end = rest.pop();
@@ -105,7 +105,7 @@ function matchPieces(text: ArrayLike<string>, pieces: readonly Piece[]): boolean
   return true;
 }
 
-/** The pattern with backslash as its escape character: `LIKE 'a#_b' ESCAPE '#'`. */
+/** Rewrites a pattern to use backslash as its escape character: `LIKE 'a#_b' ESCAPE '#'`. */
 export function likeEscape(pattern: string, escape: string): string {
   if (characterCount(escape) > 1) {
     throw new SqlError("22025", "invalid escape string", { hint: "Escape string must be empty or one character." });

@@ -34,15 +34,15 @@ interface Cost {
 
 const namesOf = (list: string): ReadonlySet<string> => new Set(list.split(" "));
 
-/** They read a header, or one item. */
+/** Functions that read only a header or one element. */
 const constant = namesOf(
   "cardinality array_length array_lower array_upper array_ndims array_dims get_byte get_bit jsonb_array_length jsonb_typeof pg_typeof unnest generate_subscripts",
 );
-/** On strings and bytes they are one fast pass. */
+/** Functions that need one fast pass over strings and bytes. */
 const linear = namesOf(
   "= <> < <= > >= || ^@ starts_with length char_length character_length octet_length substr left right md5 sha256 concat lower upper",
 );
-/** Series expansions take long also for short arguments. */
+/** Series expansions are slow even for short arguments. */
 const transcendental = namesOf("exp ln log log10 pow power ^ sqrt factorial");
 const integers = namesOf("int2 int4 int8");
 const isRegularExpression = ({ name, argumentTypes }: CallFacts): boolean =>
@@ -51,7 +51,7 @@ const isRegularExpression = ({ name, argumentTypes }: CallFacts): boolean =>
 const CALL_WORK = 100;
 /** Arithmetic on numbers with thousands of digits is not linear. */
 const DIGIT_WORK = 1_000;
-/** Calls with less work and a shorter result are part of what their row counts as. */
+/** The base charge per row covers calls with less work and a shorter result. */
 const SHORT_WORK = 20_000;
 const SHORT_BYTES = 100;
 
@@ -103,7 +103,9 @@ function estimator(call: CallFacts): (args: readonly SqlValue[]) => number {
   };
 }
 
-/** About how many digits exp, power or factorial has to compute. NaN for special values, which counts as long. */
+/**
+ * The approximate number of digits that exp, power or factorial computes. NaN for special values, which counts as long.
+ */
 function resultDigits(name: string, args: readonly SqlValue[]): number {
   const [x = 0, y = 0] = args.map((arg) => Math.abs(arg instanceof Numeric ? floatOfNumeric(arg) : Number(arg)));
   if (name === "exp" || name === "factorial") return x;
@@ -139,7 +141,7 @@ export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
         : long(environment, args, work);
     };
   }
-  // The usual calls allocate no list of arguments.
+  // The common cases allocate no argument array.
   if (call.argumentTypes.length === 1) {
     return (environment, a: SqlValue) => {
       const work = cost.call + sizeOf(a) * cost.byte;
@@ -167,7 +169,7 @@ export function meteredCall(call: CallFacts, evaluate: Evaluate): Evaluate {
   };
 }
 
-/** Measuring both operands would cost as much as adding them. The result tells how long it has taken. */
+/** Measuring both operands would cost as much as adding them, so the work is derived from the result. */
 const meteredArithmetic =
   (evaluate: Evaluate): Evaluate =>
   (environment, a: Numeric, b: Numeric) => {
@@ -231,12 +233,12 @@ function* watchedRows(budget: Budget, bytes: number, all: () => Iterable<SqlValu
     yield* budget.watched(
       bytes,
       () => {
-        // Most functions do their work before the first row. Later an interrupted iterator cannot be resumed.
+        // Most functions do their work before the first row. After that, an interrupted iterator cannot be resumed.
         if (isFirst) iterator = all()[Symbol.iterator]();
         else if (attempts++ > 0) throw budget.stepTooLong();
         const values: SqlValue[] = [];
         for (let size = 0; values.length < WATCHED_ROWS && size < BATCH_BYTES / 16; ) {
-          const next = (iterator as Iterator<SqlValue>).next(); // the first round has made it
+          const next = (iterator as Iterator<SqlValue>).next(); // created in the first round
           isDone = next.done === true;
           if (next.done === true) break;
           values.push(next.value);
@@ -265,7 +267,7 @@ export function meteredAggregate(call: CallFacts, body: AggregateBody): Aggregat
     return withFinish(call, { ...body, add: addToSum });
   }
   if (call.name === "avg") {
-    // A short value takes long too if the sum so far has a large scale, so the clock is read often.
+    // Even a short value is slow to add if the running sum has a large scale, so the clock is read often.
     const addNumber: AggregateBody["add"] = (state, environment, value) => {
       environment.budget.spend((5 + digitsOf(value as Numeric)) * DIGIT_WORK); // its only type of variable size
       return add(state, environment, value);

@@ -1,7 +1,8 @@
 /**
  * to_char for numbers: `to_char(1234.5, 'FM9,999.00')`.
- * Source  PostgreSQL 15, src/backend/utils/adt/formatting.c, NUMDesc_prepare(), NUM_processor() and NUM_numpart_to_char(). The names below are those of
- *         its fields, because the rules depend on each other in ways that only that code explains.
+ * Source  PostgreSQL 15, src/backend/utils/adt/formatting.c, NUMDesc_prepare(), NUM_processor() and
+ *         NUM_numpart_to_char(). The names below are those of its fields, because the rules depend on each other in
+ *         ways that only that code explains.
  */
 import { SqlError } from "../sql-error.ts";
 import { exactNumeric } from "../values/float-text.ts";
@@ -19,7 +20,7 @@ export interface Pattern {
   /** Digits before and after the point. */
   readonly pre: number;
   readonly post: number;
-  /** Digits behind V: the number is multiplied by that power of ten. */
+  /** Digits after V: the number is multiplied by that power of ten. */
   readonly multi: number;
   /** Position of the first 0, and of the last. Undefined: there is none. */
   readonly zeroStart: number | undefined;
@@ -30,7 +31,7 @@ export interface Pattern {
   readonly hasBracket: boolean;
   readonly hasMinus: boolean;
   readonly hasPlus: boolean;
-  /** The sign S stands before the digits, or after them. */
+  /** Whether the sign S precedes or follows the digits. */
   readonly sign: "before" | "after" | undefined;
   readonly isRoman: boolean;
   readonly isScientific: boolean;
@@ -130,7 +131,7 @@ export function prepare(text: string, isInput = false): Pattern {
   };
 }
 
-/** As C's printf(): a float that lies exactly between two numbers goes to the even one. */
+/** Rounds ties to even, like C's printf(). */
 function roundToEven(value: Numeric, scale: number): Numeric {
   const rounded = roundNumeric(value, scale);
   if (value.kind !== "finite" || value.scale <= scale) return rounded;
@@ -155,7 +156,7 @@ function formatExact(value: Numeric, pattern: Pattern, round: Rounding): string 
   return write(numericText(round(wide, pattern.post)), pattern);
 }
 
-/** Decimals beyond the `precision` of the type are left out. */
+/** Decimals beyond the `precision` of the type are omitted. */
 export function formatFloat(value: number, text: string, precision: 6 | 15): string {
   const pattern = prepare(text);
   if (pattern.isRoman) return roman(roundEven(value), pattern);
@@ -189,10 +190,10 @@ class NumberWriter {
   readonly #pattern: Pattern;
   readonly #digits: string;
   readonly #sign: "+" | "-";
-  /** Places of the pattern before the first digit. */
+  /** The number of pattern positions before the first digit. */
   readonly #spaces: number;
   readonly #hasBracket: boolean;
-  /** With FM, the last digit that is shown behind the point: zeros at the end are not. */
+  /** With FM, the last fractional digit that is printed. Trailing zeros are omitted. */
   readonly #lastRelevant: number | undefined;
   readonly #count: number;
   #isSignWritten: boolean;
@@ -296,7 +297,7 @@ class NumberWriter {
       const digit = this.#digits.charAt(this.#at);
       if (digit === ".") this.#out += ".";
       else if (relevant !== undefined && this.#at > relevant && name !== "0") {
-        // A zero at the end, which FM leaves out.
+        // A trailing zero, which FM omits.
       } else if (this.#isHiddenZero) {
         if (!isFill) this.#out += " ";
         else if (endsAtPoint) this.#out += "0";

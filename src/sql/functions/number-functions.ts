@@ -35,7 +35,7 @@ const underflow = (): SqlError => new SqlError("22003", "value out of range: und
 
 const isInfinite = (value: number): boolean => value === Number.POSITIVE_INFINITY || value === Number.NEGATIVE_INFINITY;
 
-/** An infinite result of finite numbers is an error, and so is a zero that is none. */
+/** Overflow to infinity and underflow to zero are errors. */
 const multiply: Binary = (a, b) => {
   const result = a * b;
   if (isInfinite(result) && !isInfinite(a) && !isInfinite(b)) throw overflow();
@@ -56,7 +56,7 @@ const add: Binary = (a, b) => {
 };
 const subtract: Binary = (a, b) => add(a, -b);
 
-/** The calculation in float4: rounded after each step. */
+/** Computes in float4, rounding after each step. */
 const single =
   (calculate: Binary): Binary =>
   (a, b) => {

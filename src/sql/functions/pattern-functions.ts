@@ -90,7 +90,7 @@ function replace(
   return out.finish() + text.slice(at);
 }
 
-/** Positions of characters as positions in the string. */
+/** Converts a character position to a UTF-16 offset. */
 const unitsBefore = (text: string, characters: number): number =>
   characters === 0 ? 0 : sliceCharacters(text, 0, characters).length;
 
@@ -100,7 +100,7 @@ function split(text: string, source: string, flags: string, name: string): strin
   let at = 0;
   for (const { start, end } of pattern.matches(text)) {
     const isEmpty = start === end;
-    // An empty match cuts between characters, but not at the ends, and not right behind another match.
+    // An empty match splits between characters, but not at either end, and not directly after another match.
     if (isEmpty && (start === at || start === text.length)) continue;
     checkItemCount(parts.push(text.slice(at, start)));
     at = end;

@@ -1,6 +1,7 @@
 /**
  * The ends of a window frame with `RANGE offset PRECEDING` or `FOLLOWING`. Unlike the operators + and -, numbers do not
- * overflow here and times do not wrap at midnight. A limit is only compared, so it may be outside the range of its type.
+ * overflow here and times do not wrap at midnight. A limit is only compared, so it may be outside the range of its
+ * type.
  * Source  PostgreSQL 15, the in_range support functions (documentation, section 67.3).
  */
 import { SqlError } from "../sql-error.ts";
@@ -19,7 +20,7 @@ export type RangeLimit = {
 export interface RangeSide {
   /** The offset is added, not subtracted. */
   readonly isAdded: boolean;
-  /** Values up to the limit are in the frame, not those from it on. */
+  /** The limit is the frame's upper bound, not its lower bound. */
   readonly isUpper: boolean;
 }
 
@@ -33,7 +34,7 @@ function checkOffset(isValid: boolean): void {
   if (!isValid) throw new SqlError("22013", "invalid preceding or following size in window function");
 }
 
-/** undefined: a sort column of this type cannot have an offset. */
+/** Returns undefined if a sort column of this type cannot have an offset. */
 export function rangeSupport(typeName: string, { isAdded, isUpper }: RangeSide): RangeSupport | undefined {
   const sign = isAdded ? 1 : -1;
   const support = (offsetType: string, limitOf: RangeLimit): RangeSupport => ({ offsetType, limitOf });

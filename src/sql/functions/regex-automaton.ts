@@ -49,7 +49,7 @@ const CACHE_SIZE_MAX = 2_000_000;
 const automata = clearedByInterrupts(new Map<RegexNode, (Automaton | undefined)[]>());
 let cacheSize = 0;
 
-/** One bit of a context each. */
+/** Each constraint uses one bit of the context. */
 const CONSTRAINTS_MAX = 30;
 const CODES = 0x11_0000;
 
@@ -63,12 +63,12 @@ interface NfaState {
 }
 
 interface DfaState {
-  /** Those that consume a character. */
+  /** The NFA states that consume a character. */
   readonly members: readonly NfaState[];
   readonly isFinal: boolean;
-  /** By character, where no constraint holds at the next position. */
+  /** Transitions by character, if no constraint holds at the next position. */
   readonly ascii: (DfaState | undefined)[];
-  /** By character and context. */
+  /** Transitions by character and context. */
   readonly others: Map<number, DfaState>;
 }
 
@@ -78,7 +78,7 @@ class Automaton {
   readonly #constraints: Constraint[] = [];
   readonly #final: NfaState;
   readonly #start: NfaState;
-  /** By the ids of their members, and the first states by their context. */
+  /** DFA states by the ids of their members, and start states by their context. */
   readonly #states = new Map<string | number, DfaState>();
   #count = 0;
 
@@ -163,7 +163,7 @@ class Automaton {
     return next;
   }
 
-  /** Follows all transitions that consume nothing. */
+  /** The epsilon closure: follows all transitions that consume nothing. */
   #closure(reached: readonly NfaState[], context: number): DfaState {
     const all = new Set(reached);
     const members: NfaState[] = [];

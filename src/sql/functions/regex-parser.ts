@@ -112,7 +112,7 @@ interface Quantifier {
 class RegexParser {
   readonly #source: string;
   readonly #options: Options;
-  /** The groups whose closing parenthesis is still to come. */
+  /** The groups that are not closed yet. */
   readonly #open = new Set<number>();
   #at = 0;
   #depth = 0;

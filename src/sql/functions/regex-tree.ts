@@ -11,7 +11,7 @@ export const CAPTURES = 8;
 
 export type CharacterTest = (code: number) => boolean;
 
-/** A condition on a position that consumes nothing. */
+/** A zero-width assertion. */
 export type Constraint =
   | { readonly type: "position"; readonly holds: (text: string, at: number) => boolean }
   | { readonly type: "lookaround"; readonly item: RegexNode; readonly isAhead: boolean; readonly isNegated: boolean };
@@ -88,7 +88,7 @@ const position = (holds: (text: string, at: number) => boolean): RegexNode =>
 
 export const textStart: RegexNode = position((_, at) => at === 0);
 
-/** By the syntax that selects them. `^` and `$` are the forms for newline-sensitive matching. */
+/** Anchors by their syntax. `^` and `$` are the forms for newline-sensitive matching. */
 export const anchors: ReadonlyMap<string, RegexNode> = new Map([
   ["\\A", textStart],
   ["\\Z", position((text, at) => at === text.length)],

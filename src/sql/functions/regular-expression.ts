@@ -12,7 +12,7 @@ import { CAPTURES, type RegexNode, regexNode, SHORTEST, textStart } from "./rege
 export interface FoundMatch {
   readonly start: number;
   readonly end: number;
-  /** Undefined for a group that took no part. Group 0 is the whole match. */
+  /** Undefined for a group that did not participate. Group 0 is the whole match. */
   readonly groups: readonly (string | undefined)[];
   readonly groupStarts: readonly (number | undefined)[];
 }
@@ -28,7 +28,7 @@ const KEPT_LENGTH_MAX = 1_000;
 const KEPT_MAX = 500;
 const kept = new Map<string, Pattern>();
 
-/** `flags` as PostgreSQL has them: i, c, n, m, s, x, q; `g` is the caller's. Throws 2201B for what is no regular expression. */
+/** `flags` are PostgreSQL's: i, c, n, m, s, x, q. The caller handles `g`. Throws 2201B for an invalid pattern. */
 export function compilePattern(source: string, flags = ""): Pattern {
   const key = `${flags}/${source}`;
   const known = kept.get(key);

@@ -1,25 +1,28 @@
 /**
- * What the binder gets for a call of a function, an operator, a cast or an aggregate: everything that it needs to plan the call, and the code that an
- * executor runs. `function-resolution.ts` finds them by PostgreSQL's rules.
+ * The result of resolving a function, operator, cast or aggregate call: everything that the binder needs to plan it,
+ * and the code that the executor runs. `function-resolution.ts` resolves calls by PostgreSQL's rules.
  */
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 
-/** Immutable: equal arguments always give the equal result, so a plan may hold it. Stable: within one statement. Volatile: never (random, nextval). */
+/**
+ * Immutable: equal arguments always give the same result, so a plan may cache it. Stable: only within one statement.
+ * Volatile: no guarantee (random, nextval).
+ */
 export type Volatility = "immutable" | "stable" | "volatile";
 
 /**
- * Computes one result. Called with exactly the arguments that the call has after its casts: `evaluate(environment, a, b)`.
- * The method's type lets an implementation name narrower types than `SqlValue`; resolution has made sure of them.
+ * Computes one result from exactly the arguments of the call, after their casts: `evaluate(environment, a, b)`. The
+ * method type lets an implementation declare narrower types than `SqlValue`, which resolution guarantees.
  */
 export type Evaluate = { evaluate(environment: SqlEnvironment, ...args: readonly SqlValue[]): SqlValue }["evaluate"];
 
-/** What `function-resolution.ts` needs to find the same call on another node. */
+/** The data that `function-resolution.ts` needs to resolve the same call on another node. */
 export interface CallOrigin {
   readonly name: string;
   readonly isOperator: boolean;
-  /** Of the arguments, before their casts. */
+  /** The argument types before their casts. */
   readonly types: readonly SqlType[];
 }
 
@@ -30,18 +33,18 @@ export interface ResolvedCall {
   readonly casts: readonly (ResolvedCast | undefined)[];
   /** The types after the casts. */
   readonly argumentTypes: readonly SqlType[];
-  /** For each argument, whether it is declared as `"any"`, which gives a parameter no type. */
+  /** For each argument, whether it is declared as `"any"`, which does not determine a parameter's type. */
   readonly takesAny?: readonly boolean[];
   readonly resultType: SqlType;
   /** A null argument makes the result null, and `evaluate` must not be called then. */
   readonly isStrict: boolean;
   readonly volatility: Volatility;
   readonly evaluate: Evaluate;
-  /** Absent if name and types do not say all, as with named arguments. */
+  /** Absent if the name and types do not identify the call, as with named arguments. */
   readonly origin?: CallOrigin | undefined;
 }
 
-/** How a cast may be used: everywhere, also in assignments, only where it is written. */
+/** Where a cast applies: everywhere, also in assignments, or only when written explicitly. */
 export type CastContext = "implicit" | "assignment" | "explicit";
 
 export interface ResolvedCast {
@@ -49,9 +52,11 @@ export interface ResolvedCast {
   readonly to: SqlType;
   readonly context: CastContext;
   readonly volatility: Volatility;
-  /** The value is the same in both types: nothing to run unless there is a typmod. */
+  /** The types are binary-compatible: nothing runs unless there is a typmod. */
   readonly isRelabel: boolean;
-  /** Called only with values that are not null. `typmod` −1: none. `isExplicit`: `'abc'::varchar(2)` cuts, an assignment refuses. */
+  /**
+   * Never called with null. `typmod` −1: none. `isExplicit`: `'abc'::varchar(2)` truncates, while an assignment fails.
+   */
   readonly convert: (environment: SqlEnvironment, value: SqlValue, typmod: number, isExplicit: boolean) => SqlValue;
 }
 
@@ -69,8 +74,9 @@ export interface ResolvedSetCall extends Omit<ResolvedCall, "evaluate"> {
 }
 
 /**
- * An aggregate. DISTINCT, ORDER BY and FILTER are the executor's: it calls `add` for the rows that count, in their order.
- * A state belongs to one group; `add` returns it, changed or new. Partial states of several tablets are merged in key order.
+ * An aggregate. The executor handles DISTINCT, ORDER BY and FILTER, and calls `add` for the qualifying rows in order. A
+ * state belongs to one group; `add` returns it, mutated or new. Partial states from several tablets are merged in key
+ * order.
  */
 export interface ResolvedAggregate {
   readonly name: string;
@@ -78,28 +84,31 @@ export interface ResolvedAggregate {
   readonly casts: readonly (ResolvedCast | undefined)[];
   readonly argumentTypes: readonly SqlType[];
   readonly resultType: SqlType;
-  /** Rows with a null argument are left out before `add`. */
+  /** Rows with a null argument are skipped before `add`. */
   readonly isStrict: boolean;
-  /** `percentile_cont(0.5) WITHIN GROUP (ORDER BY x)`: the executor adds the sorted x, and gives the direct arguments to `finish`. */
+  /**
+   * `percentile_cont(0.5) WITHIN GROUP (ORDER BY x)`: the executor adds the sorted x, and passes the direct arguments
+   * to `finish`.
+   */
   readonly kind: "normal" | "ordered-set";
   readonly start: () => unknown;
   readonly add: (state: unknown, environment: SqlEnvironment, ...args: readonly SqlValue[]) => unknown;
   /** The memory of a state. Absent: it does not grow with the rows. */
   readonly bytesOf?: (state: unknown) => number;
-  /** Undefined: this aggregate needs all rows in one place, because their order is part of the result. */
+  /** Undefined if the aggregate needs all rows on one node, because the result depends on their order. */
   readonly merge: ((left: unknown, right: unknown) => unknown) | undefined;
   readonly finish: (state: unknown, environment: SqlEnvironment, ...directArguments: readonly SqlValue[]) => SqlValue;
 }
 
-/** The rows of one partition, sorted, as a window function sees them. All numbers are positions from 0. */
+/** The sorted rows of one partition, as a window function sees them. All positions are zero-based. */
 export interface WindowRows {
   readonly count: number;
   /** The row whose result is computed. */
   readonly row: number;
-  /** Rows that ORDER BY does not tell apart from `row`: first one, and the one after the last. */
+  /** The peers of `row` under ORDER BY: the first, and the position after the last. */
   readonly peerStart: number;
   readonly peerEnd: number;
-  /** How many groups of peers come before this one. */
+  /** The number of preceding peer groups. */
   readonly peerGroup: number;
   /** The position of a row of the frame, without those that EXCLUDE removes. Index 0 is the first, −1 the last. */
   frameRow(index: number): number | undefined;
@@ -107,7 +116,7 @@ export interface WindowRows {
   argument(index: number, row: number): SqlValue;
 }
 
-/** A function that needs OVER. Aggregates work there too: the executor runs them over the frame. */
+/** A window function, which requires OVER. Aggregates also work with OVER: the executor runs them over the frame. */
 export interface ResolvedWindowCall extends Omit<ResolvedCall, "evaluate"> {
   readonly evaluate: (rows: WindowRows, environment: SqlEnvironment) => SqlValue;
 }

@@ -1,4 +1,4 @@
-/** generate_series: one value after the other, without keeping them. */
+/** generate_series, which produces its values lazily. */
 import { SqlError } from "../sql-error.ts";
 import { rescale } from "../values/numeric-text.ts";
 import { Numeric } from "../values/numeric.ts";
@@ -57,7 +57,8 @@ export const seriesFunctions: readonly FunctionDefinition[] = [
   ),
   setOf(
     "generate_series(int8, int8, int8=) int8",
-    () => (_, from: bigint, to: bigint, step) => bigints(from, to, step === undefined ? 1n : (step as bigint)), // declared as int8
+    // Declared as int8
+    () => (_, from: bigint, to: bigint, step) => bigints(from, to, step === undefined ? 1n : (step as bigint)),
   ),
   setOf(
     "generate_series(numeric, numeric, numeric=) numeric",

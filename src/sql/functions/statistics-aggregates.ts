@@ -13,7 +13,7 @@ import { aggregate, type AggregateBody, type FunctionDefinition } from "./define
 import { addIntervals, negateInterval, scaleInterval } from "./interval-arithmetic.ts";
 
 interface Measure {
-  /** Of a sample one is subtracted from the count. */
+  /** For a sample, the count is reduced by one. */
   readonly isSample: boolean;
   readonly isRoot: boolean;
 }
@@ -42,7 +42,7 @@ function plus(a: Numeric, b: Numeric): Numeric {
   return new Numeric(rescale(a, scale) + rescale(b, scale), scale);
 }
 
-/** Exact sums, for integers and numeric. The casts of states hold because `start` makes them, here and below. */
+/** Uses exact sums, for integers and numeric. Casts of states are safe because `start` creates them, here and below. */
 function exactVariance({ isSample, isRoot }: Measure): AggregateBody {
   return {
     start: (): Sums => ({ count: 0, sum: Numeric.ZERO, squares: Numeric.ZERO }),
@@ -68,7 +68,7 @@ function exactVariance({ isSample, isRoot }: Measure): AggregateBody {
   };
 }
 
-/** Sums and sums of squared differences from the mean, for two columns at once. With one column, y is x. */
+/** Sums and sums of squared differences from the mean, for two columns together. With one column, y is x. */
 interface Moments {
   readonly count: number;
   readonly x: number;
@@ -144,7 +144,7 @@ const pairs: Readonly<Record<string, (state: Moments) => SqlValue>> = {
   regr_syy: ({ yy }) => yy,
 };
 
-/** Gets the sorted values, and needs all of them in one place. */
+/** Receives the sorted values, and needs all of them on one node. */
 function percentile(compute: (sorted: readonly SqlValue[], fraction: number) => SqlValue): AggregateBody {
   const one = (sorted: readonly SqlValue[], fraction: SqlValue): SqlValue => {
     if (fraction === null) return null;
@@ -176,7 +176,7 @@ function percentile(compute: (sorted: readonly SqlValue[], fraction: number) => 
   };
 }
 
-/** Between the two rows around the place. */
+/** Interpolates between the two rows around the position. */
 const continuous = (mix: (low: SqlValue, high: SqlValue, share: number) => SqlValue): AggregateBody =>
   percentile((sorted, fraction) => {
     const place = fraction * (sorted.length - 1);

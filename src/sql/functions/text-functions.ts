@@ -25,7 +25,7 @@ import { lowerCase, upperCase } from "./letter-case.ts";
 import { hashBytes, hashBytesExtended } from "./hash-text.ts";
 import { quoteIdentifier, quoteLiteral } from "./quote.ts";
 
-/** As SQL: a start before the first character uses up the length. */
+/** As in SQL, positions before the first character count toward the length. */
 function substring(text: string, start: number, length?: number): string {
   if (length === undefined) return sliceCharacters(text, Math.max(start - 1, 0));
   if (length < 0) throw new SqlError("22011", "negative substring length not allowed");
@@ -113,7 +113,7 @@ function repeat(text: string, count: number): string {
   return text.repeat(count);
 }
 
-/** The text of a value as `concat` and `format` have it. */
+/** The text of a value as `concat` and `format` print it. */
 export function plainText(value: SqlValue, type: SqlType, environment: SqlEnvironment): string {
   return type.textOf(value, environment);
 }
@@ -199,7 +199,8 @@ function splitToArray(text: string, separator: string | null, nullText?: string 
   return parts.map((item) => (item === nullText ? null : item));
 }
 
-const optionalInt = (value: SqlValue | undefined): number | undefined => value as number | undefined; // declared as int4
+// Declared as int4
+const optionalInt = (value: SqlValue | undefined): number | undefined => value as number | undefined;
 const optionalText = (value: SqlValue | undefined, otherwise: string): string =>
   value === undefined ? otherwise : (value as string); // declared as text
 
@@ -279,7 +280,8 @@ export const textFunctions: readonly FunctionDefinition[] = [
         quoteLiteral(castText(value, typeOf(0), env)),
     stable,
   ),
-  fn("quote_nullable(text) text", (_, text) => (text === null ? "NULL" : quoteLiteral(text as string)), lax), // declared as text
+  // Declared as text
+  fn("quote_nullable(text) text", (_, text) => (text === null ? "NULL" : quoteLiteral(text as string)), lax),
   generic(
     "quote_nullable(anyelement) text",
     ({ typeOf }) =>
@@ -329,13 +331,15 @@ export const textFunctions: readonly FunctionDefinition[] = [
     (_, text, separator, nullText) =>
       text === null
         ? null
-        : new SqlArray(splitToArray(text as string, separator as string | null, nullText as string | null)), // declared as text
+        // Declared as text
+        : new SqlArray(splitToArray(text as string, separator as string | null, nullText as string | null)),
     lax,
   ),
   setOf(
     "string_to_table(text, text, text=) text",
     () => (_, text, separator, nullText) =>
-      text === null ? [] : splitToArray(text as string, separator as string | null, nullText as string | null), // declared as text
+      // Declared as text
+      text === null ? [] : splitToArray(text as string, separator as string | null, nullText as string | null),
     lax,
   ),
   genericOperator(

@@ -21,7 +21,7 @@ export interface ReadTime {
   readonly precision: number;
 }
 
-/** What the fields of a pattern set. As in PostgreSQL, 0 means that the input did not give the value. */
+/** The values that the fields of a pattern set. As in PostgreSQL, 0 means that the input did not have the value. */
 const noValues = {
   ...{ year: 0, century: 0, bc: 0, month: 0, day: 0, dayOfYear: 0, weekday: 0, week: 0, weekOfMonth: 0, julian: 0 },
   ...{ hour: 0, pm: 0, minute: 0, second: 0, secondOfDay: 0, millis: 0, micros: 0, zoneHour: 0, zoneMinute: 0 },
@@ -49,7 +49,7 @@ const numberFields = new Map<string, readonly [Slot | undefined, number]>([
 
 const short = (names: readonly string[]): readonly string[] => names.map((name) => name.slice(0, 3));
 
-/** The value that each field of words sets, the words, and the number of the first. */
+/** For each textual field: the value that it sets, its words, and the number of the first word. */
 const wordFields = new Map<string, readonly [Slot, readonly string[], number]>([
   ["MONTH", ["month", monthNames, 1]],
   ["MON", ["month", short(monthNames), 1]],
@@ -93,7 +93,7 @@ class FormatReader {
   precision = -1;
   readonly #text: string;
   #at = 0;
-  /** FX: white space is not skipped, and each character of the pattern takes exactly one of the input. */
+  /** FX: white space is not skipped, and each pattern character consumes exactly one input character. */
   #isFixed = false;
   /** Separators skipped in the input since the last field, minus those in the pattern. */
   #skipped = 0;

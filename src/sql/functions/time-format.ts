@@ -11,7 +11,7 @@ import type { ZoneOffset } from "../../ports/time-zones.ts";
 import { type FieldToken, formatTokens, romanMonths } from "./format-tokens.ts";
 import { isoWeekOf, isoYearStart, shownYear } from "./time-parts.ts";
 
-/** The parts of a timestamp, or of an interval, which has no place in the calendar. */
+/** The fields of a timestamp, or of an interval, which has no calendar date. */
 interface Parts {
   readonly year: number;
   readonly month: number;
@@ -76,7 +76,7 @@ export function ordinalOf(number: string, style: "TH" | "th"): string {
   return style === "TH" ? suffix.toUpperCase() : suffix;
 }
 
-/** As wide as the longest unless FM says otherwise. A sign takes one of the places. */
+/** Pads to the maximum width, unless FM is set. A sign uses one position. */
 const padded = (value: number, width: number, isShort: boolean): string =>
   isShort
     ? String(value)
@@ -92,7 +92,7 @@ function inCase(name: string, written: string): string {
 
 function fieldText({ field, written, isShort, isTranslated }: FieldToken, parts: Parts): string {
   const { year, month, hour, minute, second, micros, days, zone } = parts;
-  // The sign of a negative interval comes in addition to the width.
+  // The sign of a negative interval does not count toward the width.
   const number = (value: number, width: number, signed = value): string =>
     padded(value, signed < 0 ? width + 1 : width, isShort);
   const calendar = (): number => {

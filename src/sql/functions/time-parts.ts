@@ -25,7 +25,7 @@ const HOUR = 3_600_000_000;
 const MINUTE = 60_000_000;
 const EPOCH_MICROS = 946_684_800_000_000n;
 
-/** The ISO week: it belongs to the year that has its Thursday. */
+/** The ISO week, which belongs to the year that contains its Thursday. */
 export function isoWeekOf(days: number): { readonly year: number; readonly week: number } {
   const thursday = days - ((weekdayOf(days) + 6) % 7) + 3;
   const { year } = civilOfDays(thursday);
@@ -86,7 +86,7 @@ const known = new Set([
 const otherNames = new Map(
   Object.entries({ qtr: "quarter", timezone_h: "timezone_hour", timezone_m: "timezone_minute" }),
 );
-/** Words of date and time input that extract knows, and date_trunc does not. */
+/** Date and time input keywords that extract accepts and date_trunc does not. */
 const inputWords = new Map(Object.entries({ mm: "minute", j: "julian", jd: "julian" }));
 
 function truncationUnit(text: string): string {
@@ -105,7 +105,10 @@ export function partOfDate(unitText: string, date: number): Numeric | null {
   return partOfTimestamp(unitText, at, "date", { isDate: true });
 }
 
-/** `eastSeconds` only for timestamptz, whose zone has parts too. `isDate`: a date has no time, and its epoch no decimals. */
+/**
+ * `eastSeconds` is only for timestamptz, which has time zone fields. `isDate`: a date has no time fields, and its epoch
+ * has no decimals.
+ */
 export function partOfTimestamp(
   unitText: string,
   at: bigint,
@@ -165,7 +168,7 @@ export function partOfTimestamp(
   }
 }
 
-/** The day with the part of it that has passed. */
+/** The Julian day, including the elapsed fraction of the day. */
 const julian = (days: number, micros: number): Numeric =>
   addNumeric(numericOf(days + JULIAN_2000), divideNumeric(numericOf(micros), numericOf(MICROS_PER_DAY)));
 
@@ -221,7 +224,7 @@ export function partOfInterval(unitText: string, { months, days, micros }: Inter
 
 const yearsOf = { year: 1, decade: 10, century: 100, millennium: 1_000 } as const;
 
-/** Whether the unit is a day or longer: then a timestamptz needs the offset that clocks had at the result. */
+/** Whether the unit is a day or longer. A timestamptz then needs the UTC offset in effect at the result. */
 export const isLongUnit = (unitText: string): boolean => {
   const unit = canonical(unitText);
   return !["hour", "minute", "second", "millisecond", "microsecond"].includes(unit);

@@ -1,5 +1,6 @@
 /**
- * Values of SQL as JSON. json gets text, which keeps what a json value looked like; jsonb gets a tree.
+ * Converts SQL values to JSON: to text for json, which preserves the formatting of json values, and to a tree for
+ * jsonb.
  * Source  PostgreSQL 15, src/backend/utils/adt/json.c and jsonb.c.
  */
 import { SqlError } from "../sql-error.ts";
@@ -16,16 +17,16 @@ import type { Jsonb, JsonNode, SqlArray, SqlRecord, SqlValue } from "../values/s
 
 const iso = { dateStyle: "ISO", dateOrder: "MDY" } as const;
 
-/** Whether the value is an array or an object in JSON: json_agg begins a new line for those. */
+/** Whether the type becomes a JSON array or object. json_agg starts a new line for those. */
 export const isStructured = (type: SqlType): boolean =>
   type.representation === "array" || type.representation === "record";
 
-/** Text that becomes a string; undefined for what JSON has a form of its own for. */
+/** The text of a value that becomes a JSON string. Undefined for values that have another JSON form. */
 function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): string | undefined {
   const settings = { ...environment.settings, ...iso };
   switch (type.name) {
     case "date":
-      return dateText(value as number, settings); // the type says so, here and below
+      return dateText(value as number, settings); // guaranteed by the type, here and below
     case "timestamp": {
       const text = timestampText(value as bigint, settings);
       return isFiniteTimestamp(value as bigint) ? text.replace(" ", "T") : text;
@@ -38,7 +39,7 @@ function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): 
       break;
   }
   if (type.name === "json" || type.name === "jsonb" || type.name === "bool" || isStructured(type)) return undefined;
-  // An oid is a name in numbers, and so a string.
+  // An oid is an identifier, so it becomes a string.
   if (type.category === "N" && type.name !== "oid" && !type.name.startsWith("reg")) {
     const isFinite =
       value instanceof Numeric ? value.kind === "finite" : typeof value === "bigint" || Number.isFinite(value);
@@ -110,7 +111,7 @@ export function toJsonNode(value: SqlValue, type: SqlType, environment: SqlEnvir
   return value instanceof Numeric ? value : (parseNumeric(type.textOf(value, environment)) ?? null);
 }
 
-/** The key of an object: any value that is not NULL and has no parts. */
+/** Converts a value to an object key. It must be a non-null scalar. */
 export function toJsonKey(value: SqlValue, type: SqlType, environment: SqlEnvironment, position?: number): string {
   if (value === null) {
     if (position === undefined) throw new SqlError("22023", "field name must not be null");

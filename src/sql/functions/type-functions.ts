@@ -1,4 +1,4 @@
-/** Functions that ask about types and values themselves: pg_typeof, enum_range, num_nulls. */
+/** Functions that inspect types and values: pg_typeof, enum_range, num_nulls. */
 import { SqlError } from "../sql-error.ts";
 import { asciiLower } from "../values/ascii.ts";
 import type { EnumType } from "../values/enum-type.ts";
@@ -11,7 +11,7 @@ import { fn, type FunctionDefinition, generic } from "./define-function.ts";
 
 const lax = { isStrict: false } as const;
 
-/** The values between two, which may be NULL for an open end. */
+/** The enum values between two bounds. A NULL bound is open. */
 function rangeOf(type: SqlType, from: SqlValue, to: SqlValue): SqlArray {
   const { values } = type as EnumType; // declared as anyenum
   const [least, most] = [from as EnumValue | null, to as EnumValue | null]; // as above
@@ -20,7 +20,8 @@ function rangeOf(type: SqlType, from: SqlValue, to: SqlValue): SqlArray {
   );
 }
 
-const edge = (type: SqlType, index: number): SqlValue => (type as EnumType).values.at(index) ?? null; // declared as anyenum
+// Declared as anyenum
+const edge = (type: SqlType, index: number): SqlValue => (type as EnumType).values.at(index) ?? null;
 
 const sizes = ["bytes", "kB", "MB", "GB", "TB", "PB"];
 
@@ -41,7 +42,7 @@ function prettySize(bytes: bigint): string {
   return `${isNegative ? "-" : ""}${size} ${sizes[unit] ?? ""}`;
 }
 
-/** `isStrict`: nothing may stand behind the last name. */
+/** `isStrict`: nothing may follow the last identifier. */
 function identifiersOf(text: string, isStrict: boolean): SqlArray {
   const names: string[] = [];
   const pattern = /[ \t\n\r\f]*(?:"((?:[^"]|"")+)"(?!")|([a-zA-Z_\x80-\uffff][\w$\x80-\uffff]*))[ \t\n\r\f]*(\.|$|)/y;
@@ -56,7 +57,9 @@ function identifiersOf(text: string, isStrict: boolean): SqlArray {
   return new SqlArray(names);
 }
 
-/** `to_regclass` and its like: null where the cast fails because there is no such object, or more than one. */
+/**
+ * `to_regclass` and related functions return null where the cast would fail because the object is missing or ambiguous.
+ */
 const lookUps = (
   [
     "regclass",

@@ -1,10 +1,10 @@
-/** Functions that need OVER. They see the sorted partition through `WindowRows` and keep nothing between rows. */
+/** Window functions. They read the sorted partition through `WindowRows`, and hold no state between rows. */
 import { SqlError } from "../sql-error.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { type FunctionDefinition, windowFn } from "./define-function.ts";
 import type { WindowRows } from "./resolved-call.ts";
 
-/** The value some rows before or behind this one; the default outside of the partition. */
+/** The value at an offset before or after the current row, or the default outside the partition. */
 function shifted(rows: WindowRows, direction: 1 | -1, hasDefault: boolean, hasOffset: boolean): SqlValue {
   const offset = hasOffset ? rows.argument(1, rows.row) : 1;
   if (offset === null) return null;
@@ -13,7 +13,7 @@ function shifted(rows: WindowRows, direction: 1 | -1, hasDefault: boolean, hasOf
   return hasDefault ? rows.argument(2, rows.row) : null;
 }
 
-/** The first groups have a row more if the rows cannot be shared out evenly. */
+/** If the rows do not divide evenly, the first groups get one more. */
 function ntile(rows: WindowRows): SqlValue {
   const count = rows.argument(0, 0); // evaluated once for each partition
   if (count === null) return null;
@@ -30,7 +30,8 @@ function ntile(rows: WindowRows): SqlValue {
 function nthValue(rows: WindowRows): SqlValue {
   const n = rows.argument(1, rows.row);
   if (n === null) return null;
-  if ((n as number) <= 0) throw new SqlError("22016", "argument of nth_value must be greater than zero"); // declared as int4
+  // Declared as int4
+  if ((n as number) <= 0) throw new SqlError("22016", "argument of nth_value must be greater than zero");
   return frameValue(rows, (n as number) - 1);
 }
 

@@ -1,10 +1,12 @@
 /**
- * From the parse tree back to text, for expressions and queries that the catalog stores. The only module that touches `pgsql-deparser`.
+ * Deparses the expressions and queries that the catalog stores. The only module that uses `pgsql-deparser`.
  *
- * X1. The text means what the tree means: it is parsed again and compared. What the package cannot write is refused.
+ * X1. The text has the same meaning as the tree: it is reparsed and compared. Trees that the package cannot deparse are
+ *     rejected.
  *
- * A tree has no parentheses, and the package forgets some that the text needs: it writes `(a OR b) IS NULL` as `a OR b IS NULL`, which means something else.
- * So this module adds them around operands. It also adds the DISTINCT of a GROUP BY, and the quotes of some names.
+ * A tree has no parentheses, and the package omits some that the text needs: it writes `(a OR b) IS NULL` as `a OR b IS
+ * NULL`, which means something else. So this module adds them around operands. It also adds the DISTINCT of a GROUP BY,
+ * and the quotes of some identifiers.
  */
 import type { Node } from "@pgsql/types";
 import { Deparser, QuoteUtils } from "pgsql-deparser";
@@ -12,7 +14,7 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import { as, nameOf, namesOf, tagOf } from "./node-tag.ts";
 import { parseStatements } from "./parse-statement.ts";
 
-/** A statement or an expression, in one line. Fails with 0A000 (X1). */
+/** Deparses a statement or an expression to one line. Fails with 0A000 (X1). */
 export function textOfNode(node: Node): string {
   const text = faithfulText(node);
   if (text !== undefined) return text;
@@ -22,9 +24,10 @@ export function textOfNode(node: Node): string {
   });
 }
 
-/** undefined: the package cannot write it (X1). */
+/** Returns undefined if the package cannot deparse the node correctly (X1). */
 export function faithfulText(node: Node): string | undefined {
-  const text = new MendedDeparser(withQuotes(node, "") as Node, { pretty: false }).deparseQuery(); // of the same shape
+  // The copy has the same shape
+  const text = new MendedDeparser(withQuotes(node, "") as Node, { pretty: false }).deparseQuery();
   const isStatement = tagOf(node).endsWith("Stmt");
   try {
     const [first, ...more] = parseStatements(isStatement ? text : `SELECT (${text})`);
@@ -36,7 +39,7 @@ export function faithfulText(node: Node): string | undefined {
   }
 }
 
-/** Positions, and whether a function was called with the words of SQL, as in `a AT TIME ZONE b`. */
+/** Fields that do not affect the meaning: locations, and whether a call used SQL syntax, as in `a AT TIME ZONE b`. */
 const withoutMeaning = /location$|list_(start|end)$|^funcformat$/;
 
 function isSameTree(a: unknown, b: unknown): boolean {
@@ -47,7 +50,10 @@ function isSameTree(a: unknown, b: unknown): boolean {
   );
 }
 
-/** The parser leaves empty lists out. The package writes `pg_catalog.text` as `text`, and `"json"` as `json`, which is `pg_catalog.json`. */
+/**
+ * The parser omits empty lists. The package writes `pg_catalog.text` as `text`, and `"json"` as `json`, which is
+ * `pg_catalog.json`.
+ */
 function fieldOf(node: object, name: string): unknown {
   const field: unknown = Reflect.get(node, name);
   if (!Array.isArray(field)) return field;
@@ -55,7 +61,7 @@ function fieldOf(node: object, name: string): unknown {
   return field.length === 0 ? undefined : field;
 }
 
-/** Names that the package writes as they are, so that `"userTotals"` would become `usertotals`. */
+/** Identifiers that the package does not quote, so that `"userTotals"` would become `usertotals`. */
 const unquoted: ReadonlySet<string> = new Set([
   "CommonTableExpr.ctename",
   "NamedArgExpr.name",
@@ -66,7 +72,7 @@ const unquoted: ReadonlySet<string> = new Set([
   "infer.conname",
 ]);
 
-/** A copy. `parent`: the name of the field that has the value. */
+/** Returns a copy with those identifiers quoted. `parent`: the name of the field that holds the value. */
 function withQuotes(value: unknown, parent: string): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return value.map((item) => withQuotes(item, parent));
@@ -78,7 +84,7 @@ function withQuotes(value: unknown, parent: string): unknown {
   return copy;
 }
 
-/** How firmly an operator holds its operands, from the weakest to the strongest. Undefined: the node is no operator. */
+/** Operator precedence, from the lowest to the highest. Undefined for a node that is not an operator. */
 type Binding = "logic" | "test" | "comparison" | "infix" | "affix";
 
 const comparisons: ReadonlySet<string> = new Set(["=", "<>", "<", ">", "<=", ">="]);
@@ -99,14 +105,17 @@ function bindingOf(node: Node): Binding | undefined {
   return comparisons.has(namesOf(expression.name).join(".")) ? "comparison" : "infix";
 }
 
-/** The other pairs are left to the package. Their text must stay as it is, because ON CONFLICT compares it with what an index has stored. */
+/**
+ * Other pairs are left to the package. Their text must not change, because ON CONFLICT compares it with the text stored
+ * for an index.
+ */
 function needsParentheses(operand: Binding | undefined, operator: Binding | undefined): boolean {
   if (operand === undefined || operator === undefined || operator === "logic") return false;
   return operator === "affix" || operand === "test" || (operator === "test" && operand !== "infix");
 }
 
 class MendedDeparser extends Deparser {
-  /** Of the node whose parts are being written. */
+  /** The precedence of the node whose children are being written. */
   #operator: Binding | undefined;
   /** The first items of GROUP BY DISTINCT. */
   readonly #afterDistinct = new Set<Node | undefined>();

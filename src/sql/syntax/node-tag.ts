@@ -17,7 +17,7 @@ export function as<T extends NodeTag>(node: Node | undefined, tag: T): NodeOf<T>
   return node !== undefined && tag in node ? (node as unknown as Readonly<Record<T, NodeOf<T>>>)[tag] : undefined;
 }
 
-/** The text of a String node: names come as lists of them. */
+/** The text of a String node. Qualified names are lists of such nodes. */
 export function nameOf(node: Node | undefined): string {
   return as(node, "String")?.sval ?? "";
 }
@@ -26,7 +26,7 @@ export function namesOf(nodes: readonly Node[] | undefined): readonly string[] {
   return (nodes ?? []).map(nameOf);
 }
 
-/** Where the text of a node begins: the least location in it. */
+/** The start of a node in the text: the smallest location in it. */
 export function startOfNode(node: unknown): number | undefined {
   if (typeof node !== "object" || node === null) return undefined;
   let least: number | undefined;

@@ -3,7 +3,7 @@ import type { Node } from "@pgsql/types";
 import { SqlError } from "../sql-error.ts";
 import { as, namesOf } from "./node-tag.ts";
 
-/** However it is written. undefined: the option has no value. */
+/** An option's value as a string, whatever its syntax. Undefined if it has no value. */
 export function optionText(node: Node | undefined): string | undefined {
   if (node === undefined) return undefined;
   if ("Integer" in node) return String(node.Integer.ival ?? 0);

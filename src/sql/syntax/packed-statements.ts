@@ -1,15 +1,16 @@
 /**
- * Parsed statements as bytes, for texts that another process parses. To take over their trees as objects would keep the node's thread as busy as parsing.
+ * Serialized parse trees, for SQL text that another process parses. Receiving the trees as objects would block the
+ * event loop as long as parsing.
  *
- * P1. Trees become objects one statement after the other, and the rows of a long VALUES in parts of some thousand values. So no turn of the event loop
- *     grows with the text, and neither does what the garbage collector has to look at.
+ * P1. Trees are deserialized one statement at a time, and the rows of a long VALUES list in chunks of a few thousand
+ *     values. So neither an event-loop iteration nor the garbage collector's work grows with the text.
  *
  *     INSERT INTO t (a, b) VALUES (1, 2), … 50,000 rows
  *         piece 0      the statement with the first 1,024 rows
  *         piece 1 …    lists of 1,024 rows each
  *
- * An INSERT may be cut like that because PostgreSQL, too, finds the types of each of its rows apart. Rows with parameters stay together: the type of `$1` may
- * come from any of them.
+ * An INSERT may be split like this because PostgreSQL also resolves the types of each row separately. Rows with
+ * parameters are not split, because any of them may determine the type of `$1`.
  */
 import type { Node } from "@pgsql/types";
 import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -25,25 +26,29 @@ export interface PackedStatements {
   readonly firsts: Uint32Array<ArrayBuffer>;
 }
 
-/** Statements of one text, made when they are asked for. */
+/** The statements of one SQL text, deserialized on demand. */
 export interface ParsedText {
   readonly count: number;
-  /** `place`: from 0, below `count`. */
+  /** `place` is zero-based and less than `count`. */
   at(place: number): ParsedStatement;
 }
 
-/** Parses large texts elsewhere. */
+/** Parses large SQL text off the event loop. */
 export interface StatementParser {
-  /** Fails with SqlError: as `parseStatements`; 57014 after `signal`, or if it takes much too long; 53200 without memory. */
+  /**
+   * Fails like `parseStatements`; with 57014 if `signal` aborts or parsing takes far too long; with 53200 if memory
+   * runs out.
+   */
   parse(text: string, signal: AbortSignal): Promise<PackedStatements>;
 }
 
-/** Values in one part of VALUES: a few milliseconds of work. */
+/** Values per chunk of VALUES: a few milliseconds of work. */
 const VALUES_AT_ONCE = 2_048;
 
 /**
- * Of one piece, without its texts. It is planned in one turn, and a node that is silent for half a second may lose its groups. This is `IN (…)` with some
- * 150,000 numbers, and leaves room for 65,535 parameters.
+ * The size limit of one piece, excluding its strings. A piece is planned without yielding, and a node that is silent
+ * for half a second may lose its groups. The limit equals an `IN (…)` of about 150,000 numbers, and allows 65,535
+ * parameters.
  */
 const TREE_CHARACTERS_MAX = 8 * 1024 * 1024;
 
@@ -76,7 +81,7 @@ export function openStatements({ bytes, ends, firsts }: PackedStatements, text: 
     at: (place) => {
       const first = firsts[place] ?? 0;
       const count = (firsts[place + 1] ?? ends.length) - first - 1;
-      const node = piece(first) as Node; // what the parser has given
+      const node = piece(first) as Node; // produced by the parser
       if (count === 0) return { node, text };
       const more: MoreRows = { count, lists: (i) => piece(first + 1 + i) as readonly Node[] };
       return { node, text, more };
@@ -86,10 +91,10 @@ export function openStatements({ bytes, ends, firsts }: PackedStatements, text: 
 
 export const parsedText = (statements: readonly ParsedStatement[]): ParsedText => ({
   count: statements.length,
-  at: (place) => statements[place] as ParsedStatement, // as the contract says
+  at: (place) => statements[place] as ParsedStatement, // guaranteed by the contract
 });
 
-/** The statement, and further lists of its VALUES. */
+/** Yields the statement, and then the remaining chunks of its VALUES. */
 function* piecesOf(node: Node, valuesAtOnce: number): Generator<unknown> {
   const insert = as(node, "InsertStmt");
   const select = as(insert?.selectStmt, "SelectStmt");
@@ -114,7 +119,7 @@ function isDivisible(node: Node, lists: readonly Node[], width: number): boolean
   return !hasParameter(lists);
 }
 
-/** Without recursion: the parser allows more nesting than our stack. */
+/** Not recursive, because the parser allows more nesting than our stack. */
 function hasParameter(lists: readonly Node[]): boolean {
   const open: unknown[] = [lists];
   while (open.length > 0) {

@@ -1,14 +1,15 @@
 /**
- * PostgreSQL's own parser: text in, raw parse tree out. The only module that touches `libpg-query`.
+ * Parses SQL text into a raw parse tree with PostgreSQL's own parser. The only module that uses `libpg-query`.
  *
- * Positions of the tree are bytes from 0 in UTF-8; those that users see are characters from 1. `positionOf` converts one when an error needs it.
+ * Locations in the tree are zero-based UTF-8 byte offsets; users see one-based character positions. `positionOf`
+ * converts a location when an error needs it.
  */
 import { loadModule, parseSync, SqlError as ParserError } from "libpg-query";
 import type { Node } from "@pgsql/types";
 import { SqlError } from "../sql-error.ts";
 import { startOfNode, tagOf } from "./node-tag.ts";
 
-/** Longer texts are refused before the parser copies them. PostgreSQL's own limit is 1 GB. */
+/** Longer SQL text is rejected before the parser copies it. PostgreSQL's own limit is 1 GB. */
 export const statementCharactersMax: number = 64 * 1024 * 1024;
 
 /** One statement of a text. */
@@ -16,13 +17,17 @@ export interface ParsedStatement {
   readonly node: Node;
   /** The whole text, to which positions in the tree refer. */
   readonly text: string;
-  /** An INSERT with so many rows that they come in parts (`packed-statements.ts`). The tree has the first one. */
+  /**
+   * The remaining rows of an INSERT that is split into chunks (`packed-statements.ts`). The tree has the first chunk.
+   */
   readonly more?: MoreRows;
-  /** Of a statement inside another one: tells it from all others in the text. */
+  /** For a nested statement: an id that is unique within the text. */
   readonly inner?: string;
 }
 
-/** The query of a cursor, and its like. It runs as it was parsed, so errors have their positions in what the user wrote. */
+/**
+ * A nested statement, such as the query of a cursor. It runs as parsed, so error positions refer to the user's text.
+ */
 export function innerStatement(node: Node, { text }: ParsedStatement): ParsedStatement {
   return { node, text, inner: `${tagOf(node)} ${startOfNode(node) ?? JSON.stringify(node)}` };
 }
@@ -38,7 +43,10 @@ export async function loadParser(): Promise<void> {
   await loadModule();
 }
 
-/** All statements of a text: none for an empty one, or one with comments only. Throws `SqlError`: 42601 in general, 54001 for too deep nesting. */
+/**
+ * Parses all statements; none if the text is empty or has only comments. Throws `SqlError`: 42601 in general, 54001 for
+ * excessive nesting.
+ */
 export function parseStatements(text: string): readonly ParsedStatement[] {
   if (!/[^ \t-\r]/.test(text)) return [];
   if (text.length > statementCharactersMax) {
@@ -56,7 +64,7 @@ export function parseStatements(text: string): readonly ParsedStatement[] {
 
 function parseError(error: unknown): SqlError {
   if (error instanceof RangeError && /string length/i.test(error.message)) return treeTooLarge(error);
-  // the parser's own stack, or that of JSON.parse over its answer
+  // a stack overflow in the parser, or in JSON.parse of its output
   if (error instanceof RangeError) return tooDeep(error);
   if (!(error instanceof ParserError)) {
     return new SqlError("XX000", `Cannot parse the statement: ${String(error)}`, { cause: error });
@@ -83,11 +91,14 @@ export function tooDeep(cause?: unknown): SqlError {
   });
 }
 
-/** The position that users see for a location in the tree. undefined for −1, which stands for unknown; a missing location is the first byte. */
+/**
+ * Converts a tree location to a user-visible position. Returns undefined for −1, which means unknown. A missing
+ * location is the first byte.
+ */
 export function positionOf(text: string, location: number | undefined): number | undefined {
   const bytes = location ?? 0;
   if (bytes < 0) return undefined;
-  // Encoding is much faster than looking at each character, and an error may be at the end of some megabytes.
+  // Encoding is much faster than iterating over characters, and an error may be several megabytes into the text.
   const { read, written } = new TextEncoder().encodeInto(text, new Uint8Array(bytes));
   if (read === written) return read + 1; // ASCII
   let characters = 0;

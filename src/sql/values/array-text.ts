@@ -69,7 +69,7 @@ export function parseArray(text: string, parseItem: (text: string) => SqlValue):
 }
 
 interface Bounds {
-  /** Characters that they take, 0 for none. */
+  /** The number of characters that the bounds occupy; 0 if there are none. */
   readonly length: number;
   readonly lengths: readonly number[];
   readonly lowerBounds: readonly number[];
@@ -117,7 +117,9 @@ class ArrayReader {
     this.#malformed = malformed;
   }
 
-  /** Without recursion: `counts` has the members so far of each list that is open, `lengths` those of the lists that are closed. */
+  /**
+   * Not recursive: `counts` has the member count so far of each open list, and `lengths` the counts of closed lists.
+   */
   read(): { readonly items: readonly Item[]; readonly lengths: readonly number[]; readonly end: number } {
     const items: Item[] = [];
     const counts: number[] = [];
@@ -187,7 +189,7 @@ class ArrayReader {
     if (!raw.includes("\\")) return { text: isQuoted ? raw : trimSpacesEnd(raw), isQuoted };
     let end = isQuoted ? raw.length : trimSpacesEnd(raw).length;
     const backslashes = end - withoutEnd(raw.slice(0, end), "\\").length;
-    if (backslashes % 2 === 1) end++; // a space behind a backslash belongs to the item
+    if (backslashes % 2 === 1) end++; // an escaped space belongs to the element
     const text = raw.slice(0, end);
     return { text: unescaped(text), isQuoted: true };
   }

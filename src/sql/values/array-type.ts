@@ -1,4 +1,4 @@
-/** The type of arrays of another type. */
+/** Builds the array type of an element type. */
 import { ByteReader } from "../../base/bytes.ts";
 import { checkItemCount } from "../budget/size-limits.ts";
 import { SqlError } from "../sql-error.ts";
@@ -59,7 +59,7 @@ export function nestArrays(arrays: readonly (SqlArray | null)[]): SqlArray {
   return new SqlArray(joinedItems(arrays), [arrays.length, ...lengths], [1, ...lowerBounds]);
 }
 
-/** The items of all arrays, one after the other. Fails with 54000 before it allocates too many. */
+/** Concatenates the elements of all arrays. Fails with 54000 before it allocates too many. */
 function joinedItems(arrays: readonly (SqlArray | null)[]): SqlValue[] {
   checkItemCount(arrays.reduce((count, array) => count + (array?.items.length ?? 0), 0));
   const items: SqlValue[] = [];
@@ -101,7 +101,7 @@ function keyOfArray(value: SqlArray, element: SqlType): string {
   const items = value.items.map((item) => {
     if (item === null) return "-";
     const key = String(element.keyOf(item));
-    return `${key.length}:${key}`; // with its length, so that no two lists run together
+    return `${key.length}:${key}`; // length-prefixed, so that different lists cannot collide
   });
   return `${value.lengths.join("x")}@${value.lowerBounds.join(",")}=${items.join("")}`;
 }
@@ -153,7 +153,7 @@ function readArray(bytes: Uint8Array, elementOid: number, readItem: (bytes: Uint
     lowerBounds.push(int32());
   }
   const count = lengths.reduce((product, length) => product * length, dimensions === 0 ? 0 : 1);
-  // Each item has four bytes at least, so a count that the message cannot hold is found before anything is kept.
+  // Each element has at least four bytes, so an impossible count is detected before anything is allocated.
   if (lengths.some((length) => length < 0) || count * 4 > reader.remaining) {
     throw invalidBinary("insufficient data left in message");
   }

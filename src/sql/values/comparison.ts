@@ -1,4 +1,7 @@
-/** Order and identity of values by their representation. Arrays and records compare by the types of their parts: see there. */
+/**
+ * Ordering and equality of values, by representation. Arrays and records compare by their element and field types, in
+ * their own files.
+ */
 import { hexOf } from "../../base/bytes.ts";
 import { compareJsonb } from "./jsonb-order.ts";
 import type { Numeric } from "./numeric.ts";
@@ -46,7 +49,7 @@ function compareTimes(a: TimeWithZone, b: TimeWithZone): number {
   return later === 0 ? a.zoneWest - b.zoneWest : later;
 }
 
-/** Spaces at the end, which char(n) fills up with, do not count. */
+/** The trailing spaces that pad char(n) are ignored. */
 export const withoutPadding = (text: string): string => withoutEnd(text, " ");
 
 export const orders: Readonly<Record<Exclude<Representation, "array" | "record">, Order>> = {
@@ -85,7 +88,7 @@ export const orders: Readonly<Record<Exclude<Representation, "array" | "record">
 const keyOfNumeric = (value: Numeric): MapKey =>
   value.kind === "finite" && value.scale === 0 ? value.coefficient : numericText(value);
 
-/** 32 bits of a key, for tables of our own and for spreading rows over files. */
+/** A 32-bit hash of a key, for our own hash tables and for partitioning rows into files. */
 export function hashOf(key: MapKey): number {
   if (typeof key === "number") {
     if (Number.isInteger(key)) return mix((key | 0) ^ Math.floor(key / 0x1_0000_0000));
@@ -102,7 +105,7 @@ function hashText(text: string): number {
   return mix(hash);
 }
 
-/** The last step of MurmurHash3: every bit of the input changes half of the output. */
+/** The finalizer of MurmurHash3: every input bit changes half of the output bits. */
 function mix(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);

@@ -42,7 +42,7 @@ function dayText(
   return dateOrder === "DMY" ? `${d}${between}${m}${between}${y}` : `${m}${between}${d}${between}${y}`;
 }
 
-/** Microseconds since midnight: 04:05:06.789, without zeros at the end. */
+/** Formats microseconds since midnight as 04:05:06.789, without trailing zeros. */
 export function clockText(micros: number): string {
   const seconds = Math.floor(micros / MICROS_PER_SECOND);
   const text = `${two(Math.floor(seconds / 3_600))}:${two(Math.floor(seconds / 60) % 60)}:${two(seconds % 60)}`;

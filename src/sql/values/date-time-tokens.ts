@@ -1,5 +1,5 @@
 /**
- * Cuts the text of a date, time or interval into fields, and knows the words in them.
+ * Tokenizes date, time and interval input, and defines its keywords.
  * Source  PostgreSQL 15, src/backend/utils/adt/datetime.c, ParseDateTime() and its tables.
  */
 import { SqlError } from "../sql-error.ts";
@@ -21,7 +21,7 @@ const LENGTH_MAX = 255;
 
 const wordPattern = /[a-z]+/y;
 const spacePattern = /[ \t-\r]+/y;
-/** Not part of a field, but may stand between two. */
+/** Punctuation that may separate fields but is not part of one. */
 const otherPattern = /[!"#$%&'()*,:;<=>?@[\\\]^_`{|}~/]/y;
 const timePattern = /\d+:[\d:.]*/y;
 const dottedPattern = /\d+\.\d+(?:\.[\d.]*)?/y;
@@ -33,7 +33,7 @@ const signedPattern = /[+-][ \t-\r]*\d[\d:.-]*/y;
 const specialPattern = /[+-][ \t-\r]*[a-z]+/y;
 const datePattern = /[a-z]+[a-z\d+\-/_.:]*/y;
 
-/** Undefined: no date or time looks like this. */
+/** Returns undefined if the input cannot be a date or time. */
 export function timeTokens(input: string): readonly TimeToken[] | undefined {
   if (/[^\t-~]/.test(input)) return undefined;
   const text = input.toLowerCase();

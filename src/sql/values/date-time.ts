@@ -1,5 +1,5 @@
 /**
- * Numbers of dates and times: their limits, their infinities, and their parts.
+ * The numeric representation of dates and times: limits, infinities and fields.
  *
  * | | unit | −infinity, infinity |
  * |---|---|---|
@@ -24,7 +24,7 @@ export const DATE_MIN = -2_451_545;
 /** 5874897-12-31. */
 export const DATE_MAX = 2_145_031_948;
 export const TIMESTAMP_MIN = -211_813_488_000_000_000n;
-/** 294277-01-01 00:00, which is already too late. */
+/** 294277-01-01 00:00, the exclusive upper bound. */
 export const TIMESTAMP_END = 9_223_371_331_200_000_000n;
 /** Julian day of 2000-01-01. */
 export const JULIAN_2000 = 2_451_545;
@@ -53,7 +53,9 @@ export interface LocalTime extends CivilDate {
   readonly micros: number;
 }
 
-/** The day and the time of day of a finite timestamp. Days are safe integers, so everything after it is fast arithmetic. */
+/**
+ * The day and the time of day of a finite timestamp. Days are safe integers, so everything after it is fast arithmetic.
+ */
 export function splitTimestamp(at: bigint): { readonly days: number; readonly micros: number } {
   let days = at / DAY;
   let micros = at - days * DAY;
@@ -87,7 +89,7 @@ export const weekdayOf = (days: number): number => (((days + 6) % 7) + 7) % 7;
 
 const PRECISION_MAX = 6;
 
-/** Rounds microseconds to `precision` digits behind the point, halves away from zero. */
+/** Rounds microseconds to `precision` fractional digits, with ties away from zero. */
 export function roundMicros(micros: bigint, precision: number): bigint {
   if (precision < 0 || precision >= PRECISION_MAX) return micros;
   const unit = 10n ** BigInt(PRECISION_MAX - precision);

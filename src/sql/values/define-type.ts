@@ -1,4 +1,4 @@
-/** Makes types out of what is special about them. */
+/** Builds a type from a definition of its specific behavior. */
 import { meteredFormats } from "./metered-types.ts";
 import { SqlError } from "../sql-error.ts";
 import { orders } from "./comparison.ts";
@@ -9,7 +9,7 @@ import type { ValueEnvironment } from "./value-environment.ts";
 export interface TypeDefinition {
   readonly oid: number;
   readonly name: string;
-  /** The same as the name unless it is given. */
+  /** Defaults to `name`. */
   readonly sqlName?: string;
   readonly schema?: string;
   readonly kind?: SqlType["kind"];
@@ -28,7 +28,7 @@ export interface TypeDefinition {
   keyOf?(value: SqlValue): boolean | number | bigint | string;
   coerce?(value: SqlValue, typmod: number, isExplicit: boolean): SqlValue;
   typmodOf?(modifiers: readonly string[]): number;
-  /** What stands behind the name: `(10,2)`. */
+  /** The suffix of the type name: `(10,2)`. */
   modifierText?(typmod: number): string;
 }
 
@@ -73,7 +73,7 @@ export function defineType(definition: TypeDefinition): SqlType {
   };
 }
 
-/** 22P03: the client says binary and sends something else. */
+/** 22P03: the client's data is not in the type's binary format. */
 export function invalidBinary(why = "incorrect binary data format"): SqlError {
   return new SqlError("22P03", why);
 }

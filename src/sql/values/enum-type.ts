@@ -1,4 +1,4 @@
-/** Types made by CREATE TYPE … AS ENUM. */
+/** Types created by CREATE TYPE … AS ENUM. */
 import { utf8 } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
 import { defineType } from "./define-type.ts";
@@ -15,9 +15,9 @@ export interface EnumDefinition {
 }
 
 export interface EnumType extends SqlType {
-  /** In their order. */
+  /** In sort order. */
   readonly values: readonly EnumValue[];
-  /** Undefined: there is no such label. Stored rows have the order, which never changes. */
+  /** Returns undefined if there is no such label. Rows store the sort order, which never changes. */
   byOrder(order: number): EnumValue | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Equal values need not be the same: 1.0 and 1.00, '1 month' and '30 days', −0 and 0. Grouping and indexes take them for one, but what is computed from one
- * cannot stand for the other.
+ * Equal values need not be identical: 1.0 and 1.00, '1 month' and '30 days', −0 and 0. Grouping and indexes treat them
+ * as one, but a result computed from one cannot be reused for the other.
  */
 import { hexOf } from "../../base/bytes.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -17,7 +17,7 @@ const loose: ReadonlySet<SqlType["representation"]> = new Set([
   "record",
 ]);
 
-/** As `type.keyOf`, but equal only for values that nothing can tell apart. */
+/** Like `type.keyOf`, but equal only for indistinguishable values. */
 export const exactKeyOf = (type: SqlType, value: SqlValue): ReturnType<SqlType["keyOf"]> =>
   loose.has(type.representation) ? spelled(value) : type.keyOf(value);
 

@@ -1,6 +1,6 @@
 /**
- * Reads and writes float8 and float4: the fewest digits that give the same number again.
- * Source  PostgreSQL 15, src/backend/utils/adt/float.c and src/common/d2s.c, for the form.
+ * Parses and formats float8 and float4, using the fewest digits that round-trip.
+ * Source  PostgreSQL 15, src/backend/utils/adt/float.c and src/common/d2s.c, for the format.
  */
 import { SqlError } from "../sql-error.ts";
 import { trimSpaces } from "./ascii.ts";
@@ -31,7 +31,7 @@ export function float4Text(value: number, extraDigits = 1): string {
   return arrange(value.toExponential(8), 6);
 }
 
-/** As toExponential, which rounds a value halfway between two texts up instead of to the even digit. */
+/** Like toExponential, but rounds ties to even instead of up. */
 export function roundedToEven(value: number, digits: number): string {
   const text = value.toExponential(digits - 1);
   const [mantissa = "", exponent = "0"] = text.split("e");
@@ -41,7 +41,7 @@ export function roundedToEven(value: number, digits: number): string {
   const isTie = /^50*$/.test(exact.slice(digits)) && exact.charAt(digits - 1) !== "9";
   return isTie ? `${mantissa.slice(0, -1)}${last - 1}e${exponent}` : text;
 }
-/** A float that lies halfway between two texts of up to 17 digits has fewer. */
+/** A float that lies halfway between two decimals of up to 17 digits has fewer digits than this. */
 const EXACT_DIGITS = 40;
 
 function shortest8(value: number): string {
@@ -55,8 +55,8 @@ function shortest8(value: number): string {
 }
 
 /**
- * Whether the engine's shortest text lies exactly between two floats. It is read back correctly, because ties go to the even one, but PostgreSQL does
- * not count on that. Only integers beyond 2^53 can be such numbers.
+ * Whether V8's shortest decimal lies exactly between two floats. It round-trips because ties go to even, but PostgreSQL
+ * does not rely on that. This only happens for integers above 2^53.
  */
 function isHalfway8(value: number, text: string): boolean {
   if (Math.abs(value) <= Number.MAX_SAFE_INTEGER || Math.abs(value) > 1e30) return false;
@@ -75,7 +75,10 @@ function withDigits(value: number, digits: number): string {
   return arrange(`${short}e${exponent}`, digits);
 }
 
-/** From 1.5e-7 to PostgreSQL's form: an exponent only below 10^−4 and from 10^limit on, and with two digits at least. */
+/**
+ * Converts a form such as 1.5e-7 to PostgreSQL's: an exponent only below 10^−4 and from 10^limit on, with at least two
+ * digits.
+ */
 function arrange(text: string, limit: number): string {
   const [mantissa = "0", exponentText = "0"] = text.split("e");
   const exponent = Number(exponentText);
@@ -118,8 +121,8 @@ export function exactNumeric(value: number): Numeric {
 }
 
 /**
- * Rounds a float8 that is itself rounded. If it lies exactly between two float4 values, the number that it was rounded
- * from decides. `original` returns undefined if there is none.
+ * Rounds a float8 to float4 without double rounding: if it lies exactly between two float4 values, the number that it
+ * was rounded from decides. `original` returns undefined if there is none.
  */
 export function nearestFloat4(wide: number, original: () => Numeric | undefined): number {
   const near = Math.fround(wide);

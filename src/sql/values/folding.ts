@@ -1,6 +1,6 @@
 /**
- * Constant folding within the budget. Planning cannot pause, and plans are cached for all sessions, so large values
- * are left to the run (`oncePerRun` in `query/run/compile-expression.ts`).
+ * Constant folding within the budget. Planning cannot pause, and plans are cached for all sessions, so large values are
+ * left to execution (`oncePerRun` in `query/run/compile-expression.ts`).
  */
 import type { SqlValue } from "./sql-value.ts";
 import { BATCH_BYTES, type Budget, StepTooLong } from "../budget/budget.ts";
@@ -9,7 +9,10 @@ import { sizeOf } from "./value-size.ts";
 /** How much larger than the literals of its statement a folded constant may be. */
 const GROWTH_BYTES_MAX = 64 * 1024;
 
-/** Undefined: the expression stays. That includes errors, because 1/0 behind a CASE may never be reached. */
+/**
+ * Returns undefined if the expression is not folded. That includes errors, because 1/0 in a CASE may never be
+ * evaluated.
+ */
 export function folded(budget: Budget, args: readonly SqlValue[], compute: () => SqlValue): SqlValue | undefined {
   let given = 0;
   for (const arg of args) given += sizeOf(arg);
@@ -19,7 +22,7 @@ export function folded(budget: Budget, args: readonly SqlValue[], compute: () =>
     const value = compute();
     if (sizeOf(value) <= given + GROWTH_BYTES_MAX) return value;
   } catch (error) {
-    // Trying again would block the node for as long again.
+    // A retry would block the event loop for as long again.
     if (error instanceof StepTooLong) throw error;
   }
   budget.stepBytes = before;

@@ -1,8 +1,9 @@
 /**
- * The modifier of interval: which fields it has, and how many digits its seconds.
+ * The typmod of interval: its fields, and the precision of its seconds.
  * Source  PostgreSQL 15, src/backend/utils/adt/timestamp.c, intervaltypmodin() and AdjustIntervalForTypmod().
  *
- * The upper half is a set of fields (a year is the bit 4, a month 2), 0x7fff for all; the lower half the precision, 0xffff for all six digits.
+ * The upper half is a bit mask of fields (year is 4, month is 2), or 0x7fff for all. The lower half is the precision,
+ * or 0xffff for all six digits.
  */
 import { SqlError } from "../sql-error.ts";
 import { roundMicros } from "./date-time.ts";
@@ -39,7 +40,7 @@ const ranges: ReadonlyMap<number, string> = new Map([
 const rangeOf = (typmod: number): number => (typmod < 0 ? ALL_FIELDS : (typmod >> 16) & ALL_FIELDS);
 const precisionOf = (typmod: number): number => (typmod < 0 ? FULL_PRECISION : typmod & 0xffff);
 
-/** The parser gives the set of fields, and the precision behind it. */
+/** The parser passes the field mask, followed by the precision. */
 export function intervalTypmod(modifiers: readonly string[]): number {
   const [range = ALL_FIELDS, precision = FULL_PRECISION] = modifiers.map(Number);
   if (modifiers.length > 2 || (range !== ALL_FIELDS && !ranges.has(range))) {
@@ -56,7 +57,7 @@ export function intervalModifier(typmod: number): string {
   return `${fields === undefined ? "" : ` ${fields}`}${precision === FULL_PRECISION ? "" : `(${precision})`}`;
 }
 
-/** A number without a unit counts the smallest field of the range: interval '90' minute is an hour and a half. */
+/** A number without a unit is in the smallest field of the range: interval '90' minute is an hour and a half. */
 export function parseIntervalAs(text: string, typmod: number, settings: ValueSettings): Interval {
   const range = rangeOf(typmod);
   const unit =
@@ -76,7 +77,7 @@ export function parseIntervalAs(text: string, typmod: number, settings: ValueSet
   return fitInterval(parseInterval(text, { defaultUnit: unit, isMinuteToSecond, isSqlStandard }), typmod);
 }
 
-/** Cuts off the fields below the range, and rounds the seconds. Fields above it stay. */
+/** Truncates the fields below the range, and rounds the seconds. Fields above the range are unchanged. */
 export function fitInterval(value: Interval, typmod: number): Interval {
   const range = rangeOf(typmod);
   const precision = precisionOf(typmod);

@@ -1,13 +1,13 @@
 /**
- * Reads JSON for json and jsonb. Numbers stay exact, and errors are PostgreSQL's.
- * Source  RFC 8259; PostgreSQL 15, src/common/jsonapi.c, for what is refused and how.
+ * Parses JSON for json and jsonb. Numbers stay exact, and errors match PostgreSQL's.
+ * Source  RFC 8259; PostgreSQL 15, src/common/jsonapi.c, for what is rejected and how.
  */
 import { SqlError } from "../sql-error.ts";
 import { jsonObject } from "./jsonb-order.ts";
 import { parseNumeric } from "./numeric-text.ts";
 import type { JsonNode } from "./sql-value.ts";
 
-/** Each level takes a few frames of the stack. PostgreSQL ends at about the same depth with the same error. */
+/** Each level uses a few stack frames. PostgreSQL fails at about the same depth with the same error. */
 const DEPTH_MAX = 3_000;
 /** The budget estimates work from the length of the input, but expanding `1e131071` takes milliseconds. */
 const CHEAP_EXPONENT_MAX = 400;
@@ -17,7 +17,7 @@ const NATIVE_LENGTH_MAX = 8_000_000;
 
 const space = /[ \t\n\r]*/y;
 const number = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
-/** What PostgreSQL takes for one token when it complains. */
+/** The characters that PostgreSQL treats as one token in an error message. */
 const junk = /[\w$\x80-\uffff.+-]+/y;
 const plainString = /"([^"\\\x00-\x1f]*)"/y; // oxlint-disable-line no-control-regex -- JSON forbids them in strings
 
@@ -258,7 +258,7 @@ function syntax(text: string, end: number, detail: string): SqlError {
   return new SqlError("22P02", "invalid input syntax for type json", { detail, where: context(text, end) });
 }
 
-/** The line up to the place, cut to fifty characters. */
+/** The line up to the error position, truncated to fifty characters. */
 function context(text: string, end: number): string {
   let [line, start] = [1, 0];
   for (let at = text.indexOf("\n"); at >= 0 && at < end; at = text.indexOf("\n", start))
@@ -273,13 +273,16 @@ export function parseJson(text: string): JsonNode {
   return new JsonParser(text).parse();
 }
 
-/** A json value keeps its text, so it only has to be correct. The engine's parser says so fastest, and ours says what is wrong. */
+/**
+ * A json value stores its text, so it only needs validation. `JSON.parse` validates fastest, and our parser produces
+ * the error.
+ */
 export function checkJson(text: string): void {
   if (text.length > NATIVE_LENGTH_MAX) return void new JsonParser(text, true).parse();
   try {
     JSON.parse(text);
   } catch {
-    // json may have escapes that are no characters, so what is wrong is something else
+    // json allows escapes that are not valid characters, so the error lies elsewhere
     new JsonParser(text, true).parse();
   }
 }

@@ -1,4 +1,4 @@
-/** json keeps its text as it came; jsonb keeps what it says. */
+/** json stores its input text verbatim; jsonb stores the parsed value. */
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
 import { binaryView, defineType } from "./define-type.ts";

@@ -1,9 +1,10 @@
 /**
  * The order of jsonb values, and of the keys in an object.
- * Source  PostgreSQL 15, src/backend/utils/adt/jsonb_util.c, compareJsonbContainers() and lengthCompareJsonbStringValue().
+ * Source  PostgreSQL 15, src/backend/utils/adt/jsonb_util.c, compareJsonbContainers() and
+ *         lengthCompareJsonbStringValue().
  *
- * null < text < numbers < booleans < arrays < objects. Among arrays and among objects the one with fewer members comes first. A value that is no array
- * or object counts as an array of one; that is why the empty array sorts before everything.
+ * null < strings < numbers < booleans < arrays < objects. Among arrays and among objects, the one with fewer members
+ * comes first. A scalar counts as a one-element array, which is why the empty array sorts before everything.
  */
 import { compareNumeric } from "./numeric-arithmetic.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
@@ -42,7 +43,7 @@ function compareNodes(a: JsonNode, b: JsonNode): number {
 function compareLists(a: readonly JsonNode[], b: readonly JsonNode[]): number {
   if (a.length !== b.length) return a.length - b.length;
   for (const [i, item] of a.entries()) {
-    const difference = compareNodes(item, b[i] as JsonNode); // they have one length
+    const difference = compareNodes(item, b[i] as JsonNode); // the lengths are equal
     if (difference !== 0) return difference;
   }
   return 0;
@@ -53,7 +54,7 @@ function compareObjects(a: JsonObject, b: JsonObject): number {
   const others = [...b];
   let i = 0;
   for (const [key, value] of a) {
-    const [otherKey, otherValue] = others[i++] as [string, JsonNode]; // they have one size
+    const [otherKey, otherValue] = others[i++] as [string, JsonNode]; // the sizes are equal
     const byKey = compareText(key, otherKey);
     const difference = byKey === 0 ? compareNodes(value, otherValue) : byKey;
     if (difference !== 0) return difference;
@@ -61,7 +62,7 @@ function compareObjects(a: JsonObject, b: JsonObject): number {
   return 0;
 }
 
-/** The order in which an object keeps its keys: the shorter one first. */
+/** The storage order of object keys: shorter keys first. */
 export function compareKeys(a: string, b: string): number {
   const longer = utf8Length(a) - utf8Length(b);
   return longer === 0 ? compareText(a, b) : longer;
@@ -78,7 +79,7 @@ export function utf8Length(text: string): number {
   return length;
 }
 
-/** An object from its members. A key that comes twice has its last value. */
+/** Builds an object from its members. With duplicate keys, the last value wins. */
 export function jsonObject(members: Iterable<readonly [string, JsonNode]>): JsonObject {
   const map = new Map(members);
   const keys = [...map.keys()];
@@ -87,5 +88,5 @@ export function jsonObject(members: Iterable<readonly [string, JsonNode]>): Json
       return new Map([...map].sort(([a], [b]) => compareKeys(a, b)));
     }
   }
-  return map; // most objects that we wrote ourselves are in order
+  return map; // most objects that we wrote are already sorted
 }

@@ -42,7 +42,7 @@ export const isObject = (node: JsonNode): node is ReadonlyMap<string, JsonNode> 
 export const isNumber = (node: JsonNode): node is Numeric =>
   typeof node === "object" && node !== null && !isList(node) && !isObject(node);
 
-/** Four spaces a level, as jsonb_pretty. */
+/** Indents by four spaces per level, like jsonb_pretty. */
 export function prettyJsonb(node: JsonNode, indent = ""): string {
   const inner = `${indent}    `;
   if (isList(node)) {

@@ -1,19 +1,23 @@
 /**
- * Values as keys of tables and indexes: the bytes sort as the values do.
+ * The order-preserving key encoding of tables and indexes: the bytes sort as the values do.
  *
- * K1. compare(a, b) and the order of the bytes agree, ascending and descending, for every type, NULLs included, also where other columns follow.
- *     Except for a descending bytea at the very end of a key: there a value comes before those that only add zero bytes to it. Plans know that.
- * K2. Equal values have equal bytes: 1.0 and 1.00, '1 month' and '30 days', −0 and 0. So a unique index sees them as one.
+ * K1. compare(a, b) agrees with the byte order, ascending and descending, for every type, including NULLs and when
+ *     other columns follow. The exception is a descending bytea at the very end of a key: there a value sorts before
+ *     those that only append zero bytes to it. The planner accounts for that.
+ * K2. Equal values have equal bytes: 1.0 and 1.00, '1 month' and '30 days', −0 and 0. So a unique index treats them as
+ *     duplicates.
  *
- * Because of K2 a key does not tell how a number was written. A row stores all its columns (`row-codec.ts`), those of the key too.
+ * Because of K2, a key does not preserve how a number was written. So a row stores all its columns (`row-codec.ts`),
+ * including the key columns.
  *
- * Each value begins with a byte that no value of another kind begins with; NULL has one below or above all of them. Descending columns have all bytes
- * inverted, except that of NULL.
+ * Each value begins with a tag byte that is unique to its kind; the tag of NULL is below or above all others.
+ * Descending columns have all bytes inverted, except the tag of NULL.
  *
  *     (7, 'ab')       19 07 | 30 61 62 00
  *     (7 desc, 'ab')  e6 f8 | 30 61 62 00
  *
- * Source  the tuple layer of FoundationDB (specification "tuple.md") for integers, zero bytes in text, and floating-point numbers.
+ * Source  the tuple layer of FoundationDB (specification "tuple.md") for integers, zero bytes in text, and
+ *         floating-point numbers.
  */
 import { ByteWriter, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { intervalMicros, withoutPadding } from "./comparison.ts";
@@ -34,7 +38,10 @@ const NULL_LAST = 0xfd;
 const END = 0x08;
 const FALSE = 0x0a;
 const TRUE = 0x0b;
-/** The code of zero; an integer of n bytes has this code plus n, a negative one this code minus n. The longest are intervals with ten bytes. */
+/**
+ * The code of zero; an integer of n bytes has this code plus n, a negative one this code minus n. The longest are
+ * intervals with ten bytes.
+ */
 const INTEGER = 0x1c;
 const FLOAT = 0x28;
 const TEXT = 0x30;
@@ -59,11 +66,11 @@ export function writeKey(out: ByteWriter, value: SqlValue, column: KeyColumn, ty
   for (const byte of inner.finish()) out.u8(0xff - byte);
 }
 
-/** Reused by every key, until a long one has made it large. */
+/** Reused for every key, and replaced after a long key has grown it. */
 let scratch = new ByteWriter(256);
 const KEPT_BYTES_MAX = 64 * 1024;
 
-/** The key of the first columns of an index, behind `prefix`. More columns may follow it. */
+/** Encodes the leading columns of an index key after `prefix`. More columns may follow. */
 export function encodeKey(
   values: readonly SqlValue[],
   columns: readonly KeyColumn[],
@@ -71,14 +78,15 @@ export function encodeKey(
   prefix: Uint8Array = EMPTY_BYTES,
 ): Uint8Array {
   const out = scratch.clear().raw(prefix);
-  for (let i = 0; i < values.length; i++) writeKey(out, values[i] as SqlValue, columns[i] as KeyColumn, types); // i is below both lengths
+  // I is below both lengths
+  for (let i = 0; i < values.length; i++) writeKey(out, values[i] as SqlValue, columns[i] as KeyColumn, types);
   const bytes = new Uint8Array(out.length);
   out.copyTo(bytes, 0);
   if (out.length > KEPT_BYTES_MAX) scratch = new ByteWriter(256);
   return bytes;
 }
 
-// The casts below are safe: the representation of the type says what the value is.
+// The casts below are safe, because the type's representation determines the value's type.
 function writeValue(out: ByteWriter, value: SqlValue, type: SqlType, types: SqlTypes): void {
   switch (type.representation) {
     case "boolean":
@@ -125,7 +133,7 @@ function writeValue(out: ByteWriter, value: SqlValue, type: SqlType, types: SqlT
       writeFloat(out, (value as EnumValue).order);
       return;
     case "array":
-      writeArray(out, value as SqlArray, type.element as SqlType, types); // arrays have one
+      writeArray(out, value as SqlArray, type.element as SqlType, types); // array types have an element type
       return;
     case "record":
       writeRecord(out, value as SqlRecord, types);
@@ -164,7 +172,7 @@ function writeBigint(out: ByteWriter, value: bigint): void {
 
 const float = new DataView(new ArrayBuffer(8));
 
-/** IEEE 754 bits, big-endian. The sign bit is inverted, and of a negative number all bits. */
+/** IEEE 754 bits, big-endian. The sign bit is inverted; for a negative number, all bits are. */
 function writeFloat(out: ByteWriter, value: number): void {
   float.setFloat64(0, value === 0 ? 0 : Number.isNaN(value) ? Number.NaN : value);
   const isNegative = (float.getUint8(0) & 0x80) !== 0;
@@ -176,7 +184,8 @@ function writeFloat(out: ByteWriter, value: number): void {
 }
 
 /**
- * The power of ten, then the digits in pairs without zeros at the end. Each pair is one byte from 1 to 100, so that 0 can end them.
+ * The decimal exponent, then the digits in pairs without trailing zeros. Each pair is one byte from 1 to 100, so that 0
+ * can terminate them.
  *
  *     12.5 = 0.125 · 10^2    exponent 2, pairs 12 50
  */
@@ -206,7 +215,9 @@ function writeNumber(out: ByteWriter, value: Numeric): void {
   out.u8(turned);
 }
 
-/** A zero byte inside is followed by ff, the end is a single zero. What follows the end is always smaller than ff. */
+/**
+ * A zero byte is escaped as 00 ff, and a single zero terminates the value. The byte after it is always less than ff.
+ */
 function writeBytes(out: ByteWriter, bytes: Uint8Array): void {
   if (!bytes.includes(0)) {
     out.raw(bytes).u8(0);
@@ -240,7 +251,10 @@ function writeRecord(out: ByteWriter, record: SqlRecord, types: SqlTypes): void 
   out.u8(END);
 }
 
-/** See `jsonb-order.ts`. At the root, a value that is no array counts as an array of one, and comes before a real one of that length. */
+/**
+ * See `jsonb-order.ts`. At the root, a scalar counts as a one-element array, and sorts before a real array of that
+ * length.
+ */
 function writeJson(out: ByteWriter, root: JsonNode): void {
   if (isObject(root)) {
     out.u8(JSON_SCALARS.object);

@@ -1,4 +1,6 @@
-/** Charges the input and output functions of every type to the budget: literals, parameters, COPY, casts and results. */
+/**
+ * Charges the input and output functions of every type to the budget: literals, parameters, COPY, casts and results.
+ */
 import type { SqlType } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
@@ -10,7 +12,7 @@ type Formats = Pick<SqlType, "textOf" | "parse" | "binaryOf" | "readBinary">;
 
 /** Parsing or printing one byte of a structured value. */
 export const FORMAT_WORK = 150;
-/** Shorter input is covered by the work that its row counts as. */
+/** The base charge per row covers shorter input. */
 const SHORT_BYTES = 64;
 
 export function meteredFormats(type: Formats & Pick<SqlType, "representation" | "name">): Formats {

@@ -1,4 +1,4 @@
-/** oid and the types that show a name instead of the number: regclass, regtype … The names come from the session's catalog. */
+/** oid and its alias types that display a name: regclass, regtype … The names come from the session's catalog. */
 import { SqlError } from "../sql-error.ts";
 import { binaryView, defineType, fixedBytes } from "./define-type.ts";
 import type { NamedKind, ValueEnvironment } from "./value-environment.ts";
@@ -45,7 +45,7 @@ export const xidType: SqlType = defineType({
   parse: parseOid,
 });
 
-/** What PostgreSQL says if there is no object with a name. */
+/** PostgreSQL's errors for an unknown object name. */
 const missing: Readonly<Record<NamedKind, (text: string) => SqlError>> = {
   regclass: (text) => new SqlError("42P01", `relation "${text}" does not exist`),
   regtype: (text) => new SqlError("42704", `type "${text}" does not exist`),
@@ -60,7 +60,7 @@ const missing: Readonly<Record<NamedKind, (text: string) => SqlError>> = {
   regcollation: (text) => new SqlError("42704", `collation "${text}" for encoding "UTF8" does not exist`),
 };
 
-/** The text of the number 0. For operators it cannot be `-`, which is one. */
+/** The text of OID 0. For operators it cannot be `-`, which is an operator name. */
 const noneOf = (kind: NamedKind): string => (kind.startsWith("regoper") ? "0" : "-");
 
 export function oidOfName(kind: NamedKind, text: string, environment: ValueEnvironment): number {

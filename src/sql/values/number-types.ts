@@ -33,7 +33,7 @@ export const boolType: SqlType = defineType({
   },
 });
 
-/** Any beginning of a word that is no beginning of another. */
+/** Accepts any unambiguous prefix of a boolean keyword. */
 function parseBoolean(text: string): boolean {
   const word = trimSpaces(text).toLowerCase();
   const begins = (whole: string, least = 1): boolean => word.length >= least && whole.startsWith(word);
@@ -50,7 +50,9 @@ export const INT_RANGES = {
   bigint: [-9_223_372_036_854_775_808n, 9_223_372_036_854_775_807n],
 } as const;
 
-/** Up to nine digits, perhaps after a minus: nearly all parameters. undefined: anything else. */
+/**
+ * A fast path for up to nine digits with an optional minus, which covers nearly all parameters. Otherwise undefined.
+ */
 function plainInteger(text: string): number | undefined {
   const from = text.startsWith("-") ? 1 : 0;
   if (text.length === from || text.length > from + 9) return undefined;
@@ -104,7 +106,8 @@ export const int4Type: SqlType = defineType({
 export function parseBigint(text: string): bigint {
   const digits = integer.exec(text)?.[1];
   if (digits === undefined) throw new SqlError("22P02", `invalid input syntax for type bigint: "${text}"`);
-  const short = digits.replace(/^([+-]?)0+(?=\d)/, "$1").replace("+", ""); // a megabyte of digits must not become a bigint
+  // A megabyte of digits must not become a bigint
+  const short = digits.replace(/^([+-]?)0+(?=\d)/, "$1").replace("+", "");
   const value = short.length > 20 ? undefined : BigInt(short);
   if (value === undefined || BigInt.asIntN(64, value) !== value) {
     throw new SqlError("22003", `value "${text}" is out of range for type bigint`);

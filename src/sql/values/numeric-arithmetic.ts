@@ -1,6 +1,6 @@
 /**
- * Calculates with numeric values. The value is exact, or rounded halves away from zero; how many digits are shown follows PostgreSQL's rules, which
- * people see: 1/3.0 is 0.33333333333333333333.
+ * Arithmetic on numeric values. Results are exact, or rounded with ties away from zero. Their scale is user-visible and
+ * follows PostgreSQL's rules: 1/3.0 is 0.33333333333333333333.
  * Source  PostgreSQL 15, src/backend/utils/adt/numeric.c, for the scales of results.
  */
 import { SqlError } from "../sql-error.ts";
@@ -9,11 +9,11 @@ import { Numeric } from "./numeric.ts";
 import { checkedNumeric, numericOverflow, parseNumeric, rescale } from "./numeric-text.ts";
 import { digitCount, divideRounded, tenTo } from "./powers-of-ten.ts";
 
-/** Digits that a quotient or a logarithm has at least. */
+/** The minimum number of significant digits of a quotient or a logarithm. */
 export const SIGNIFICANT_DIGITS_MIN = 16;
-/** Decimals that a quotient or a logarithm has at most. */
+/** The maximum scale of a quotient or a logarithm. */
 export const DISPLAY_SCALE_MAX = 1000;
-/** PostgreSQL keeps four decimal digits in one of its own, and its rules count those. */
+/** PostgreSQL stores four decimal digits in one base-10000 digit, and its rules count those. */
 const GROUP = 4;
 
 const sign = (value: bigint): number => (value > 0n ? 1 : value < 0n ? -1 : 0);
@@ -88,7 +88,7 @@ function divideToScale(a: Numeric, b: Numeric, scale: number): Numeric {
   return checkedNumeric(quotient, scale);
 }
 
-/** Undefined for two numbers that can be divided. */
+/** The quotient for special operands. Undefined if ordinary division applies. */
 function specialQuotient(a: Numeric, b: Numeric): Numeric | undefined {
   if (a.kind === "nan" || b.kind === "nan") return Numeric.NAN;
   if (b.kind === "finite" && b.coefficient === 0n) throw divisionByZero();
@@ -179,12 +179,12 @@ export function numericOf(value: bigint | number): Numeric {
   return new Numeric(BigInt(value), 0);
 }
 
-/** As many digits as the float has for sure: 15 for float8, 6 for float4. */
+/** Keeps the digits that the float type guarantees: 15 for float8, 6 for float4. */
 export function numericOfFloat(value: number, digits: 15 | 6): Numeric {
   if (Number.isNaN(value)) return Numeric.NAN;
   if (!Number.isFinite(value)) return infinity(value);
   const rounded = roundedToEven(value, digits);
-  const parsed = parseNumeric(rounded) ?? Numeric.ZERO; // it is a number's text
+  const parsed = parseNumeric(rounded) ?? Numeric.ZERO; // the string is a valid number
   return withoutTrailingZeros(parsed);
 }
 
@@ -204,17 +204,18 @@ export function floatOfNumeric(value: Numeric): number {
   if (value.kind === "nan") return Number.NaN;
   if (value.kind !== "finite") return signOf(value) * Number.POSITIVE_INFINITY;
   if (value.scale === 0) return Number(value.coefficient);
-  return Number(`${value.coefficient}e${-value.scale}`); // rounds correctly, which a division of two rounded numbers does not
+  // Rounds correctly, which a division of two rounded numbers does not
+  return Number(`${value.coefficient}e${-value.scale}`);
 }
 
-/** The nearest integer; halves go away from zero. The caller checks its range. */
+/** The nearest integer, with ties away from zero. The caller checks its range. */
 export function integerOfNumeric(value: Numeric, typeName: string): bigint {
   if (value.kind === "nan") throw new SqlError("0A000", `cannot convert NaN to ${typeName}`);
   if (value.kind !== "finite") throw new SqlError("0A000", `cannot convert infinity to ${typeName}`);
   return rescale(value, 0);
 }
 
-/** The sum of a digit count that the caller has estimated; fails where PostgreSQL's format ends. */
+/** Fails if a digit count that the caller has estimated exceeds PostgreSQL's numeric format. */
 export function checkDigits(digits: number): void {
   if (digits > 131_072) throw numericOverflow();
 }

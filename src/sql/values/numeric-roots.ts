@@ -1,5 +1,6 @@
 /**
- * Roots, powers, exponentials and logarithms of numeric values, in fixed-point arithmetic with more digits than the result shows.
+ * Roots, powers, exponentials and logarithms of numeric values, in fixed-point arithmetic with more digits than the
+ * result shows.
  * Source  PostgreSQL 15, src/backend/utils/adt/numeric.c, for the scales of results and the special cases.
  */
 import { SqlError } from "../sql-error.ts";
@@ -18,10 +19,10 @@ import { checkedNumeric, numericOverflow, rescale } from "./numeric-text.ts";
 import { digitCount, divideRounded, tenTo } from "./powers-of-ten.ts";
 
 const GROUP = 4;
-/** Digits beyond the result's, so that rounding errors of all steps stay out of it. */
+/** Guard digits, so that accumulated rounding errors do not reach the result. */
 const GUARD = 12;
 const LOG10_E = 0.434294481903252;
-/** Above it, e^x has more digits than are shown in any case, and PostgreSQL says overflow or zero. */
+/** Above this, e^x always has more digits than can be shown, and PostgreSQL reports overflow or returns zero. */
 const EXPONENT_MAX = 6_000;
 
 const bounded = (wanted: number, ...scales: readonly number[]): number =>
@@ -109,7 +110,7 @@ function lnFixed(value: Numeric, digits: number): bigint {
   return divideRounded(sum, tenTo(GUARD));
 }
 
-/** The decimal exponent of ln(value), roughly: how many digits stand before its point. */
+/** The approximate decimal exponent of ln(value): its number of digits before the point. */
 function lnWeight(value: Numeric): number {
   const one = new Numeric(1n, 0);
   if (compareNumeric(value, new Numeric(9n, 1)) >= 0 && compareNumeric(value, new Numeric(11n, 1)) <= 0) {

@@ -15,7 +15,7 @@ export function numericOverflow(): SqlError {
   return new SqlError("22003", "value overflows numeric format");
 }
 
-/** The number, if it is within the format. Every operation that can make a number longer ends here. */
+/** Builds a numeric, or fails if it exceeds the format. Every operation that can lengthen a number ends here. */
 export function checkedNumeric(coefficient: bigint, scale: number): Numeric {
   if (scale > NUMERIC_SCALE_MAX) throw numericOverflow();
   // A digit is at least three bits, so only numbers with many bits need the exact count.
@@ -25,7 +25,7 @@ export function checkedNumeric(coefficient: bigint, scale: number): Numeric {
   return new Numeric(coefficient, scale);
 }
 const LONG = 1n << 400_000n;
-const NEGATIVE_LONG = -LONG; // made once: it takes 50 kB
+const NEGATIVE_LONG = -LONG; // computed once, because it takes 50 kB
 
 /** Undefined for text that is not a number. */
 export function parseNumeric(text: string): Numeric | undefined {
@@ -114,7 +114,10 @@ function shorts(values: readonly number[]): Uint8Array {
   return bytes;
 }
 
-/** `viewOf` gives so many bytes, and fails if they are missing, or if they should be all and are not. Fails with 22P03. */
+/**
+ * `viewOf` returns `size` bytes. It fails if there are too few, or if `isAll` is set and bytes remain. Fails with
+ * 22P03.
+ */
 export function readNumeric(viewOf: (size: number, isAll: boolean) => DataView): Numeric {
   const head = viewOf(8, false);
   const count = head.getUint16(0);
@@ -134,7 +137,7 @@ export function readNumeric(viewOf: (size: number, isAll: boolean) => DataView):
     if (group >= 10_000) throw invalid("digit");
     digits += String(group).padStart(DIGITS_PER_GROUP, "0");
   }
-  // The value is digits · 10^shift; digits beyond the scale are cut off, as numeric_recv does.
+  // The value is digits · 10^shift. Digits beyond the scale are truncated, as in numeric_recv.
   const shift = (weight + 1 - count) * DIGITS_PER_GROUP + scale;
   const whole = digits === "" ? 0n : BigInt(digits);
   const coefficient = shift >= 0 ? whole * tenTo(shift) : whole / tenTo(-shift);
@@ -161,7 +164,7 @@ export function precisionAndScale(typmod: number): { readonly precision: number;
   return { precision: (packed >> 16) & 0xffff, scale: ((packed & 0x7ff) ^ 1024) - 1024 };
 }
 
-/** Rounds to the scale and refuses what has too many digits then. */
+/** Rounds to the scale, and rejects a result that has too many digits. */
 export function fitNumeric(value: Numeric, typmod: number): Numeric {
   if (typmod < HEADER || value.kind === "nan") return value;
   const { precision, scale } = precisionAndScale(typmod);

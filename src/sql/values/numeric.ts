@@ -1,5 +1,6 @@
 /**
- * A value of type numeric: an exact decimal number, NaN or an infinity. `numeric-text.ts` reads and writes it, `numeric-arithmetic.ts` calculates.
+ * A value of type numeric: an exact decimal number, NaN or an infinity. `numeric-text.ts` reads and writes it,
+ * `numeric-arithmetic.ts` calculates.
  *
  *     1.50     coefficient 150n, scale 2
  *     1.5      coefficient 15n, scale 1: equal to 1.50, but shown as it is
@@ -7,7 +8,7 @@
 
 export class Numeric {
   readonly coefficient: bigint;
-  /** Digits behind the point that are shown, 0 to 16383. The value is coefficient / 10^scale. */
+  /** The display scale: digits after the point, 0 to 16383. The value is coefficient / 10^scale. */
   readonly scale: number;
   readonly kind: "finite" | "nan" | "infinity" | "-infinity";
 

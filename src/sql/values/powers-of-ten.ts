@@ -1,4 +1,7 @@
-/** Powers of ten as bigints. The small ones are kept, because every operation on decimals with different scales needs one. */
+/**
+ * Powers of ten as bigints. The small ones are cached, because every operation on decimals with different scales needs
+ * one.
+ */
 
 const kept: bigint[] = [1n];
 const KEPT_MAX = 400;
@@ -6,7 +9,7 @@ const KEPT_MAX = 400;
 export function tenTo(exponent: number): bigint {
   if (exponent > KEPT_MAX) return 10n ** BigInt(exponent);
   for (let i = kept.length; i <= exponent; i++) kept.push((kept[i - 1] as bigint) * 10n); // they are in order
-  return kept[exponent] as bigint; // just made, if it was not there
+  return kept[exponent] as bigint; // computed above if it was missing
 }
 
 /** How many decimal digits a positive number has; 0 for zero. */
@@ -14,7 +17,7 @@ export function digitCount(value: bigint): number {
   if (value < 0n) value = -value;
   if (value === 0n) return 0;
   if (value <= 9_007_199_254_740_991n) return String(Number(value)).length;
-  // Bits tell the count but for one; comparing settles it without making a decimal text of a long number.
+  // The bit length gives the count to within one. A comparison settles it without formatting a long number.
   const bits = value.toString(16).length * 4;
   let count = Math.max(1, Math.floor((bits - 4) * 0.3010299956639812));
   while (value >= tenTo(count)) count++;

@@ -55,7 +55,9 @@ function recordBytes({ fields, typeOids }: SqlRecord, environment: ValueEnvironm
   return concatBytes([fixedBytes(4, (view) => view.setInt32(0, fields.length)), ...parts]);
 }
 
-/** Field by field. Comparing needs the types, which a row has by number only, so it is made for one catalog. */
+/**
+ * Compares field by field. A record has only the OIDs of its field types, so the comparison is specific to one catalog.
+ */
 export function compareRecords(a: SqlRecord, b: SqlRecord, types: SqlTypes): number {
   const count = Math.min(a.fields.length, b.fields.length);
   for (let i = 0; i < count; i++) {
@@ -111,7 +113,7 @@ export function recordTypeOf(types: SqlTypes): SqlType {
 
 export const isComposite = (type: SqlType): type is CompositeType => type.kind === "composite";
 
-/** The type of a table's rows, or one made by CREATE TYPE … AS (…). */
+/** The row type of a table, or a type created by CREATE TYPE … AS (…). */
 export function compositeType({ fields, ...definition }: CompositeDefinition, types: SqlTypes): CompositeType {
   const oids = fields.map(({ type }) => type.oid);
   const type = defineType({
@@ -156,7 +158,8 @@ function fieldTexts(text: string, countMax: number): readonly (string | undefine
     throw malformed(text, /^[ \t-\r]*\(/.test(text) ? "Unexpected end of input." : "Missing left parenthesis.");
   }
   const fields: (string | undefined)[] = [];
-  // `"a""b"` counts as two quoted parts here: with `""` as a part of one, a forgotten quote would be tried in 2^n ways.
+  // `"a""b"` counts as two quoted parts here. With `""` inside one part, a missing quote would cause exponential
+  // backtracking.
   const pattern = /((?:"(?:[^"\\]|\\[^])*"|\\[^]|[^",)\\])*)(,|$)/y;
   for (let isLast = false; !isLast && fields.length < countMax; ) {
     const match = pattern.exec(inner);

@@ -1,13 +1,13 @@
 /**
- * A stored row: the ids of its columns, where each value ends, and the values. A column is found without reading the others, and a table that has got
- * or lost a column needs no rewrite.
+ * The stored row format: column ids, end offsets of the values, and the values. A column can be read without decoding
+ * the others, and adding or dropping a column needs no table rewrite.
  *
- *     version 1 · flags · number of values · number of NULLs · ids of the values · ids of the NULLs · ends of the values · values
+ *     version 1 · flags · number of values · number of NULLs · value ids · NULL ids · value ends · values
  *
  *     (id 1: 7, id 2: NULL, id 3: 'ab')    01 00 | 02 01 | 01 03 | 02 | 01 03 | 07 61 62
  *
- * Ids and ends have one byte each, and two or four in rows that need them. A column that is in neither list was added after the row was written: it has
- * the default that it had when it was added.
+ * Ids and ends have one byte each, or two or four in rows that need them. A column in neither list was added after the
+ * row was written, and has the default that it had when it was added.
  * Source  TiDB's row format, version 2, for the layout.
  */
 import { fromBase64, toBase64 } from "../../base/base64.ts";
@@ -19,10 +19,10 @@ import type { SqlValue } from "./sql-value.ts";
 import { type StoredReader, storedReader, writeStored } from "./stored-value.ts";
 
 export interface StoredColumn {
-  /** Given once, never to another column of the table again. From 1. */
+  /** Starts at 1, and is never reused for another column of the table. */
   readonly id: number;
   readonly type: SqlType;
-  /** What rows from before the column have: its default at that time. */
+  /** The value for rows written before the column was added: its default at that time. */
   readonly missing: SqlValue;
 }
 
@@ -32,14 +32,16 @@ const WIDE_IDS = 1;
 const END_WIDTH_SHIFT = 1;
 const HEADER = 6;
 
-/** Reused by every row, because making buffers would cost more than filling them. Nothing is left in them between two calls. */
+/**
+ * Reused for every row, because allocating buffers would cost more than filling them. They hold no state between calls.
+ */
 const scratch = { head: new ByteWriter(256), body: new ByteWriter(4_096) };
-/** Rows that are written together are forgotten together. */
+/** Rows that are written together are freed together. */
 const slab = new Slab();
-/** A buffer that one long row has made large is given back. */
+/** A buffer that a long row has grown beyond this size is released. */
 const KEPT_BYTES_MAX = 2 ** 20;
 
-/** Values in the order of `columns`, which have rising ids. */
+/** Encodes values in the order of `columns`, which have ascending ids. */
 export function encodeRow(values: readonly SqlValue[], columns: readonly StoredColumn[], types: SqlTypes): Uint8Array {
   const out = scratch.body.clear();
   const ends: number[] = [];
@@ -84,7 +86,10 @@ function writeIds(
 const put = (out: ByteWriter, value: number, width: number): ByteWriter =>
   width === 0 ? out.u8(value) : width === 1 ? out.u16(value) : out.u32(value);
 
-/** One value as text for the catalog. Unlike the type's own text it depends on no setting, and names no label of an enum. */
+/**
+ * Encodes one value as a string for the catalog. Unlike the type's text format, it depends on no setting and contains
+ * no enum label.
+ */
 export const encodeConstant = (value: SqlValue, type: SqlType, types: SqlTypes): string =>
   toBase64(encodeRow([value], [{ id: 1, type, missing: null }], types));
 
@@ -92,12 +97,16 @@ export const decodeConstant = (text: string, type: SqlType, types: SqlTypes): Sq
   new RowReader([{ id: 1, type, missing: null }], types).open(fromBase64(text)).value(0);
 
 /**
- * Reads rows of one table. `open` looks at nothing but the header, `value(i)` decodes one column. A scan opens row after row with one reader.
+ * Decodes rows of one table. `open` reads only the header, and `value(i)` decodes one column. A scan reuses one reader
+ * for all rows.
  */
 export class RowReader {
   readonly #columns: readonly StoredColumn[];
   readonly #readers: readonly StoredReader[];
-  /** Where each column was in the last row. Most rows of a table have the same columns, and then it is there again. */
+  /**
+   * The position of each column in the previous row. Most rows of a table have the same columns, so it usually still
+   * applies.
+   */
   readonly #positions: Int32Array;
   #bytes: Uint8Array = new Uint8Array(0);
   #idWidth = 1;
@@ -127,7 +136,7 @@ export class RowReader {
     return this;
   }
 
-  /** Column `index` of those that the constructor got. */
+  /** Decodes the column at `index` in the constructor's list. */
   value(index: number): SqlValue {
     const { id, missing } = this.#columns[index] as StoredColumn; // the caller knows the columns
     let position = this.#positions[index] as number;

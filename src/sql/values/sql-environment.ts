@@ -1,6 +1,6 @@
 /**
- * What the result of a function depends on besides its arguments. A session makes one for each statement. Plans do not keep it, because sessions share
- * them.
+ * The inputs of a function other than its arguments. A session creates one per statement. Plans do not retain it,
+ * because sessions share them.
  */
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Random } from "../../ports/random.ts";

@@ -2,7 +2,7 @@
 import type { SqlType } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 
-/** One value a column. Not changed after it was returned. */
+/** One value per column. Immutable once returned. */
 export type SqlRow = readonly SqlValue[];
 
 export interface ResultColumn {
@@ -10,7 +10,7 @@ export interface ResultColumn {
   readonly type: SqlType;
   /** −1: none. */
   readonly typmod: number;
-  /** Of the table and its column where the values come from unchanged; 0 otherwise. */
+  /** The source table and column if the values are unmodified; otherwise 0. */
   readonly tableOid: number;
   readonly columnNumber: number;
 }

@@ -1,7 +1,8 @@
 /**
- * What a type of SQL can do with its values. The types are in `type-registry.ts`; a catalog adds its enums and composite types to one.
+ * The interface of an SQL type. The types are in `type-registry.ts`; a catalog adds its enums and composite types to a
+ * registry.
  *
- * A typmod is the number behind a type: the 20 of `varchar(20)`, in PostgreSQL's encoding; −1 if there is none.
+ * A typmod is a type modifier: the 20 of `varchar(20)`, in PostgreSQL's encoding; −1 if there is none.
  */
 import type { SqlValue } from "./sql-value.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
@@ -25,7 +26,10 @@ export type TypeCategory =
   | "X"
   | "Z";
 
-/** How values of a type are kept in memory, and so how rows and keys store them. Types with the same one differ in text and rules only. */
+/**
+ * The in-memory representation of a type, which also determines its row and key encodings. Types that share one differ
+ * only in their text format and rules.
+ */
 export type Representation =
   | "boolean"
   /** A number that is an integer: int2, int4, oid, date, time. */
@@ -36,7 +40,7 @@ export type Representation =
   | "float8"
   | "numeric"
   | "text"
-  /** char(n): spaces at the end do not count in comparisons. */
+  /** char(n): comparisons ignore trailing spaces. */
   | "padded-text"
   | "bytes"
   | "uuid"
@@ -60,7 +64,7 @@ export interface SqlType {
   readonly kind: "base" | "array" | "enum" | "composite" | "pseudo";
   readonly representation: Representation;
   readonly category: TypeCategory;
-  /** The type that its category converts to in case of doubt: text, float8, timestamptz. */
+  /** Whether ambiguous calls prefer this type within its category: text, float8, timestamptz. */
   readonly isPreferred: boolean;
   /** As pg_type.typlen: −1 for values of any length, −2 for C strings. The protocol sends it. */
   readonly length: number;
@@ -75,38 +79,49 @@ export interface SqlType {
   textOf(value: SqlValue, environment: ValueEnvironment): string;
   /**
    * As PostgreSQL's input function, typmod included. Throws `SqlError`, mostly 22P02.
-   * A literal in a statement (`'abcd'::varchar(3)`) is read with typmod −1 and then goes through `coerce`, except an interval: `interval '90' minute`
-   * needs its typmod here.
+   * A literal in a statement (`'abcd'::varchar(3)`) is read with typmod −1 and then goes through `coerce`, except an
+   * interval: `interval '90' minute` needs its typmod here.
    */
   parse(text: string, typmod: number, environment: ValueEnvironment): SqlValue;
-  /** The value in the protocol's binary format, as PostgreSQL's send function makes it. */
+  /** The value in the protocol's binary format, like PostgreSQL's send function. */
   binaryOf(value: SqlValue, environment: ValueEnvironment): Uint8Array;
-  /** Throws `SqlError` 22P03 or 22021 for bytes that are not a value. They may be kept, so the caller must not reuse them. */
+  /**
+   * Throws `SqlError` 22P03 or 22021 for invalid bytes. The result may reference them, so the caller must not reuse
+   * them.
+   */
   readBinary(bytes: Uint8Array, typmod: number, environment: ValueEnvironment): SqlValue;
 
-  /** The total order of ORDER BY and indexes. Text compares by code points (the "C" collation), NaN is the greatest number. */
+  /**
+   * The total order of ORDER BY and indexes. Text compares by code points (the "C" collation), NaN is the greatest
+   * number.
+   */
   compare(a: SqlValue, b: SqlValue): number;
   equals(a: SqlValue, b: SqlValue): boolean;
   /**
-   * A key for `Map` and `Set`: equal values of one type have the same key, others have different ones. Values of two types are comparable only after a
-   * cast to one. `hashOf` makes 32 bits of it.
+   * A key for `Map` and `Set`: values of one type have the same key exactly if they are equal. Values of two types are
+   * comparable only after a cast to one. `hashOf` reduces the key to 32 bits.
    */
   keyOf(value: SqlValue): MapKey;
 
   /**
-   * The value as a column with this typmod keeps it: rounds numeric(p,s) and timestamp(p), pads char(n). A string that is too long for varchar(n) is
-   * cut by an explicit cast, and refused with 22001 by an assignment.
+   * Applies a typmod: rounds numeric(p,s) and timestamp(p), and pads char(n). A string that is too long for varchar(n)
+   * is truncated by an explicit cast, and rejected with 22001 by an assignment.
    */
   coerce(value: SqlValue, typmod: number, isExplicit: boolean): SqlValue;
-  /** `varchar(20)` has the modifiers `["20"]`. Throws `SqlError` for a type that has none, or for other numbers than it allows. */
+  /**
+   * `varchar(20)` has the modifiers `["20"]`. Throws `SqlError` if the type takes no modifiers, or if they are invalid.
+   */
   typmodOf(modifiers: readonly string[]): number;
   /** As format_type: `numeric(10,2)`, `timestamp(3) without time zone`. */
   nameWith(typmod: number): string;
 }
 
-/** Where types are looked up: the built-in ones and those of a catalog. */
+/** Looks up built-in types and the types of a catalog. */
 export interface SqlTypes {
   byOid(oid: number): SqlType | undefined;
-  /** By the name in pg_type, or by PostgreSQL's other names: `integer`, `timestamp with time zone`, `int[]`. Without a schema: pg_catalog first. */
+  /**
+   * By the name in pg_type, or by PostgreSQL's other names: `integer`, `timestamp with time zone`, `int[]`. Without a
+   * schema: pg_catalog first.
+   */
   byName(name: string, schema?: string): SqlType | undefined;
 }

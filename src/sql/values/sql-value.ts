@@ -40,7 +40,7 @@ export type SqlValue =
   | EnumValue
   | SqlRecord;
 
-/** Three parts that do not convert into each other: a month has 28 to 31 days, and a day may have 23 hours. */
+/** Three independent fields: a month has 28 to 31 days, and a day may have 23 hours. */
 export class Interval {
   readonly months: number;
   readonly days: number;
@@ -64,17 +64,17 @@ export class TimeWithZone {
   }
 }
 
-/** The tree of a jsonb value. JSON's null is `null` here, which is why the root has a wrapper: SQL NULL is another thing. */
+/** The tree of a jsonb value. JSON null is `null` here, so the root has a wrapper to distinguish it from SQL NULL. */
 export type JsonNode = null | boolean | string | Numeric | readonly JsonNode[] | JsonObject;
 
-/** Keys in PostgreSQL's order: the shorter first, those of one length by bytes. */
+/** Keys in PostgreSQL's order: by length, then bytewise. */
 export type JsonObject = ReadonlyMap<string, JsonNode>;
 
 export class Jsonb {
   readonly root: JsonNode;
   #size: number | undefined;
 
-  /** `size`: an estimate of `sizeOf`, which saves it a walk through the tree. */
+  /** `size`: an estimate for `sizeOf`, which avoids a tree traversal. */
   constructor(root: JsonNode, size?: number) {
     this.root = root;
     this.#size = size;
@@ -91,7 +91,7 @@ export class SqlArray {
   readonly items: readonly SqlValue[];
   /** The length of each dimension. */
   readonly lengths: readonly number[];
-  /** The first subscript of each dimension, 1 unless somebody chose another. */
+  /** The first subscript of each dimension; 1 by default. */
   readonly lowerBounds: readonly number[];
   #size: number | undefined;
 
@@ -111,7 +111,7 @@ export class SqlArray {
 export class EnumValue {
   readonly typeOid: number;
   readonly label: string;
-  /** Labels sort by it. A label added between two others gets a number between theirs, so stored keys stay valid. */
+  /** The sort order. A label added between two others gets a number between theirs, so stored keys stay valid. */
   readonly order: number;
 
   constructor(typeOid: number, label: string, order: number) {
@@ -121,12 +121,15 @@ export class EnumValue {
   }
 }
 
-/** A row as a value: `row(1, 'a')`, a whole table row, a result with several columns of a function. */
+/** A row as a value: `row(1, 'a')`, a whole table row, or a multi-column function result. */
 export class SqlRecord {
   readonly fields: readonly SqlValue[];
   /** One for each field. */
   readonly typeOids: readonly number[];
-  /** Names of the columns, which become the keys of a JSON object; undefined for `row(1, 'a')`, whose keys are f1 and f2. */
+  /**
+   * Names of the columns, which become the keys of a JSON object; undefined for `row(1, 'a')`, whose keys are f1 and
+   * f2.
+   */
   readonly names: readonly string[] | undefined;
 
   constructor(fields: readonly SqlValue[], typeOids: readonly number[], names?: readonly string[]) {

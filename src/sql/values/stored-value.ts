@@ -1,4 +1,7 @@
-/** Values as rows store them: as short as is cheap to read, without their type. The column knows that. */
+/**
+ * The encoding of values in stored rows: compact but cheap to decode. The column provides the type, so it is not
+ * stored.
+ */
 import { ByteReader, BytesError, ByteWriter, hexOf } from "../../base/bytes.ts";
 import type { EnumType } from "./enum-type.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
@@ -19,14 +22,14 @@ import { parseHex, uuidOfHex } from "./text-types.ts";
 
 const KINDS: readonly Numeric["kind"][] = ["finite", "nan", "infinity", "-infinity"];
 
-/** Text of so many characters is read and written by a loop. */
+/** Strings up to this length are encoded and decoded with a plain loop. */
 const TEXT_SHORT = 24;
 
-/** One for everybody: making a view costs more than what is written through it. */
+/** Shared, because creating a view costs more than writing through it. */
 const scratch = new DataView(new ArrayBuffer(8));
 const scratchBytes = new Uint8Array(scratch.buffer);
 
-// The casts below are safe: the representation of the type says what the value is.
+// The casts below are safe, because the type's representation determines the value's type.
 export function writeStored(out: ByteWriter, value: SqlValue, type: SqlType, types: SqlTypes): void {
   switch (type.representation) {
     case "boolean":
@@ -73,7 +76,7 @@ export function writeStored(out: ByteWriter, value: SqlValue, type: SqlType, typ
       writeFloat(out, (value as EnumValue).order);
       return;
     case "array":
-      writeArray(out, value as SqlArray, type.element as SqlType, types); // arrays have one
+      writeArray(out, value as SqlArray, type.element as SqlType, types); // array types have an element type
       return;
     case "record":
       writeRecord(out, value as SqlRecord, type, types);
@@ -109,7 +112,7 @@ function writeNumeric(out: ByteWriter, { coefficient, scale, kind }: Numeric): v
   else out.u8(coefficient < 0n ? 1 : 0).raw(wideBytes(coefficient < 0n ? -coefficient : coefficient));
 }
 
-/** At least nine, so that they differ from the short form. */
+/** At least nine bytes, to distinguish them from the short form. */
 function wideBytes(value: bigint): Uint8Array {
   const hex = value.toString(16);
   return parseHex(hex.padStart(Math.max(18, hex.length + (hex.length % 2)), "0"));
@@ -165,12 +168,15 @@ function writeNode(out: ByteWriter, node: JsonNode): void {
   }
 }
 
-/** Reads the bytes from `at` to before `end`. A reader is made once for a column, so that a scan does not look at the type again. */
+/**
+ * Decodes the bytes in [`at`, `end`). A reader is created once per column, so a scan does not dispatch on the type for
+ * each value.
+ */
 export type StoredReader = (bytes: Uint8Array, at: number, end: number) => SqlValue;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Most text is short ASCII, and for that the decoder costs more than the characters. */
+/** Most strings are short ASCII, for which calling the decoder costs more than a loop. */
 export function readText(bytes: Uint8Array, at: number, end: number): string {
   if (end - at > TEXT_SHORT) return decoder.decode(bytes.subarray(at, end));
   let text = "";
@@ -248,7 +254,7 @@ export function storedReader(type: SqlType, types: SqlTypes): StoredReader {
     case "jsonb":
       return (bytes, at, end) => new Jsonb(readNode(new ByteReader(bytes, at)), 2 * (end - at));
     case "enum": {
-      const enumeration = type as EnumType; // its representation is that of enums
+      const enumeration = type as EnumType; // it has the enum representation
       return (bytes, at) => {
         const value = enumeration.byOrder(readFloat(bytes, at));
         if (value === undefined) throw new BytesError(`a value that the enum ${type.name} does not have`);
@@ -256,7 +262,7 @@ export function storedReader(type: SqlType, types: SqlTypes): StoredReader {
       };
     }
     case "array": {
-      const readItem = storedReader(type.element as SqlType, types); // arrays have one
+      const readItem = storedReader(type.element as SqlType, types); // array types have an element type
       return (bytes, at) => readArray(new ByteReader(bytes, at), readItem);
     }
     case "record": {

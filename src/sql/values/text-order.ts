@@ -1,4 +1,7 @@
-/** Text by characters, that is Unicode code points, as SQL counts and sorts them. JavaScript counts UTF-16 units: 😀 is two of those. */
+/**
+ * String operations by Unicode code points, as SQL counts and sorts them. JavaScript counts UTF-16 code units, of which
+ * 😀 has two.
+ */
 
 const SURROGATE = 0xd800;
 
@@ -10,7 +13,7 @@ export function compareText(a: string, b: string): number {
     const left = a.charCodeAt(i);
     const right = b.charCodeAt(i);
     if (left === right) continue;
-    // Surrogates (D800–DFFF) stand for code points above all others, but E000–FFFF have greater units.
+    // Surrogates (D800–DFFF) encode the highest code points, but E000–FFFF are greater as code units.
     if (left >= SURROGATE && right >= SURROGATE) return fixed(left) - fixed(right);
     return left - right;
   }
@@ -21,7 +24,7 @@ const fixed = (unit: number): number => (unit >= 0xe000 ? unit - 0x800 : unit + 
 
 const surrogate = /[\ud800-\udfff]/;
 
-/** Whether positions in the string are positions of characters, as in nearly all text. */
+/** Whether each character is one code unit, as in nearly all strings. */
 export const isPlain = (text: string): boolean => !surrogate.test(text);
 
 export function characterCount(text: string): number {
@@ -47,7 +50,7 @@ function skip(text: string, at: number, count: number): number {
   return at;
 }
 
-/** Without the `character`s at its end. The expression / +$/ would begin anew at each space, and take the square of the time. */
+/** Trims trailing `character`s. The regular expression / +$/ would restart at each space and take quadratic time. */
 export function withoutEnd(text: string, character: string): string {
   let end = text.length;
   while (end > 0 && text[end - 1] === character) end--;

@@ -1,4 +1,4 @@
-/** Text in its kinds, bytea and uuid. */
+/** The string types, bytea and uuid. */
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { replaceEach, TextBuilder } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
@@ -9,12 +9,12 @@ import { characterCount, isPlain, sliceCharacters } from "./text-order.ts";
 const SHORT_BYTES = 12;
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Text from a client. Zero bytes and broken UTF-8 are refused, so that no stored text has them. */
+/** Decodes text from a client. Zero bytes and invalid UTF-8 are rejected, so that no stored string contains them. */
 export function textOfBytes(bytes: Uint8Array): string {
   return shortText(bytes) ?? longText(bytes);
 }
 
-/** Names and numbers, of which each message has some: a decoder costs more than they do. */
+/** A fast path for the short names and numbers in every message, for which a decoder costs more than a loop. */
 function shortText(bytes: Uint8Array): string | undefined {
   if (bytes.length > SHORT_BYTES) return undefined;
   let text = "";
@@ -77,7 +77,7 @@ const lengthTypmod =
     return length + HEADER;
   };
 
-/** Cuts to the length if the cast is written out, or if only spaces are lost. */
+/** Truncates to the length if the cast is explicit, or if only spaces are lost. */
 function fitText(text: string, typmod: number, isExplicit: boolean, typeName: string): string {
   const length = typmod - HEADER;
   if (length < 0 || text.length <= length || (!isPlain(text) && characterCount(text) <= length)) return text;
@@ -145,7 +145,7 @@ export const bpcharType: SqlType = defineType({
 
 const NAME_BYTES_MAX = 63;
 
-/** Names of tables and columns are cut to 63 bytes, at the end of a character. */
+/** Truncates an identifier to 63 bytes, at a character boundary. */
 export function nameOfText(text: string): string {
   if (text.length * 3 <= NAME_BYTES_MAX) return text;
   let name = text.slice(0, NAME_BYTES_MAX + 1); // a code unit is at least one byte
@@ -165,7 +165,7 @@ export const nameType: SqlType = defineType({
 
 const charOfByte = (byte = 0): string => (byte === 0 ? "" : String.fromCharCode(byte));
 
-/** One byte, kept as the character with that code. For the catalogs: pg_class.relkind. */
+/** One byte, represented as the character with that code. For the catalogs: pg_class.relkind. */
 export const charType: SqlType = defineType({
   ...plainText,
   oid: 18,

@@ -1,8 +1,8 @@
 /**
- * Time zones as SQL names them: of the database, offsets as POSIX writes them, abbreviations. And the conversion between instants and local times.
+ * Time zones in SQL (database names, POSIX offsets and abbreviations), and conversion between instants and local times.
  *
- * The port may be slow (the host formats a date to learn an offset), so offsets are kept: for each zone a table from spans of twelve days to the offset
- * in them. A span in which clocks change is cut at the change.
+ * The port may be slow, because the host formats a date to find an offset. So offsets are cached per zone, in spans of
+ * twelve days. A span that contains a transition is split at the transition.
  */
 import type { TimeZones, ZoneOffset } from "../../ports/time-zones.ts";
 import { SqlError } from "../sql-error.ts";
@@ -29,7 +29,7 @@ export interface Zone {
 
 interface Span {
   readonly first: ZoneOffset;
-  /** From here on `second` holds. */
+  /** The instant from which `second` applies. */
   readonly change: number;
   readonly second: ZoneOffset;
 }
@@ -72,7 +72,7 @@ class NamedZone implements Zone {
   }
 }
 
-/** The abbreviation may take long to find, and hardly ever changes alone. */
+/** Ignores the abbreviation, which may be slow to look up and rarely changes on its own. */
 const isSame = (a: ZoneOffset, b: ZoneOffset): boolean => a.eastSeconds === b.eastSeconds;
 
 export function fixedZone(eastSeconds: number): Zone {
@@ -87,7 +87,7 @@ export const hasOneOffset = (zone: Zone): boolean =>
 const zonesOfPort = new WeakMap<TimeZones, Map<string, Zone>>();
 const ZONES_MAX = 2_000;
 
-/** Undefined: nobody knows this zone. */
+/** Returns undefined for an unknown zone. */
 export function findZone(zones: TimeZones, text: string): Zone | undefined {
   let known = zonesOfPort.get(zones);
   if (known === undefined) {
@@ -131,8 +131,8 @@ export function offsetText(eastSeconds: number): string {
 }
 
 /**
- * The offset that clocks have when they show a local time. Clocks that go forward never show some times, and those that go back show some twice:
- * then the standard time counts, as in PostgreSQL. An abbreviation has its new meaning in both cases.
+ * The UTC offset of a local time. A forward transition skips some local times, and a backward transition repeats some.
+ * Both cases use standard time, as in PostgreSQL. An abbreviation has its new meaning in both cases.
  *
  *     Berlin, 2024-03-31 02:30 does not exist: +01, so it is 01:30 UTC, and clocks show 03:30
  *     Berlin, 2024-10-27 02:30 exists twice:   +01, so it is 01:30 UTC, the later one

@@ -1,4 +1,7 @@
-/** The types of a catalog: PostgreSQL's own, by its numbers and names, and those that CREATE TYPE and CREATE TABLE add. */
+/**
+ * The types of a catalog: the built-in ones, with PostgreSQL's OIDs and names, and those that CREATE TYPE and CREATE
+ * TABLE add.
+ */
 import { SqlError } from "../sql-error.ts";
 import { arrayTypeOf } from "./array-type.ts";
 import { dateType, intervalType, timestamptzType, timestampType, timetzType, timeType } from "./date-types.ts";
@@ -21,7 +24,7 @@ import {
   varcharType,
 } from "./text-types.ts";
 
-/** Types that only stand in signatures: `anyelement` is the type that a call gives it. */
+/** Pseudo-types, which appear only in signatures. Each call determines the actual type of `anyelement`. */
 const pseudoTypes = {
   any: 2276,
   anyarray: 2277,
@@ -85,7 +88,7 @@ const baseTypes: readonly SqlType[] = [
   ...namedTypes,
 ];
 
-/** What the grammar and people write instead of the names in pg_type. */
+/** SQL aliases of the names in pg_type. */
 const aliases: Readonly<Record<string, string>> = {
   boolean: "bool",
   smallint: "int2",
@@ -113,7 +116,10 @@ for (const [alias, name] of Object.entries(aliases)) {
 
 export class TypeRegistry implements SqlTypes {
   readonly #byOid = new Map<number, SqlType>();
-  /** For each schema, by all names: `int4`, `integer`, `_int4`, `int4[]`. Resolving a call asks for hundreds. */
+  /**
+   * Types per schema, by all their names: `int4`, `integer`, `_int4`, `int4[]`. Resolving one call does hundreds of
+   * lookups.
+   */
   readonly #byName = new Map<string, Map<string, SqlType>>();
 
   constructor() {
@@ -135,7 +141,7 @@ export class TypeRegistry implements SqlTypes {
     return names?.get(name) ?? (name.endsWith("[][]") ? this.byName(name.slice(0, -2), schema) : undefined);
   }
 
-  /** Each with the type of its arrays. A definition that exists already is replaced: an enum has got a new label. */
+  /** Also adds the array type. Replaces an existing definition, as when an enum gets a new label. */
   addEnum(definition: EnumDefinition): SqlType {
     return this.#addWithArray(enumType(definition));
   }
@@ -177,5 +183,5 @@ function namesOf({ name, schema, kind, element }: SqlType): readonly string[] {
   return schema === "pg_catalog" ? [name, ...(otherNames.get(name) ?? [])] : [name];
 }
 
-/** PostgreSQL's own types. They never change, so everybody may share them. */
+/** The built-in types. They are immutable, so they can be shared. */
 export const builtinTypes: SqlTypes = new TypeRegistry();

@@ -1,4 +1,4 @@
-/** What the text of some values depends on: time, settings, names of the catalog. */
+/** The context that the text format of some values depends on: time, settings and catalog names. */
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { Budget } from "../budget/budget.ts";
 
@@ -8,11 +8,11 @@ export interface ValueEnvironment {
   readonly settings: ValueSettings;
   readonly timeZones: TimeZones;
   readonly names: CatalogNames;
-  /** Of the session. Calls and conversions charge it themselves; a function needs it only to check a long loop. */
+  /** The session's budget. Calls and casts charge it automatically; a function needs it only inside a long loop. */
   readonly budget: Budget;
 }
 
-/** The settings of a session that values depend on, as SET understood them. */
+/** The parsed session settings that values depend on. */
 export interface ValueSettings {
   /** A name of the time zone database, or PostgreSQL's `<+02>-02`. */
   readonly timeZone: string;
@@ -46,10 +46,16 @@ export type NamedKind =
   | "regdictionary"
   | "regcollation";
 
-/** Names of what a catalog contains, for `'users'::regclass` and its text. */
+/** Maps between catalog objects and their names, for `'users'::regclass` and its output. */
 export interface CatalogNames {
-  /** As the search path allows: `users`, or `other.users` where that is needed. Undefined: there is no such object, and its number is its text. */
+  /**
+   * The name, qualified only if the search path requires it: `users` or `other.users`. Undefined if there is no such
+   * object; its OID is then printed.
+   */
   textOf(kind: NamedKind, oid: number): string | undefined;
-  /** Undefined: there is none, and the caller fails with the error of its kind. Fails if the text is no name, or that of several objects. */
+  /**
+   * Returns undefined if there is no such object; the caller then raises the error for its kind. Fails if the name is
+   * malformed or ambiguous.
+   */
   oidOf(kind: NamedKind, text: string): number | undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * SQL in memory with the real watchdog, for tests of budgets. Its monotonic clock is the CPU time of this thread, so
- * timeouts and measurements do not depend on the load of the machine.
+ * In-memory SQL with the real watchdog, for budget tests. Its monotonic clock is the CPU time of this thread, so
+ * timeouts and measurements do not depend on machine load.
  */
 import { NodeWatchdog } from "../../../host/node-watchdog.ts";
 import type { Clock } from "../../../ports/clock.ts";

@@ -1,4 +1,6 @@
-/** Statements that call every function, operator, aggregate and cast of the catalog with huge, many and deep arguments. */
+/**
+ * Statements that call every function, operator, aggregate and cast of the catalog with huge, many and deep arguments.
+ */
 import { findCast } from "../../functions/casts.ts";
 import type { FunctionDefinition } from "../../functions/define-function.ts";
 import { allFunctions } from "../../functions/function-catalog.ts";
@@ -24,7 +26,7 @@ const MANY = 2_000_000;
 const UNWATCHED = 60_000;
 const DEEP = 2_900;
 
-/** One piece of memory, as a string from a client is. */
+/** A flat string, like one received from a client. */
 const repeated = (unit: string, length: number): string => Buffer.from(unit.repeat(length / unit.length)).toString();
 const filled = <T>(count: number, item: (index: number) => T): T[] => Array.from({ length: count }, (_, i) => item(i));
 const nested = (wrap: (inner: JsonNode) => JsonNode): Jsonb => {
@@ -118,7 +120,7 @@ const concrete: Readonly<Record<string, readonly string[]>> = {
   anycompatiblearray: ["text[]"],
 };
 
-/** Values of the other types have a fixed size, and only stand beside the hostile ones. */
+/** Values of the other types have a fixed size, and only accompany the hostile arguments. */
 const literals = ["1", "2024-02-29 12:00:00", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "{}"];
 
 const made = new Map<() => SqlValue, SqlValue>();
@@ -142,7 +144,7 @@ function valueOf(make: () => SqlValue): SqlValue {
   return made.get(make) ?? null;
 }
 
-/** Each hostile kind alone in each position, and in all positions at once. */
+/** Each hostile kind alone in each position, and in all positions together. */
 function callsOf(
   name: string,
   types: readonly string[],

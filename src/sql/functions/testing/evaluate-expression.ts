@@ -1,7 +1,7 @@
 /**
- * Computes one expression of SQL, so that functions can be compared with PostgreSQL by its text alone. It binds as little as tests need: constants,
- * casts, operators, functions, arrays, rows, and two forms of sub-queries: `array(select f(…))` for functions that return sets, and
- * `(select sum(x) from unnest(array[1, 2]) x)` for aggregates.
+ * Evaluates one SQL expression, so that functions can be compared with PostgreSQL from the text alone. It binds only
+ * what tests need: constants, casts, operators, functions, arrays, rows, and two forms of subquery: `array(select
+ * f(…))` for set-returning functions, and `(select sum(x) from unnest(array[1, 2]) x)` for aggregates.
  */
 import type { Node } from "@pgsql/types";
 import { SqlError } from "../../sql-error.ts";
@@ -49,7 +49,7 @@ class Evaluator {
     return type;
   }
 
-  /** A literal that nothing has given a type is text. */
+  /** Resolves an untyped literal to text. */
   known(typed: Typed): Typed {
     return typed.type.name === "unknown" ? { ...typed, type: this.type("text") } : typed;
   }
@@ -110,7 +110,7 @@ class Evaluator {
       return { type: this.type("numeric"), value: parseNumeric(text) ?? null };
     try {
       const value = parseBigint(text);
-      // -2147483648 comes as a long number, and yet it is an int4.
+      // -2147483648 is parsed as a long number, but is an int4.
       if (BigInt.asIntN(32, value) === value) return { type: this.type("int4"), value: Number(value) };
       return { type: this.type("int8"), value };
     } catch {
@@ -135,7 +135,8 @@ class Evaluator {
   }
 
   #arrayOf(element: SqlType, items: readonly SqlValue[]): Typed {
-    if (element.kind === "array") return { type: element, value: nestArrays(items as SqlArray[]) }; // the element says so
+    // Guaranteed by the element type
+    if (element.kind === "array") return { type: element, value: nestArrays(items as SqlArray[]) };
     return { type: this.#environment.types.byOid(element.arrayOid) ?? element, value: new SqlArray(items) };
   }
 
@@ -164,7 +165,7 @@ class Evaluator {
     const target = as(select?.targetList?.[0], "ResTarget")?.val;
     const call = as(target, "FuncCall");
     const source = as(select?.fromClause?.[0], "RangeFunction");
-    // The first row only tells the types: there may be no other.
+    // The first row only provides the types; there may be no others.
     const [sample = outer, ...rows] = source === undefined ? [outer, outer] : this.#rowsOf(source, outer);
     if (call === undefined) return this.#array(rows.map((row) => this.node(target, row)));
     const direct = call.agg_within_group === true ? (call.args ?? []).map((arg) => this.node(arg, sample)) : [];
@@ -185,7 +186,7 @@ class Evaluator {
     const { argumentTypes, isStrict, resultType, ...code } = found.call;
     const wanted = argumentTypes.slice(direct.length);
     const values = table.map((args) => args.map((arg, i) => this.cast(arg, wanted[i] ?? arg.type).value));
-    // In two parts where that is possible, as two tablets would do it.
+    // Aggregates in two parts where possible, as two tablets would.
     const half = code.merge === undefined ? values.length : Math.ceil(values.length / 2);
     const states = [values.slice(0, half), values.slice(half)].map((part) => {
       let state = code.start();

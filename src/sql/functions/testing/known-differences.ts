@@ -23,7 +23,7 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
   ({ name, sql }) => /^-\(timestamp\w*, timestamp/.test(name) && sql.includes("294276"),
   ({ name, wanted }) => name.startsWith("width_bucket(float8") && wanted === "(-2147483648)",
   ({ name, sql }) => /^to_char\(int[48]/.test(name) && /\d{5}.*V/.test(sql),
-  // PostgreSQL reads malformed input up to the first mistake.
+  // PostgreSQL reads malformed input up to the first error.
   ({ name, sql, literal }) =>
     (name === "cast(text) xid" && literal.startsWith("22")) ||
     (name.startsWith("decode") && literal === "22023" && /=[^=']/.test(sql)) ||

@@ -1,4 +1,6 @@
-/** Random calls of every function, operator and cast in the catalog. A new function is covered without a change here. */
+/**
+ * Random calls of every function, operator and cast in the catalog. A new function is covered without a change here.
+ */
 import type { Prng } from "../../../base/prng.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { builtinTypes } from "../../values/type-registry.ts";
@@ -17,7 +19,7 @@ export interface RandomCall {
   /** A signature, or `cast(from) to`. */
   readonly name: string;
   readonly args: readonly Argument[];
-  /** The expression, given those of the arguments. */
+  /** Builds the expression from the SQL of its arguments. */
   readonly sql: (args: readonly string[]) => string;
 }
 
@@ -28,7 +30,7 @@ export interface CallSource {
   readonly draw: (prng: Prng) => RandomCall;
 }
 
-/** Their results depend on the clock or on the catalog, or they have a syntax of their own. */
+/** Functions whose results depend on the clock or the catalog, or that have their own syntax. */
 const notComparable =
   /^(now|\w+_timestamp\(\)|current_\w+|localtime\w*|age\(\w+\)|to_reg\w+|format_type|percentile_\w+|mode\(|rank|dense_rank)/;
 

@@ -39,7 +39,7 @@ export const anyText: Draw = oneOf(
   oneOf(prototypeKey, listed("|NULL|null|$&|$1|a.b|select|Hello wORLD"), several(listed("x|é|😀"), 20, 70)),
 );
 
-/** Makes one small change to most texts, so that parsers see input that is almost valid. */
+/** Applies one small mutation to most strings, so that parsers see input that is almost valid. */
 export const damaged =
   (draw: Draw): Draw =>
   (prng) => {

@@ -1,5 +1,5 @@
 /**
- * Moves the computed columns of a view or a sub-query in FROM to the places that read them. They are then computed
+ * Moves the computed columns of a view or a subquery in FROM to the places that read them. They are then computed
  * only for rows that pass the joins and CASE branches of the outer query, as in PostgreSQL.
  * Source  PostgreSQL 15, src/backend/optimizer/prep/prepjointree.c, pull_up_simple_subquery().
  *

@@ -1,8 +1,8 @@
-/** PostgreSQL as an oracle: what it answers to thousands of expressions, in one query. */
+/** PostgreSQL as a test oracle: evaluates thousands of expressions in one query. */
 import pg from "pg";
 import { sharedPostgres } from "../../../host/postgres/testing/postgres-server.ts";
 
-/** Runs each expression by itself, so that one error does not hide the others' results. */
+/** Runs each expression separately, so that one error does not hide the other results. */
 const FUNCTION = `create or replace function pg_temp.outcome(expression text) returns text language plpgsql as $$
 declare result text;
 begin
