@@ -1,11 +1,13 @@
 /**
- * Gives out the ids of this node's new blobs. The first one makes the node's session, unless `renew` has.
+ * Allocates the ids of this node's new blobs. The first allocation creates the node's session, unless `renew` has.
  *
- * I1. An id is given out once. After a restart the node has another session.
- * I2. Once a day new contents get a new session, and the one before the last ends. Uploads have a day or more to finish.
- * I3. If somebody else has ended the session, the node notices it within seconds of use, and makes a new one.
- * I4. A run of ids is open from `newId` until no transaction can give its blobs their first name. Audits ask for the open
- *     runs (`progress`), so they can delete the other unnamed blobs of a session that is still live (ADR 62).
+ * I1. An id is allocated once. After a restart the node has another session.
+ * I2. Once a day new contents get a new session, and the one before the previous ends. Uploads have a day or more to
+ *     finish.
+ * I3. If another process has ended the session, the node detects it within seconds of use, and creates a new one.
+ * I4. A run of ids is open from `newId` until no transaction can add the first reference to its blobs. Audits request
+ *     the open runs (`progress`), so they can delete the other unreferenced blobs of a session that is still live (ADR
+ *     62).
  * I5. A run whose transaction has an unknown outcome stays open until the session is fenced (Z4 of `sessions.ts`).
  *
  * Example for I5: the commit of a put times out, and its request is still in the network. An audit that deleted the
@@ -38,7 +40,7 @@ interface Session {
   readonly inDoubt: Set<number>;
 }
 
-/** I4. Returns a test for whether a blob, given by its counter, can no longer get its first name. */
+/** I4. Returns a predicate for whether a blob, given by its counter, can no longer get its first reference. */
 export function settledIn({ nextSingle, nextRun, open }: SessionProgress): (counter: number) => boolean {
   const runs = new Set(open);
   return (counter) => counter < (counter < FIRST_RUN ? nextSingle : nextRun) && !runs.has(runStart(counter));
@@ -52,7 +54,7 @@ const CHECK_MS = 5_000;
 export class BlobIds {
   readonly #options: BlobIdsOptions;
   #session: Promise<Session> | undefined;
-  /** The newest session that this process has made, after the one before it. */
+  /** The last two sessions that this process created, the newest last. */
   #recent: readonly Session[] = [];
   #needsAudit = false;
   #beganMs = 0;
@@ -62,7 +64,7 @@ export class BlobIds {
     this.#options = options;
   }
 
-  /** `large`: the first of `RUN_BLOBS` ids in a row. Fails as transactions do. */
+  /** `large`: the first of `RUN_BLOBS` consecutive ids. Fails as transactions do. */
   async newId(size: "single" | "large"): Promise<BlobId> {
     const nowMs = this.#options.clock.monotonicMs();
     const pending = this.#current(nowMs);
@@ -86,7 +88,7 @@ export class BlobIds {
     }
   }
 
-  /** Some node may have blobs that no row names. The next `renew` makes all nodes audit their disks. */
+  /** Call when a node may have unreferenced blobs. The next `renew` makes all nodes audit their disks. */
   requestAudit(): void {
     this.#needsAudit = true;
   }
@@ -102,8 +104,8 @@ export class BlobIds {
   }
 
   /**
-   * I2 for a node that does not write, the end of the sessions of its earlier processes, I5, and the requested audit.
-   * Fails as transactions do; the next call does what is left.
+   * Applies I2 on a node that does not write, ends the sessions of its earlier processes, applies I5, and announces a
+   * requested audit. Fails as transactions do; the next call does what is left.
    */
   async renew(): Promise<void> {
     const { db, clock } = this.#options;
@@ -138,7 +140,7 @@ export class BlobIds {
     this.#beganMs = nowMs;
     this.#checkedMs = nowMs;
     this.#session = begun;
-    begun.catch(() => this.#forget(begun)); // the next writer tries again
+    begun.catch(() => this.#forget(begun)); // the next writer retries
     return begun;
   }
 

@@ -1,6 +1,7 @@
 /**
- * What the contents of files need of the cluster: nodes that keep copies, and the rule that says which. `node/files/` implements both
- * over the connections between nodes; a simulator or a thread of its own can stand behind them too. Types, and the slot of a blob.
+ * The cluster interface of file contents: the nodes that store replicas, and the placement rule. `node/files/`
+ * implements both over the connections between nodes; a simulator or a worker thread can too. Contains the types, and
+ * the slot of a blob.
  */
 import type { NodeId } from "../../base/ids.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
@@ -9,17 +10,22 @@ import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 export interface BlobNodes {
   readonly self: NodeId;
   /**
-   * Resolves when the blob is durable on the node. Fails with DISK_FULL, GROUP_OVERLOADED, UNREACHABLE, TIMEOUT, OUTCOME_UNKNOWN, ABORTED,
-   * CLOSED. The blob may be there after a failure; putting it again does no harm.
+   * Resolves when the blob is durable on the node. Fails with DISK_FULL, GROUP_OVERLOADED, UNREACHABLE, TIMEOUT,
+   * OUTCOME_UNKNOWN, ABORTED, CLOSED. The blob may be stored despite a failure; a retry is harmless.
    */
   put(node: NodeId, blob: NewBlob, signal: AbortSignal): Promise<void>;
   /** At most `READ_BYTES_MAX`. Fails with NOT_FOUND, DATA_CORRUPT, UNREACHABLE, TIMEOUT, OUTCOME_UNKNOWN, CLOSED. */
   read(node: NodeId, id: BlobId, from: number, to: number): Promise<Uint8Array>;
-  /** Resolves when the blobs cannot come back on the node. Fails as `read` does. */
+  /** Resolves when the deletion is durable on the node. Fails as `read` does. */
   delete(node: NodeId, runs: readonly BlobRun[]): Promise<void>;
-  /** Which of the contents are being read by clients of a node, as indexes into `ids`. Each id is that of any blob of the content. */
+  /**
+   * Returns the indexes into `ids` of the contents that a node's clients are reading. Any blob identifies its content.
+   */
   beingRead(node: NodeId, ids: readonly BlobId[]): Promise<readonly number[]>;
-  /** Asks a node to get copies that it should have. Nobody learns what becomes of it. Fails if the node cannot be asked now. */
+  /**
+   * Asks a node to fetch replicas that it should have. The outcome is not reported. Fails if the request cannot be sent
+   * now.
+   */
   fetch(node: NodeId, ids: readonly BlobId[]): Promise<void>;
 }
 
@@ -30,7 +36,10 @@ export interface BlobRun {
   readonly count: number;
 }
 
-/** I4 of `blob-ids.ts`. The blobs of a session that can still get their first name: open runs, and ids that are not given out yet. */
+/**
+ * I4 of `blob-ids.ts`. The blobs of a session that can still get their first reference: open runs, and ids that are not
+ * allocated yet.
+ */
 export interface SessionProgress {
   readonly session: number;
   readonly nextSingle: number;
@@ -39,26 +48,29 @@ export interface SessionProgress {
 }
 
 export interface BlobPlacement {
-  /** The nodes that should have the blobs of a slot, the first one first. Empty: the cluster has no slot table yet. */
+  /** The nodes that should have the blobs of a slot, in order. Empty: the cluster has no slot table yet. */
   owners(slot: number): readonly NodeId[];
-  /** The nodes that take copies while owners cannot, in order. */
+  /** The nodes that take replicas while owners cannot, in order. */
   substitutes(slot: number): readonly NodeId[];
-  /** The copies with which a blob counts as stored: a majority of the replicas that this cluster can have. */
+  /** The write quorum: a majority of the replicas that this cluster can have. */
   readonly copiesNeeded: number;
-  /** All nodes that may have blobs, also those that are being drained. */
+  /** All nodes that may have blobs, including those that are being drained. */
   readonly everybody: readonly NodeId[];
 }
 
-/** Runs and ids in one request. */
+/** Maximum number of runs or ids per request. */
 export const BLOBS_A_REQUEST = 1_000;
-/** The part of a blob that one request may ask for. */
+/** Maximum size of one read request. */
 export const READ_BYTES_MAX: number = 1024 * 1024;
-/** As many as the slot table has. */
+/** The number of slots in the slot table. */
 export const BLOB_SLOTS = 1_024;
-/** So many blobs, one after the other, share a slot: 64 MiB of a file are on the same nodes, for a job that reads them together. */
+/**
+ * This many consecutive blobs share a slot, so 64 MiB of a file are on the same nodes for a job that reads them
+ * together.
+ */
 const BLOBS_A_CHUNK = 8;
 
-/** The slot of a blob follows from its id for ever, so metadata need not name nodes. */
+/** A blob's id permanently determines its slot, so metadata need not list nodes. */
 export function slotOfBlob({ session, counter }: BlobId): number {
   const chunk = Math.floor(counter / BLOBS_A_CHUNK);
   let h = mix(session >>> 0); // ToUint32 takes the value modulo 2^32

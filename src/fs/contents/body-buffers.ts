@@ -1,17 +1,18 @@
 /**
- * The bodies of blobs in memory: pages that are used again and again. A body comes in hundreds of small pieces, and has to stay in memory until it is
- * on the disks. If the pieces themselves stayed, they would outlive the quick part of the garbage collection: a file of 64 MiB then cost seconds
- * of processor time. Pages instead of whole blobs, because a slow client sends only a few bytes, and there may be thousands of them.
+ * A pool of reusable pages for blob bodies. A body arrives in hundreds of small chunks, and must stay in memory until
+ * it is on disk. Retained chunks would survive young-generation garbage collection: a file of 64 MiB then cost seconds
+ * of CPU time. The unit is a page and not a whole blob, because a slow client sends only a few bytes, and there may be
+ * thousands of them.
  *
- * A page is as large as a block that has a checksum on the disk, so whoever fills it can sum it for all copies.
+ * A page has the size of a checksummed block on disk, so the writer can compute its checksum once for all replicas.
  *
- * P1. Whoever gives a page back has no more use for it, and nobody else reads it.
+ * P1. A page is returned to the pool only when neither the caller nor any other reader uses it.
  */
 import { assert } from "../../base/assert.ts";
 import type { Crc32 } from "../../base/crc.ts";
 import { BLOCK_BYTES } from "../../storage/blobs/blob-format.ts";
 
-/** 64 MiB. More are given to the garbage collector. */
+/** 64 MiB. Further pages are left to the garbage collector. */
 const IDLE_MAX = 1_024;
 
 export class BodyBuffers {
@@ -20,13 +21,13 @@ export class BodyBuffers {
   readonly #idle: Uint8Array[] = [];
   readonly #isIdle = new Set<Uint8Array>();
 
-  /** `make`: for pages that threads share. */
+  /** `make`: the allocator, for pages that threads share. */
   constructor(pageBytes: number = BLOCK_BYTES, make: (bytes: number) => Uint8Array = (bytes) => new Uint8Array(bytes)) {
     this.pageBytes = pageBytes;
     this.#make = make;
   }
 
-  /** With bytes of somebody else in it. */
+  /** Returns a page that is not zeroed. */
   take(): Uint8Array {
     const page = this.#idle.pop();
     if (page === undefined) return this.#make(this.pageBytes);
@@ -43,7 +44,7 @@ export class BodyBuffers {
 }
 
 export interface PagedBodyOptions {
-  /** The body sums its pages while they come, and not all at the end. */
+  /** Checksums each page as it fills, instead of all at the end. */
   readonly crc32?: Crc32 | undefined;
   /** Default: `page.set(bytes, at)`. */
   readonly copy?: (bytes: Uint8Array, page: Uint8Array, at: number) => void;
@@ -51,7 +52,7 @@ export interface PagedBodyOptions {
 
 const setBytes = (bytes: Uint8Array, page: Uint8Array, at: number): void => page.set(bytes, at);
 
-/** The bytes of one blob, which come in pieces. */
+/** The bytes of one blob, which arrive in chunks. */
 export class PagedBody {
   readonly pages: Uint8Array[] = [];
   readonly #crc32: Crc32 | undefined;
@@ -80,7 +81,7 @@ export class PagedBody {
     this.#room = page.length;
   }
 
-  /** Copies what fits into the last page. Returns how many bytes that were. */
+  /** Copies what fits into the last page. Returns the number of bytes copied. */
   append(bytes: Uint8Array): number {
     const page = this.pages.at(-1);
     if (page === undefined) return 0;
@@ -92,7 +93,7 @@ export class PagedBody {
     return taken.length;
   }
 
-  /** The CRC-32 of each page, the last one up to its end. Undefined: nobody has summed them. */
+  /** The CRC-32 of each page, of the last one only its used part. Undefined: they were not computed. */
   checksums(): readonly number[] | undefined {
     const crc32 = this.#crc32;
     if (crc32 === undefined) return undefined;

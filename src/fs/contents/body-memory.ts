@@ -1,16 +1,15 @@
 /**
- * Limits the memory for what clients of this node upload, however many and however slow they are.
+ * Limits the memory for uploads to this node, however many and however slow the clients are.
  *
- * M1. All bodies together have at most `pagesMax` pages. Who needs one more waits, and so does its client.
- * M2. Nobody waits for a client. If the pages are in bodies whose clients take their time, those that have grown least recently are stored as they are,
- *     as smaller blobs. Nodes store them within a known time, so every upload can go on.
- * M3. Pages are given out in the order in which they were asked for.
+ * M1. All bodies together have at most `pagesMax` pages. An upload that needs one more waits, and so does its client.
+ * M2. No upload waits for another upload's client. If slow clients hold the pages, the bodies that have grown least
+ *     recently are flushed early, as smaller blobs. Nodes store them in bounded time, so every upload makes progress.
+ * M3. Pages are allocated in request order.
  *
- * Example: 1,000 clients upload 10 MB each over slow lines, and there is room for 2,048 pages, 128 MiB.
- *     each upload has about two pages, 128 KiB, when the pages have run out
- *     the next one waits for a page. The upload that has been silent for longest becomes a blob of 100 KiB, and its two pages are free some
- *     milliseconds later
- *     a single fast upload never sees this: it has blobs of 8 MiB
+ * Example: 1,000 clients upload 10 MB each over slow connections, and the limit is 2,048 pages, 128 MiB.
+ *     each upload has about two pages, 128 KiB, when the pages run out
+ *     the next one waits for a page. The upload that has been idle longest is flushed as a blob of 100 KiB, and its two
+ *     pages are free a few milliseconds later a single fast upload never sees this: it has blobs of 8 MiB
  */
 import { Deferred } from "../../base/deferred.ts";
 import type { BodyBuffers, PagedBody } from "./body-buffers.ts";
@@ -21,7 +20,7 @@ export class BodyMemory {
   #takenPages = 0;
   /** M3 */
   readonly #waiting: Deferred<Uint8Array>[] = [];
-  /** Bodies that wait for their clients, and how each is stored early. The one that has grown last is at the end. */
+  /** Bodies that wait for their clients, each with its early-flush callback. The most recently grown one is last. */
   readonly #open = new Map<PagedBody, () => void>();
   /** Bodies that are being stored, with the pages that this will free. */
   readonly #storing = new Map<PagedBody, number>();
@@ -36,7 +35,7 @@ export class BodyMemory {
     return this.#takenPages * this.#buffers.pageBytes;
   }
 
-  /** A page for a body. Who gets it must use it for one, or give it back. */
+  /** Allocates a page. The caller must add it to a body, or release it. */
   take(): Uint8Array | Promise<Uint8Array> {
     if (this.#takenPages < this.#pagesMax) {
       this.#takenPages++;
@@ -56,8 +55,9 @@ export class BodyMemory {
   }
 
   /**
-   * The body has grown. `storeEarly` stores what it has (M2), perhaps before this returns. So if it does not wait, the body must have bytes by now: an
-   * empty one would lose its page, ask for another one, and lose that too.
+   * Call when a body has grown. `storeEarly` flushes it (M2), possibly before this returns. So if that flush is
+   * synchronous, the body must already have bytes: an empty one would lose its page, request another, and lose that
+   * too.
    */
   hasGrown(body: PagedBody, storeEarly: () => void): void {
     if (this.#storing.has(body)) return;
@@ -66,7 +66,7 @@ export class BodyMemory {
     this.#makeRoom();
   }
 
-  /** Its pages come back without the help of a client. */
+  /** The body is being stored, so its pages will be freed without further input from the client. */
   isStoring(body: PagedBody): void {
     this.#open.delete(body);
     if (this.#storing.has(body)) return;
@@ -74,14 +74,14 @@ export class BodyMemory {
     this.#storingPages += body.pages.length;
   }
 
-  /** Enough nodes have it. The pages come back when the last one has it too, and nobody knows when that is. */
+  /** A quorum has the body. Its pages are freed when the last node has it too, which can take any time. */
   isStored(body: PagedBody): void {
     this.#storingPages -= this.#storing.get(body) ?? 0;
     this.#storing.delete(body);
     this.#makeRoom();
   }
 
-  /** Nobody reads the body any more. */
+  /** Call when the body has no more readers. */
   free(body: PagedBody): void {
     this.#open.delete(body);
     for (const page of body.pages) this.give(page);

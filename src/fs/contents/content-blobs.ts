@@ -1,10 +1,10 @@
 /**
- * The blobs of a content: which ones, and which of their bytes. With extents as `content-store.ts` describes them.
+ * Maps a content to its blobs and their byte ranges. `content-store.ts` describes extents.
  *
- * The counters of a session are given out so that a blob's id says with which other blobs it was written:
+ * The counters of a session are allocated so that a blob's id shows with which other blobs it was written:
  *
- *     0, 1, 2, …                          contents of one blob
- *     2^40, 2^40 + 65,536, …              where the blobs of larger contents begin. A content of more than 512 GiB takes several runs
+ *     0, 1, 2, …                contents of one blob
+ *     2^40, 2^40 + 65,536, …    first blobs of larger contents. A content of more than 512 GiB takes several runs
  */
 import { assert } from "../../base/assert.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
@@ -15,7 +15,7 @@ import type { Extent } from "./content-store.ts";
 export const FIRST_RUN: number = 2 ** 40;
 export const RUN_BLOBS = 65_536;
 
-/** The same text for all blobs that were written in one run. */
+/** Returns a key that is the same for all blobs that were written in one run. */
 export function runOf({ session, counter }: BlobId): string {
   return `${session}-${runStart(counter)}`;
 }
@@ -43,7 +43,7 @@ export const blobRun = (extent: Extent, blobBytes: number): BlobRun => ({
   count: blobCount(extent, blobBytes),
 });
 
-/** The ranges of a content whose blobs share a slot, in order. Neighbours in one slot become one range. */
+/** The ranges of a content whose blobs share a slot, in order. Adjacent blobs in one slot form one range. */
 export function slotRanges(
   extents: readonly Extent[],
   blobBytes: number,

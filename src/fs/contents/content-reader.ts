@@ -1,9 +1,9 @@
 /**
  * Reads contents: from this node's disk if it has the blob, else from the owners of its slot, else from any node.
  *
- * L1. A reader gets the bytes that were written, or an error. Each node compares what it reads with its checksums, so a damaged copy
- *     sends the reader to the next one.
- * L2. An owner that has no copy, or a damaged one, gets a good one afterwards.
+ * L1. A reader gets the bytes that were written, or an error. Each node verifies checksums on read, so the reader falls
+ *     back from a damaged replica to the next one.
+ * L2. An owner whose replica is missing or damaged is repaired afterwards.
  */
 import { AlthingError, type ErrorCode, hasCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -25,9 +25,9 @@ export interface ContentReaderOptions {
   readonly owe: (node: NodeId, id: BlobId) => void;
 }
 
-/** Parts that are fetched before the caller asks for them. */
+/** The number of parts to read ahead. */
 const AHEAD = 2;
-/** A node that has not answered by then may be dead: the next one is asked too. */
+/** A node that has not responded by then may be dead, so a hedged request goes to the next one. */
 const HEDGE_MS = 500;
 
 export class ContentReader {
@@ -66,7 +66,9 @@ export class ContentReader {
     }
   }
 
-  /** `except`: a node that is known to have no good copy. Fails with NOT_FOUND, DATA_CORRUPT, UNREACHABLE, CLOSED. */
+  /**
+   * `except`: a node that is known to have no intact replica. Fails with NOT_FOUND, DATA_CORRUPT, UNREACHABLE, CLOSED.
+   */
   async readPart({ id, from, to }: BlobPart, except?: NodeId): Promise<Uint8Array> {
     const { clock, nodes, placement, owe } = this.#options;
     const owners = placement.owners(slotOfBlob(id));
@@ -93,7 +95,7 @@ export class ContentReader {
   }
 }
 
-/** A node that did not answer may have a good copy, so the blob is lost only if all have answered. */
+/** A node that did not respond may have an intact replica, so the blob is lost only if all have responded. */
 function errorOf(id: BlobId, { reasons }: TooFewNodes): AlthingError {
   const blob = `Cannot read blob ${blobIdText(id)}`;
   const has = (code: ErrorCode): boolean => reasons.some((reason) => hasCode(reason, code));

@@ -1,8 +1,10 @@
 /**
- * The contract for the bytes of files: what the layer of names and objects knows of blobs, nodes and disks. Types only.
+ * The contract for file contents: the interface through which the name and object layer uses blobs, nodes and disks.
+ * Types only.
  *
- * Small contents are kept in the metadata. Larger ones are cut into blobs of 8 MiB, and each blob is on several nodes. The metadata name
- * the blobs, not the nodes: a blob's id says its slot, and the slot table says which nodes have it. So moving blobs changes no metadata.
+ * Small contents are kept inline in the metadata. Larger ones are split into blobs of 8 MiB, and each blob is
+ * replicated on several nodes. The metadata reference the blobs, not the nodes: a blob's id determines its slot, and
+ * the slot table maps the slot to nodes. So moving blobs changes no metadata.
  *
  * Example: a file of 20 MiB, written by session 7 as its blobs 40, 41 and 42:
  *     { type: "blobs", byteCount: 20971520, extents: [{ session: 7, first: 40, byteCount: 20971520 }] }
@@ -18,7 +20,7 @@ export interface LocatedRange {
   readonly nodes: readonly number[];
 }
 
-/** Contents up to this size are kept in the metadata. */
+/** Contents up to this size are stored inline in the metadata. */
 export const INLINE_BYTES_MAX: number = 4 * 1024;
 
 export type Content =
@@ -29,7 +31,7 @@ export type Content =
 export interface Extent {
   readonly session: number;
   readonly first: number;
-  /** Bytes at the beginning of the first blob that do not belong to the content. Default 0. Copies of a part of a file have it. */
+  /** Bytes at the start of the first blob that do not belong to the content. Default 0. Set by range copies. */
   readonly skip?: number;
   readonly byteCount: number;
 }
@@ -38,34 +40,40 @@ export interface Extent {
 export type ReleasedContent = Content & { readonly bucket?: string | undefined };
 
 export interface ContentStore {
-  /** Begins a new content. `inline: false`: also a small one becomes a blob, because it will be a part of a larger content. */
+  /**
+   * Starts a new content. `inline: false`: even a small one becomes a blob, because it will be part of a larger
+   * content.
+   */
   write(options?: { readonly inline?: boolean }): ContentWriter;
   /**
-   * The bytes from `from` up to `to`, in parts of at most 1 MiB, fetched a little ahead of the caller. Each part has passed its checksum. Fails
-   * with DATA_CORRUPT (no copy is intact), NOT_FOUND (deleted meanwhile), UNREACHABLE, TIMEOUT.
+   * Yields the bytes from `from` up to `to`, in parts of at most 1 MiB, with some read-ahead. Each part has passed its
+   * checksum. Fails with DATA_CORRUPT (no replica is intact), NOT_FOUND (deleted concurrently), UNREACHABLE, TIMEOUT.
    */
   read(content: Content, from: number, to: number): AsyncIterable<Uint8Array>;
   /**
-   * For those who read much: nobody uses this part, which `read` has returned, any more. Its memory serves the next read, so afterwards it has other
-   * bytes. What is not given back is garbage as usual.
+   * For bulk readers: releases a part that `read` has returned and that is no longer used. The next read overwrites its
+   * memory. Parts that are not released are garbage collected as usual.
    */
   giveBack?(part: Uint8Array): void;
-  /** Whether all copies are there, for operators. */
+  /** Reports whether all replicas exist, for operators. */
   health(): Promise<FilesReport>;
-  /** Where a content is, for work that should run beside its data. The ranges cover the content in order. */
+  /** Returns the location of a content, for work that needs data locality. The ranges cover the content in order. */
   locate(content: Content): readonly LocatedRange[];
   /**
-   * A committed transaction has removed the only reference to these contents. Their blobs are deleted when no read uses them any more. If this
-   * node stops before that, the next audit finds them.
+   * A committed transaction has removed the only reference to these contents. Their blobs are deleted when no read uses
+   * them any more. If this node stops before that, the next audit finds them.
    */
   release(contents: readonly ReleasedContent[]): void;
-  /** Deletes new contents that no row has ever named. No reader or backup can need them, so nothing delays this. */
+  /**
+   * Deletes new contents that no row has ever referenced. No reader or backup can need them, so nothing delays this.
+   */
   discard(contents: readonly Content[]): void;
   /** By bucket, the bytes that this node released at least `ageMs` ago and has not deleted yet. */
   pendingBytes(ageMs: number): ReadonlyMap<string, number>;
   /**
-   * The last transaction that may name these new contents has ended. Every finished content is settled, discarded or
-   * abandoned; until then audits leave its blobs alone. After `unknown`, an audit deletes them unless a row names them.
+   * Call when the last transaction that may reference these new contents has ended. Every finished content is settled,
+   * discarded or abandoned; until then audits leave its blobs alone. After `unknown`, an audit deletes them unless a
+   * row references them.
    */
   settle(contents: readonly Content[], outcome: "committed" | "unknown"): void;
   /** A transaction with an unknown outcome may have removed the last reference to some blobs. */
@@ -74,12 +82,16 @@ export interface ContentStore {
 
 export interface ContentWriter {
   /**
-   * Takes the next bytes, which must not change until it resolves. Resolves when more may come: a slow disk slows the writer down. Fails with DISK_FULL,
-   * UNREACHABLE (too few nodes can take a copy), GROUP_OVERLOADED, CLOSED; the writer is then abandoned.
+   * Writes the next bytes, which must not change until it resolves. Resolves when more can be written, so a slow disk
+   * applies backpressure. Fails with DISK_FULL, UNREACHABLE (too few nodes can take a replica), GROUP_OVERLOADED,
+   * CLOSED; the writer is then abandoned.
    */
   write(bytes: Uint8Array): Promise<void>;
-  /** Resolves when every byte is durable on enough nodes. Only then may metadata name the content. Fails as `write` does. */
+  /**
+   * Resolves when every byte is durable on a quorum. Only then may metadata reference the content. Fails as `write`
+   * does.
+   */
   finish(): Promise<Content>;
-  /** Gives up. What was written is deleted. Also after `finish`, if no metadata will name the content. */
+  /** Aborts, and deletes what was written. Also valid after `finish`, if no metadata will reference the content. */
   abandon(): void;
 }

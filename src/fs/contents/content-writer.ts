@@ -1,11 +1,11 @@
 /**
- * Writes one content: cuts it into blobs, and sends the next one while the last one is still being stored.
- * Owns    the ids and extents of the content, and what happens to its blobs when it is given up.
- * Leaves  copies to `copy-writer.ts`, memory to `body-memory.ts`, and deleting to `releases.ts`.
+ * Writes one content: splits it into blobs, and sends the next one while the previous one is still being stored.
+ * Owns    the ids and extents of the content, and what happens to its blobs when it is abandoned.
+ * Leaves  replication to `copy-writer.ts`, memory to `body-memory.ts`, and deletion to `releases.ts`.
  *
- * V1. `finish` resolves only when every blob is durable on enough nodes (D1 of `copy-writer.ts`).
- * V2. What was written for an abandoned content is deleted after the last node has ended its work on it. Otherwise a late copy would
- *     come after its deletion, and stay.
+ * V1. `finish` resolves only when every blob is durable on a quorum (D1 of `copy-writer.ts`).
+ * V2. The blobs of an abandoned content are deleted after the last node has finished writing them. Otherwise a late
+ *     replica would arrive after its deletion, and leak.
  */
 import { concatBytes } from "../../base/bytes.ts";
 import type { Crc32 } from "../../base/crc.ts";
@@ -24,39 +24,39 @@ export interface ContentWriterParts {
   readonly memory: BodyMemory;
   /** For the checksums of blobs. Undefined: each node computes them. */
   readonly crc32: Crc32 | undefined;
-  /** The next free id of this node. `large`: `RUN_BLOBS` ids in a row. */
+  /** Allocates this node's next id. `large`: `RUN_BLOBS` consecutive ids. */
   readonly newId: (size: "single" | "large") => Promise<BlobId>;
-  /** Deletes blobs that no metadata names. */
+  /** Deletes blobs that no metadata references. */
   readonly discard: (extents: readonly Extent[]) => void;
   readonly inlineBytesMax: number;
   readonly blobBytes: number;
 }
 
-/** One blob is written to the disk while the next one travels. */
+/** One blob is written to disk while the next one is in transit. */
 const UNDER_WAY_MAX = 2;
-/** A content that is small enough for the metadata stays in copies of the pieces in which it came, if they are few: each has its own cost. */
+/** A content small enough to be inline is buffered as copies of its chunks, if they are few: each has an overhead. */
 const PIECES_MAX = 16;
 
-/** Most small contents come in one piece. The blocks are small, because a slow client keeps a whole one. */
+/** Most small contents arrive in one chunk. The slab's blocks are small, because a slow client pins a whole one. */
 const firstPieces = new Slab(8 * 1024);
 
 export class BlobContentWriter implements ContentWriter {
   readonly #parts: ContentWriterParts;
-  /** The beginning, as long as it may be all. */
+  /** The first chunks, while the content may still be stored inline. */
   #pieces: Uint8Array[] = [];
   #pieceBytes = 0;
   /** Bytes that are not in a blob yet. */
   #body: PagedBody | undefined;
   #sentBytes = 0;
-  /** The last call of `#sendBody`. They run one after the other. Never fails. */
+  /** The last call of `#sendBody`. The calls run sequentially. Never rejects. */
   #sending: Promise<void> = Promise.resolve();
   #next: BlobId | undefined;
   readonly #extents: Extent[] = [];
   /** D5 of `copy-writer.ts`. */
   readonly #written: WrittenBlob[] = [];
-  /** Blobs that do not have enough copies yet. These promises never fail. */
+  /** Blobs that have not reached a quorum yet. These promises never reject. */
   readonly #underWay = new Set<Promise<void>>();
-  /** Blobs on which some node still works. */
+  /** Blobs that some node is still writing. */
   readonly #unsettled = new Set<Promise<void>>();
   #failure: { readonly error: unknown } | undefined;
   #state: "open" | "finished" | "abandoned" = "open";
@@ -108,7 +108,7 @@ export class BlobContentWriter implements ContentWriter {
     void Promise.all(this.#unsettled).then(() => this.#parts.discard(this.#extents)); // V2
   }
 
-  /** Forgets what is not in a blob yet. */
+  /** Discards the bytes that are not in a blob yet. */
   #drop(): void {
     this.#takePieces();
     if (this.#body !== undefined) this.#parts.memory.free(this.#body);
@@ -125,7 +125,7 @@ export class BlobContentWriter implements ContentWriter {
   async #add(bytes: Uint8Array): Promise<void> {
     const { memory, blobBytes } = this.#parts;
     for (let at = 0; at < bytes.length; ) {
-      const body = this.#body; // another one after each `await`, if memory was short
+      const body = this.#body; // may change at each `await`, under memory pressure
       if (body?.hasRoom !== true) {
         const page = memory.take();
         this.#extend(page instanceof Uint8Array ? page : await page);
@@ -142,10 +142,10 @@ export class BlobContentWriter implements ContentWriter {
     this.#demandOpen();
     this.#body ??= new PagedBody({ crc32: this.#parts.crc32 });
     this.#body.extend(page);
-    memory.hasGrown(this.#body, () => void this.#send().catch(() => undefined)); // the next call of the caller fails
+    memory.hasGrown(this.#body, () => void this.#send().catch(() => undefined)); // the caller's next call fails
   }
 
-  /** Makes a blob of what has come. `last`: nothing will follow. */
+  /** Sends the buffered bytes as a blob. `last`: nothing will follow. */
   #send(which?: "last"): Promise<void> {
     const sent = this.#sending.then(() => this.#sendBody(which === "last"));
     this.#sending = sent.catch(() => undefined);
@@ -155,7 +155,7 @@ export class BlobContentWriter implements ContentWriter {
   async #sendBody(isLast: boolean): Promise<void> {
     const { copies, memory, blobBytes } = this.#parts;
     while (this.#underWay.size >= UNDER_WAY_MAX) await Promise.race(this.#underWay);
-    if (this.#body === undefined) return; // stored early
+    if (this.#body === undefined) return; // flushed early
     // A single blob has an id of its own. Else the content gets a run, because more will probably follow.
     const isSingle = isLast && this.#extents.length === 0 && this.#body.byteCount < blobBytes;
     const id = await this.#takeId(isSingle ? "single" : "large");
@@ -195,7 +195,7 @@ export class BlobContentWriter implements ContentWriter {
     }
   }
 
-  /** A blob that was stored early is shorter than the others, so it is the last one of its extent. */
+  /** A blob that was flushed early is shorter than the others, so it is the last one of its extent. */
   #addToExtents(id: BlobId, bytes: number): void {
     const last = this.#extents.at(-1);
     const isNext = last?.session === id.session && last.first + last.byteCount / this.#parts.blobBytes === id.counter;

@@ -1,7 +1,7 @@
 /**
- * Fetches from other nodes the copies that are missing or damaged on this node.
+ * Fetches from other nodes the replicas that are missing or damaged on this node.
  *
- * Y1. A damaged copy is replaced only by bytes whose checksums another node has verified.
+ * Y1. A damaged replica is replaced only by bytes whose checksums another node has verified.
  * Y2. A fetch is retried until the blob is here or no node has it. At most `CONCURRENCY` blobs are fetched at a time,
  *     and `QUEUE_MAX` wait. The next audit finds those that did not fit.
  */

@@ -1,17 +1,18 @@
 /**
- * Puts a blob on the nodes of its slot, in parallel.
- * Source  Gifford 1979 (weighted voting): what a majority of the replicas has survives the loss of the others.
- * Owns    when a blob counts as stored, and who still needs a copy afterwards.
- * Leaves  slow and dead nodes to `hedged-calls.ts`; copies that are missing to `owed-copies.ts`.
+ * Replicates a blob to the nodes of its slot, in parallel.
+ * Source  Gifford 1979 (weighted voting): data on a majority of the replicas survives the loss of the others.
+ * Owns    when a blob counts as stored, and which nodes still need a replica afterwards.
+ * Leaves  slow and dead nodes to `hedged-calls.ts`; missing replicas to `owed-copies.ts`.
  *
- * D1. A blob is acknowledged when a majority of the slot's replicas is durable: 2 of 3, 2 of 2, 1 of 1. So all of it survives the loss
- *     of one node out of three, and of no node out of two or one. Which nodes have the copies does not matter.
- * D2. An owner without a copy is remembered when the others are done. It gets its copy later.
- * D3. A slow node delays nobody: when `LATE_MAX` blobs wait for it, the oldest is given up there, and owed.
- * D4. If too few nodes can take a blob now, because they are overloaded or have just lost their connections, they are asked again for a while. The
- *     writer waits, and so does its client: an upload becomes slower instead of failing half-way.
- * D5. An upload may take hours, and its slots may get other owners meanwhile. Their audits do not miss its blobs, because no file names them yet. So when
- *     the content is complete, its writer sees to it that the new owners get copies. If all nodes that had a blob have left the cluster, the upload fails.
+ * D1. A blob is acknowledged when a majority of the slot's replicas is durable: 2 of 3, 2 of 2, 1 of 1. So it survives
+ *     the loss of one node out of three, and of no node out of two or one. It does not matter which nodes they are.
+ * D2. An owner without a replica is recorded when the others are done. It gets its replica later (hinted handoff).
+ * D3. A slow node delays no writer: when `LATE_MAX` blobs wait for it, the oldest put is aborted and left to handoff.
+ * D4. If too few nodes can take a blob now, because they are overloaded or have just lost their connections, the put is
+ *     retried for a while. The writer waits, and so does its client: an upload slows down instead of failing halfway.
+ * D5. An upload may take hours, and its slots may get other owners meanwhile. Their audits do not report its blobs as
+ *     missing, because no file references them yet. So when the content is complete, its writer ensures that the new
+ *     owners get replicas. If all nodes that had a blob have left the cluster, the upload fails.
  */
 import { AlthingError, type ErrorCode, hasCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -31,23 +32,26 @@ export interface CopyWriterOptions {
 
 export interface WrittenBlob {
   readonly id: BlobId;
-  /** The nodes that should have had it when it was written. */
+  /** The blob's owners at the time of the write. */
   readonly owners: readonly NodeId[];
 }
 
 export interface StoredCopies {
   readonly owners: WrittenBlob["owners"];
-  /** Resolves when the blob counts as stored (D1). Fails with DISK_FULL, GROUP_OVERLOADED, UNREACHABLE, GROUP_NO_LEADER, CLOSED. */
+  /**
+   * Resolves when the blob counts as stored (D1). Fails with DISK_FULL, GROUP_OVERLOADED, UNREACHABLE, GROUP_NO_LEADER,
+   * CLOSED.
+   */
   readonly durable: Promise<void>;
-  /** Resolves when no node works on it any more: the bytes are not needed. Never fails. */
+  /** Resolves when no node is writing the blob any more, so its bytes can be freed. Never rejects. */
   readonly settled: Promise<void>;
 }
 
-/** A usual put takes 10 to 100 ms. */
+/** A typical put takes 10 to 100 ms. */
 const HEDGE_MS = 1_000;
 /** A node that is only slow takes 8 MiB in this time, and a dead one loses its connection long before. */
 const PUT_MS = 60_000;
-/** D4, from the first refusal on. Nodes that have lost a connection make a new one within a second. */
+/** D4, from the first rejection on. Nodes that have lost a connection reconnect within a second. */
 const RETRYING_MS = 15_000;
 const RETRY_MS = 250;
 /** D3: 32 MiB of large blobs. */
@@ -57,7 +61,7 @@ const LOOKS_AT_ONCE = 16;
 
 export class CopyWriter {
   readonly #options: CopyWriterOptions;
-  /** D3: what is still written to each node after the blob was acknowledged. */
+  /** D3: the puts still in flight to each node after their blob was acknowledged. */
   readonly #late = new Map<NodeId, Set<AbortController>>();
 
   constructor(options: CopyWriterOptions) {
@@ -116,7 +120,7 @@ export class CopyWriter {
             patience ??= clock.timer(RETRYING_MS, () => {
               isOver = true;
             });
-            giveUpAll(); // a node is never asked twice at the same time
+            giveUpAll(); // never two concurrent puts to one node
             await Promise.allSettled(attempts);
             await sleep(clock, RETRY_MS);
           }
@@ -137,7 +141,7 @@ export class CopyWriter {
     );
     const settled = durable
       .catch(() => undefined)
-      .then(() => Promise.allSettled(attempts)) // no node is asked after the result
+      .then(() => Promise.allSettled(attempts)) // no put starts after the result
       .then(() => {
         timeout?.cancel();
         if (isDurable) for (const owner of owners) if (!has.has(owner)) owe(owner, blob.id); // D2
@@ -145,7 +149,7 @@ export class CopyWriter {
     return { owners, durable, settled };
   }
 
-  /** D5. Fails with UNREACHABLE if a blob is nowhere any more. */
+  /** D5. Fails with UNREACHABLE if no node has a blob any more. */
   async completeCopies(blobs: readonly WrittenBlob[]): Promise<void> {
     const { placement, owe } = this.#options;
     const moved = blobs.flatMap(({ id, owners }) => {
@@ -184,7 +188,7 @@ export class CopyWriter {
   }
 }
 
-/** A full disk is what an operator can do something about, so it is told first. */
+/** A full disk is reported first, because an operator can act on it. */
 const tellingFirst: readonly ErrorCode[] = ["DISK_FULL", "GROUP_OVERLOADED", "CLOSED"];
 
 /** D4 */

@@ -1,14 +1,15 @@
 /**
- * Asks several nodes for the same thing until enough have done it. A node that fails or is slow gets a substitute.
+ * Sends the same request to several nodes until enough have succeeded. A node that fails or is slow gets a substitute.
  * Source  Dean & Barroso 2013, *The Tail at Scale*, section "Within request short-term adaptations" (hedged requests).
  *
- * H1. It succeeds as soon as `needed` nodes have done it, whatever the others do.
- * H2. It fails as soon as too few nodes are left that can succeed. Each failure asks the next node, so until then none is left out.
+ * H1. It succeeds as soon as `needed` nodes have succeeded, whatever the others do.
+ * H2. It fails as soon as too few nodes are left that can succeed. Each failure sends the request to the next node, so
+ *     until then none is skipped.
  *
  * Example: three owners, of which two are needed. Owner B is dead, and C has a slow disk.
- *     0 ms       A, B and C are asked. B fails at once, so substitute D is asked
- *     9 ms       A has done it
- *     12 ms      D has done it: enough. C may take its time, and somebody has to see to it that B gets its copy
+ *     0 ms       the request goes to A, B and C. B fails immediately, so it also goes to substitute D
+ *     9 ms       A succeeds
+ *     12 ms      D succeeds, which is enough. C may finish later, and the caller must ensure that B gets its replica
  */
 import { Deferred } from "../../base/deferred.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -16,17 +17,17 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 
 export interface HedgedOptions<T> {
   readonly clock: Pick<Clock, "timer">;
-  /** In the order in which they are asked. */
+  /** The nodes, in the order in which they are tried. */
   readonly nodes: readonly NodeId[];
-  /** So many are asked at once; the others only if those fail or are slow. */
+  /** This many nodes are tried concurrently; the others only if those fail or are slow. */
   readonly atOnce: number;
   readonly needed: number;
-  /** When so much time has passed without the result, one more node is asked. */
+  /** After this long without a result, one more node is tried. */
   readonly hedgeMs: number;
   readonly ask: (node: NodeId) => Promise<T>;
 }
 
-/** Too few nodes have done it. `reasons` are their errors, in the order in which they came. */
+/** Too few nodes have succeeded. `reasons` are the errors, in arrival order. */
 export class TooFewNodes extends Error {
   readonly reasons: readonly unknown[];
 

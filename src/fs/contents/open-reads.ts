@@ -1,8 +1,8 @@
 /**
- * What clients of this node are reading, so that a deletion can wait for them.
+ * Tracks the reads of this node's clients, so that a deletion can wait for them.
  *
- * Example: a client has received half of a film when somebody deletes it. The deletion is committed at once, and nobody can open the film
- * any more. Its blobs stay until the client has the other half.
+ * Example: a client has received half of a film when another client deletes it. The deletion commits immediately, and
+ * the film can no longer be opened. Its blobs remain until the first client has the other half.
  */
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { runOf } from "./content-blobs.ts";
@@ -32,7 +32,7 @@ export class OpenReads {
     };
   }
 
-  /** The indexes of those blobs that belong to a run that somebody reads. */
+  /** Returns the indexes of the blobs that belong to a run with an open read. */
   among(ids: readonly BlobId[]): readonly number[] {
     return ids.flatMap((id, index) => (this.#reads.has(runOf(id)) ? [index] : []));
   }

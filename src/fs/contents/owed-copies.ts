@@ -1,9 +1,9 @@
 /**
- * Hinted handoff: tracks the copies that nodes lack because they were down or slow when a blob was written or read.
- * Each node is notified to fetch its copies as soon as it responds again.
+ * Hinted handoff: tracks the replicas that nodes lack because they were down or slow when a blob was written or read.
+ * Each node is notified to fetch its replicas as soon as it responds again.
  *
- * O1. At most `OWED_MAX` ids are remembered for a node, and none after a restart. The next audit finds the rest: each
- *     node checks for missing copies after its own start, and after any other node has joined or left.
+ * O1. At most `OWED_MAX` ids are recorded per node, and none survive a restart. The next audit finds the rest: each
+ *     node checks for missing replicas after its own start, and after any other node has joined or left.
  */
 import type { NodeId } from "../../base/ids.ts";
 import { BackgroundTask, type TaskPorts } from "../../ports/background-task.ts";
@@ -36,7 +36,7 @@ export class OwedCopies {
     });
   }
 
-  /** The number of copies that nodes have not been notified of. */
+  /** The number of replicas that nodes have not been notified of. */
   get count(): number {
     let sum = 0;
     for (const ids of this.#owed.values()) sum += ids.length;

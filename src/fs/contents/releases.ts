@@ -1,19 +1,21 @@
 /**
- * Deletes the blobs of contents that no metadata name any more.
- * Owns    waiting for readers, and telling all nodes.
+ * Deletes the blobs of contents that no metadata reference any more.
+ * Owns    waiting for readers, and notifying all nodes.
  * Leaves  what it cannot finish to an audit (`fs/upkeep/`): after a restart, for dead nodes, and beyond `RELEASES_MAX`.
  *
- * E1. A blob is deleted only after the transaction that removed its last name has committed. The caller sees to that.
- * E2. A client that was reading the content goes on to the end, unless that takes longer than `READERS_MS`.
- * E3. Nothing that had a name is deleted while a backup holds the blobs (`upkeep/holds.ts`), or while nobody can tell.
- * E4. A deletion that a node has missed leads to an audit as soon as that node is connected again.
- * E5. Contents beyond `RELEASES_MAX` stay pending until no backup holds the blobs, because no audit deletes them earlier.
- *     Contents that never had a name have a limit of their own, so a backup does not keep them.
+ * E1. A blob is deleted only after the transaction that removed its last reference has committed. The caller ensures
+ *     this.
+ * E2. A client that was reading the content can read to the end, unless that takes longer than `READERS_MS`.
+ * E3. No blob that had a reference is deleted while a backup holds the blobs (`upkeep/holds.ts`), or while that is
+ *     unknown.
+ * E4. A deletion that a node has missed triggers an audit as soon as that node reconnects.
+ * E5. Contents beyond `RELEASES_MAX` stay pending until no backup holds the blobs, because no audit deletes them
+ *     earlier. Contents that were never referenced have a separate limit, so a backup does not retain them.
  *
  * Example: node 1 deletes a film that a client of node 3 has half received.
- *     1. Node 1 waits a moment: a read may have got the film's extents before the deletion, and begin only now.
- *     2. It asks all nodes who reads the film. Node 3 does, so it asks again later.
- *     3. The client is done. Now every node is calls to delete the blobs, whether it should have them or not.
+ *     1. Node 1 waits briefly: a read may have fetched the film's extents before the deletion, and start only now.
+ *     2. It checks all nodes for readers of the film. Node 3 has one, so it checks again later.
+ *     3. The client is done. Now every node is asked to delete the blobs, whether or not it owns them.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -28,7 +30,7 @@ interface Release {
   readonly bucket: string | undefined;
   /** When it was released. */
   readonly sinceMs: number;
-  /** When readers are asked for. */
+  /** When to check for readers. */
   atMs: number;
   readonly wasNamed: boolean;
 }
@@ -97,7 +99,7 @@ export class Releases {
     return back.length > 0;
   }
 
-  /** `wasNamed: false`: no metadata ever named them, so nobody reads them. */
+  /** `wasNamed: false`: no metadata ever referenced them, so they have no readers. */
   add(
     extents: readonly Extent[],
     { wasNamed = true, bucket }: { readonly wasNamed?: boolean; readonly bucket?: string | undefined } = {},

@@ -1,9 +1,9 @@
 /**
- * The contents of files on several nodes: puts the parts of this folder together.
+ * File contents replicated on several nodes. Wires together the components of this directory.
  *
- * A write:  `content-writer.ts` cuts it into blobs → `copy-writer.ts` puts each on the nodes of its slot → a majority is durable
- * A read:   `content-reader.ts` asks this node, then the owners, then everybody
- * Later:    `owed-copies.ts` and `copy-fetcher.ts` complete the copies; `releases.ts` deletes what nobody names
+ * Write:  `content-writer.ts` splits it into blobs → `copy-writer.ts` puts each on its owners → a majority is durable
+ * Read:   `content-reader.ts` tries this node, then the owners, then all other nodes
+ * Later:  `owed-copies.ts` and `copy-fetcher.ts` add missing replicas; `releases.ts` deletes unreferenced blobs
  */
 import type { Ports } from "../../ports/ports.ts";
 import { BLOB_BYTES_MAX, BLOCK_BYTES } from "../../storage/blobs/blob-format.ts";
@@ -43,7 +43,7 @@ export interface ReplicatedContentsOptions {
   readonly uploadBytesMax?: number;
 }
 
-/** What the clients of a node are sending, and what is being stored of it. */
+/** Memory limit for the uploads that a node is receiving or storing. */
 const UPLOAD_BYTES_MAX: number = 128 * 1024 * 1024;
 
 export class ReplicatedContents implements ContentStore {

@@ -1,18 +1,21 @@
 /**
- * Sessions: each node writes blobs under the number of its session, which has a row in the database.
- * Source  fencing tokens: Gray & Cheriton 1989 (leases) for the problem, Chubby (Burrows 2006, section 2.4) for the answer.
+ * Writer sessions: each node writes blobs under the number of its session, which has a row in the database.
+ * Source  fencing tokens: Gray & Cheriton 1989 (leases) for the problem, Chubby (Burrows 2006, section 2.4) for the
+ *         solution.
  *
- * Z1. A transaction that names new blobs reads the rows of their sessions (`demandSession`). So when a row is gone, no metadata can begin to
- *     name blobs of that session. Whatever nobody names then, nobody ever will: it can be deleted.
- * Z2. A process that makes its first session ends all earlier ones of its node in the same transaction.
- * Z3. A session's number is never used again. Its upper part counts; its lower part is random, because after the restore of a backup the count
- *     goes on from an earlier number, while blobs of later sessions may still be on the disks.
+ * Z1. A transaction that references new blobs reads the rows of their sessions (`demandSession`). So once a row is
+ *     gone, no metadata can start to reference blobs of that session. A blob that is unreferenced then stays so, and
+ *     can be deleted.
+ * Z2. A process that creates its first session ends all earlier ones of its node in the same transaction.
+ * Z3. A session's number is never reused. Its upper part is a counter; its lower part is random, because after a
+ *     restore the counter continues from an earlier value, while blobs of later sessions may still be on the disks.
  * Z4. Changing the row of a session fences its transactions: one that has read the old row has either committed before
  *     the change, or never will.
  *
- * Example for Z1: node 2 has written blobs for a file, and hangs. It is started again, makes session 9, and so removes session 8. The audit finds
- * blobs of session 8 without a name and deletes them. The hanging process wakes up and commits: the row of session 8 is gone, so the
- * transaction fails. Without the row there would be a file without contents.
+ * Example for Z1: node 2 has written blobs for a file, and hangs. It is started again, creates session 9, and so
+ * removes session 8. The audit finds unreferenced blobs of session 8 and deletes them. The hung process wakes up and
+ * commits: the row of session 8 is gone, so the transaction fails. Without this check there would be a file without
+ * contents.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
@@ -30,13 +33,13 @@ const SESSIONS = ["fs", "w"] as const;
 const COUNT = ["fs", "x"] as const;
 const rows = jsonOf<SessionRow>();
 const counts = jsonOf<number>();
-/** Z3: 23 bits for the count, 30 random ones. */
+/** Z3: 23 bits for the counter, and 30 random bits. */
 const COUNTS = 2 ** 23;
 const RANDOM = 2 ** 30;
 
 /**
- * Fails with SESSION_EXPIRED if one of the sessions was ended: their blobs may be deleted already. To be called in the transaction that
- * first names the blobs.
+ * Fails with SESSION_EXPIRED if one of the sessions has ended: their blobs may already be deleted. Call it in the
+ * transaction that first references the blobs.
  */
 export async function demandSession(
   tx: Pick<DatabaseTransaction<unknown>, "withValues">,
@@ -54,7 +57,10 @@ export async function demandSession(
   );
 }
 
-/** Makes a session for a process of a node, and ends the other ones of that node (Z2), except `kept`, which belongs to the same process. */
+/**
+ * Creates a session for a process, and ends its node's other sessions (Z2) except `kept`, which belongs to the same
+ * process.
+ */
 export async function beginSession(
   db: Database,
   random: Pick<Random, "below">,
@@ -96,14 +102,15 @@ export async function isLive(db: Database, session: number): Promise<boolean> {
   return (await db.get([...SESSIONS, session])) !== undefined;
 }
 
-/** The number of sessions that were ever made, and of audits that were announced. 0: no file has blobs. */
+/** The number of sessions ever created plus the number of audits announced. 0: no file has blobs. */
 export async function sessionCount(db: Database): Promise<number> {
   return (await db.withValues(counts).get(COUNT)) ?? 0;
 }
 
 /**
- * The sessions whose writers can still commit, each with its node. Ends those of nodes that left the cluster, and those with invalid rows. If this node has not heard of a new member yet, that
- * one has to make another session, and nothing else happens.
+ * Returns the sessions whose writers can still commit, each with its node. Ends those of nodes that left the cluster,
+ * and those with invalid rows. If this node does not know of a new member yet, the only effect is that the member has
+ * to create another session.
  */
 export async function liveSessions(
   db: Database,

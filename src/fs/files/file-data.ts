@@ -1,5 +1,5 @@
 /**
- * What programs may write into a file, and how it is cut into parts.
+ * The data types that applications can write to a file, and how the data is split into parts.
  * Source  Fetch Standard, section 2.2.5 (`BodyInit`): text, bytes, a Blob, a stream.
  */
 import { concatBytes, utf8 } from "../../base/bytes.ts";
@@ -11,7 +11,7 @@ export interface BlobLike {
   stream(): AsyncIterable<Uint8Array>;
 }
 
-/** Text is written as UTF-8. A web stream and a stream of Node.js are async iterables. */
+/** A string is written as UTF-8. Web streams and Node.js streams are async iterables. */
 export type FileData = string | Uint8Array | ArrayBuffer | BlobLike | AsyncIterable<Uint8Array | string>;
 
 export interface DataPart {
@@ -20,8 +20,8 @@ export interface DataPart {
 }
 
 /**
- * Cuts the data into parts; `sizeOf` says how large the next one is. Only the last part is smaller, and there is at least one. Holds one part
- * and what the source gave last.
+ * Splits the data into parts; `sizeOf` returns the size of the next one. Only the last part is smaller, and there is at
+ * least one. Buffers one part and the source's last chunk.
  */
 export async function* partsOf(
   data: FileData,
@@ -42,7 +42,7 @@ export async function* partsOf(
   let index = 0;
   for await (const piece of streamOf(data)) {
     let rest = typeof piece === "string" ? utf8(piece) : checked(piece);
-    // A full part is given out when more comes, because only then is it known not to be the last.
+    // A full part is yielded only when more data arrives, because only then is it known not to be the last.
     for (let size = sizeOf(index); length + rest.length > size; size = sizeOf(index)) {
       const taken = size - length;
       yield { bytes: concatBytes([...pieces, rest.subarray(0, taken)]), isLast: false };
@@ -66,7 +66,8 @@ function wholeOf(data: FileData): Uint8Array | undefined {
 
 function streamOf(data: unknown): AsyncIterable<Uint8Array | string> {
   if (typeof data === "object" && data !== null) {
-    if (Symbol.asyncIterator in data) return data as AsyncIterable<Uint8Array | string>; // `checked` looks at each piece
+    // `checked` validates each chunk
+    if (Symbol.asyncIterator in data) return data as AsyncIterable<Uint8Array | string>;
     if ("stream" in data && typeof data.stream === "function") return (data as BlobLike).stream();
   }
   throw wrong(data === null ? "null" : typeof data);

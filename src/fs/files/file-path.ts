@@ -12,7 +12,7 @@ export function fileName(doing: string, path: string): ObjectName {
   );
 }
 
-/** `photos`, `photos/` and `photos/2024/c` are all that begins with this. Fails with REQUEST_INVALID if there is no bucket. */
+/** Parses a prefix such as `photos`, `photos/` or `photos/2024/c`. Fails with REQUEST_INVALID if there is no bucket. */
 export function bucketAndPrefix(doing: string, path: string): ObjectName {
   const slash = path.indexOf("/");
   const [bucket, key] = slash === -1 ? [path, ""] : [path.slice(0, slash), path.slice(slash + 1)];

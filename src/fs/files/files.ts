@@ -421,10 +421,12 @@ function checkRead(path: string, options: ReadOptions): void {
 
 const signalOf = ({ signal }: WaitOptions): FileCallOptions => (signal === undefined ? {} : { signal });
 
-/** A bucket's name without a slash could be the beginning of another one; with it, everything in the bucket begins with it. */
+/**
+ * Without a slash, a bucket's name could be a prefix of another one; with it, it matches exactly that bucket's files.
+ */
 const folderPath = (path: string): string => (path.endsWith("/") ? path : `${path}/`);
 
-/** Files and folders of a page as one list in the order of their bytes. Both are in this order. */
+/** Merges the files and folders of a page, which are both in byte order, into one list in that order. */
 function* inOrder(files: readonly FileInfo[], folders: readonly string[]): Generator<FileEntry, void, undefined> {
   let at = 0;
   for (const file of files) {

@@ -1,5 +1,5 @@
 /**
- * Cuts a file into ranges for the tasks of a job, each near its data.
+ * Splits a file into ranges for the tasks of a job, with data locality.
  * Source  Dean & Ghemawat 2004, section 3.4 (a task runs on a machine that has its input).
  */
 import type { BlockLocation, FileInfo } from "./file-service.ts";

@@ -1,9 +1,9 @@
 /**
- * Answers the requests of the file API (`file-service.ts`) on a node, from its `ObjectStore`.
- * Leaves  names, transactions and versions to `objects/`, blobs and their copies to `contents/`.
+ * Serves the requests of the file API (`file-service.ts`) on a node, from its `ObjectStore`.
+ * Leaves  names, transactions and versions to `objects/`, blobs and their replicas to `contents/`.
  *
- * F1. A file becomes visible when all its bytes have arrived, are durable, and have the digest that the writer has announced. Of a write that
- *     fails before that, nothing stays.
+ * F1. A file becomes visible when all its bytes have arrived, are durable, and match the digest that the writer
+ *     declared. A write that fails before that leaves nothing behind.
  */
 import { EMPTY_BYTES, equalBytes, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -37,9 +37,9 @@ import type {
 
 /** Pages of a listing have at most this many files. */
 const PAGE_FILES = 1_000;
-/** So many files are removed at once. */
+/** The number of files that are removed concurrently. */
 const REMOVALS = 16;
-/** Bytes are handed on in pieces of this size, so that no piece keeps the thread busy for long. */
+/** Bytes are passed on in chunks of this size, so that no chunk blocks the event loop for long. */
 const PIECE_BYTES = 256 * 1024;
 
 type Answers = {
@@ -47,9 +47,9 @@ type Answers = {
 };
 
 export interface VersionRequest extends ReadRequest {
-  /** An older one, in a bucket that keeps versions. Null: the one from before it did. Default: the newest. */
+  /** An older version, in a versioned bucket. Null: the one from before versioning. Default: the newest. */
   readonly version?: string | null;
-  /** Those of an HTTP request. */
+  /** The preconditions of an HTTP request. */
   readonly conditions?: ReadConditions;
 }
 
@@ -75,7 +75,7 @@ export class StoredFiles implements FileService {
     return this.#answers[name](request);
   }
 
-  /** For writers in this process. The digest is not checked again, because nothing can have changed the bytes on their way. */
+  /** For writers in this process. The digest is not verified, because the bytes cannot have changed in transit. */
   async write(
     target: WriteTarget,
     bytes: Uint8Array,
@@ -86,7 +86,10 @@ export class StoredFiles implements FileService {
     return await this.#show(target, content, hexOf(md5));
   }
 
-  /** For writers elsewhere. `md5` is what the writer has announced, if anything. `digest` computes the MD5 of what arrives. */
+  /**
+   * For remote writers. `md5` is the digest that the writer declared, if any. `digest` computes the MD5 of what
+   * arrives.
+   */
   async receive(
     target: WriteTarget,
     pieces: AsyncIterable<Uint8Array>,
@@ -114,7 +117,7 @@ export class StoredFiles implements FileService {
     };
   }
 
-  /** Makes the bytes durable. `check` runs before that ends, and may refuse them. */
+  /** Makes the bytes durable. `check` runs before that completes, and may reject them. */
   async #keep(
     target: WriteTarget,
     pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,

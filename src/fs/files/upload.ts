@@ -1,10 +1,13 @@
 /**
- * Writes data of any length: small data in one piece, larger data in parts, several at a time. A part that fails is sent again by the
- * service, also through another node, so a node may die during an upload.
- * Source  "Uploading and copying objects using multipart upload" of the Amazon S3 guide (parts, and what completes them).
+ * Writes data of any length: small data in one request, larger data in parts, several concurrently. The service retries
+ * a failed part, possibly through another node, so an upload survives the death of a node.
+ * Source  "Uploading and copying objects using multipart upload" of the Amazon S3 guide (parts, and what completes
+ *         them).
  *
- * U1. At most `PARTS_AT_ONCE` parts are in memory, whatever the length of the data; a slow cluster slows the source down.
- * U2. The file appears when all parts have been uploaded. If a part or the source fails, the upload is aborted and nothing appears.
+ * U1. At most `PARTS_AT_ONCE` parts are in memory, whatever the length of the data; a slow cluster applies backpressure
+ *     to the source.
+ * U2. The file appears when all parts have been uploaded. If a part or the source fails, the upload is aborted and
+ *     nothing appears.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -24,7 +27,7 @@ export const PART_BYTES: number = 8 * 1024 * 1024;
 export const PARTS_MAX = 10_000;
 /** U1 */
 export const PARTS_AT_ONCE = 4;
-/** After so many parts, the parts get twice as large. So a stream of unknown length may have a terabyte. */
+/** The part size doubles after this many parts, so a stream of unknown length can reach a terabyte. */
 const PARTS_OF_A_SIZE = 1_500;
 
 /** The size of each part for data of unknown length; `index` counts from 0. */
@@ -75,7 +78,8 @@ export async function upload(
     return await service.call("complete-upload", { path, upload: id, parts: uploaded, ...checks }, calls);
   } catch (error) {
     await parts.return().catch(() => undefined); // the source may be what has failed
-    await service.call("abort-upload", { path, upload: id }).catch(() => undefined); // if it fails too, `uploads` still shows it
+    // If it fails too, `uploads` still shows it
+    await service.call("abort-upload", { path, upload: id }).catch(() => undefined);
     throw error;
   }
 }
@@ -119,7 +123,7 @@ async function uploadParts(
       next = await others.next();
     }
   } catch (error) {
-    failure ??= { error }; // of the source
+    failure ??= { error }; // the source has failed
     stop.abort(error);
   }
   await Promise.all(running);

@@ -1,6 +1,7 @@
 /**
- * The folders that a node has met, by the folder around them and their name. Each request passes all folders of its path several times, so their keys
- * are made once, and their rows are decoded again only when they have changed. Nothing in here says what a folder is now: that needs its row.
+ * Caches the folders that a node has seen, by parent and name. Each request traverses all folders of its path several
+ * times, so their keys are built once, and their rows are decoded again only when they have changed. The cache is not
+ * authoritative: a folder's current state needs its row.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
@@ -24,7 +25,7 @@ export class FolderKey implements NamedKey {
   }
 
   decode(row: Uint8Array): Folder {
-    // A copy, because the row is a part of a whole answer.
+    // Copied, because the row is a view into a whole response.
     if (this.#last === undefined || !equalBytes(this.#last.row, row))
       this.#last = { row: new Uint8Array(row), folder: decodeFolder(this.key, row) };
     return this.#last.folder;
@@ -36,7 +37,7 @@ type Keys = Map<string, Map<string, FolderKey>>;
 export class FolderMemory {
   readonly #keyOf: (around: string, name: string) => Tuple;
   readonly #countMax: number;
-  /** When the newer ones are too many, the older ones are forgotten. One that is used becomes a newer one. */
+  /** When the newer generation is full, the older one is evicted. An entry that is used moves to the newer one. */
   #newer: Keys = new Map();
   #older: Keys = new Map();
   #count = 0;
@@ -46,11 +47,11 @@ export class FolderMemory {
     this.#countMax = countMax;
   }
 
-  /** `around`: the id of the folder around it. */
+  /** `around`: the id of the parent folder. */
   get(around: string, name: string): FolderKey {
     const known = this.#newer.get(around)?.get(name);
     if (known !== undefined) return known;
-    const own = name.split("").join(""); // a part of a text would keep the whole request in memory
+    const own = name.split("").join(""); // a substring would retain the whole request in memory
     const key = this.#older.get(around)?.get(name) ?? new FolderKey(this.#keyOf(around, own));
     if (++this.#count > this.#countMax / 2) {
       this.#older = this.#newer;

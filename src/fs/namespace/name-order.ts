@@ -8,7 +8,7 @@ export function comparePaths(a: string, b: string): number {
   for (let i = 0; i < length; i++) {
     const [x, y] = [a.charCodeAt(i), b.charCodeAt(i)];
     if (x === y) continue;
-    // Halves of surrogate pairs stand for larger code points than U+E000 to U+FFFF do.
+    // Surrogate halves stand for larger code points than U+E000 to U+FFFF do.
     if (x >= SURROGATE && y >= SURROGATE) return rank(x) - rank(y);
     return x - y;
   }
@@ -17,13 +17,13 @@ export function comparePaths(a: string, b: string): number {
 
 const rank = (unit: number): number => (unit < 0xe000 ? unit + 0x2000 : unit - 0x800);
 
-/** The first text behind all that begin with `prefix`. Undefined: there is none. */
+/** Returns the first string after all that begin with `prefix`, or undefined if there is none. */
 export function pathAfter(prefix: string): string | undefined {
   const points = Array.from(prefix);
   for (let last = points.pop(); last !== undefined; last = points.pop()) {
     const point = last.codePointAt(0) ?? 0;
     if (point === 0x10_ffff) continue;
-    const next = point + 1 === SURROGATE ? 0xe000 : point + 1; // surrogates are no characters
+    const next = point + 1 === SURROGATE ? 0xe000 : point + 1; // surrogates are not characters
     return points.join("") + String.fromCodePoint(next);
   }
   return undefined;

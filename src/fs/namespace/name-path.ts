@@ -1,13 +1,13 @@
 /**
- * Paths cut into the names of the tree's entries.
+ * Splits paths into the names of the tree's entries.
  *
- * A name of the tree has at most `NAME_CHARACTERS` characters, because the keys of the database have 1,024 bytes, and S3's keys as many. The rest
- * of a longer one stands in a folder of its own, whose name does not end in `/`:
+ * A name in the tree has at most `NAME_CHARACTERS` characters, because both database keys and S3 keys have up to 1,024
+ * bytes. The rest of a longer name goes into a folder of its own, whose name does not end in `/`:
  *
  *     photos/a.png                  photos/ → a.png
  *     <200 times x>yz               <200 times x> → yz
  *
- * Cut is by characters and not by bytes: only then do the pieces sort as the whole names do.
+ * Names are split by characters and not by bytes: only then do the pieces sort as the whole names do.
  */
 
 /** Each takes four bytes at most in UTF-8. */

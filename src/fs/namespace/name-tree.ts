@@ -1,9 +1,9 @@
 /**
- * Names of files in folders, as rows of the database. One tree serves S3, which has no folders but lists paths in the order of their bytes,
- * and programs that want folders.
+ * The namespace: files and folders as database rows. One tree serves both S3, which has no folders but lists paths in
+ * byte order, and applications that want folders.
  *
- * The name of a folder ends in `/`, and its entries have the folder's id in their key. So a walk through the tree meets the paths in
- * the order of their bytes:
+ * The name of a folder ends in `/`, and its entries have the folder's id in their key. So a traversal of the tree
+ * visits the paths in byte order:
  *
  *     tree                      paths in order
  *     foo                       foo
@@ -11,18 +11,22 @@
  *     foo/  → bar               foo/bar      "+" comes before "/", and "/" before "0"
  *     foo0                      foo0
  *
- * Further rows of a file, such as its older versions, follow the file's own: `[…, folder, "foo", 1, …]`.
+ * Additional rows of a file, such as its older versions, follow the file's own: `[…, folder, "foo", 1, …]`.
  *
- * T1. The tree lists exactly what a flat list of all paths would, in the same order, with any prefix, start and delimiter.
- * T2. A folder is there as long as it has an entry. S3's folders come and go with their files. A folder that was made on purpose has an
- *     entry with an empty name, which is S3's object `folder/`.
- * T3. Renaming a folder moves one key, whatever is in it. A folder never gets into itself, also if two renames meet.
+ * T1. The tree lists exactly what a flat list of all paths would, in the same order, with any prefix, start and
+ *     delimiter.
+ * T2. A folder exists as long as it has an entry. S3's implicit folders come and go with their files. An explicitly
+ *     created folder has an entry with an empty name, which is S3's object `folder/`.
+ * T3. Renaming a folder moves one key, whatever it contains. A folder never ends up inside itself, even with concurrent
+ *     renames.
  * T4. `foo` and `foo/` are two names, as in S3.
- * T5. A folder that contains a hidden file at any depth is marked. Only in such folders a listing has to look whether they have something to show.
+ * T5. A folder that contains a hidden file at any depth is marked. A listing has to check only these folders for
+ *     visible entries.
  *
- * T6. Each row says after which snapshot it was written, and a folder's row that is older than a snapshot is kept for it (`tree-snapshots.ts`).
+ * T6. Each row records after which snapshot it was written, and a folder's row that is older than a snapshot is
+ *     retained for it (`tree-snapshots.ts`).
  *
- * All this rests on transactions that are serializable.
+ * All of this relies on serializable transactions.
  */
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
@@ -34,22 +38,27 @@ import { type NamedKey, named, type RowReader, type TransactionRows } from "./tr
 import { decodeFolder, encodeFolder, type Folder, isFolderRow, isHiddenFile, sinceOf } from "./tree-rows.ts";
 import { keepRow, snapshotsWith, type TreeSnapshots } from "./tree-snapshots.ts";
 
-/** As an element of a key: behind all further rows of a name, and behind all names of a folder. Bytes sort after texts and numbers. */
+/**
+ * A key element that sorts after all additional rows of a name, and after all names of a folder. Bytes sort after
+ * strings and numbers.
+ */
 export const LAST: TupleElement = EMPTY_BYTES;
-/** Marks the row of a folder that continues a long name. It comes after all further rows of the file with the same name. */
+/**
+ * Marks the row of a folder that continues a long name. It sorts after all additional rows of the file with that name.
+ */
 const CONTINUED = "";
-/** Folders whose ids, or one of whose entries, are remembered. */
+/** Maximum number of folders whose id, or one of whose entries, is cached. */
 const REMEMBERED_MAX = 20_000;
 
-/** The rows of a path that are being read: those behind the first `depth` folders. */
+/** The rows of a path that are being read: those below the first `depth` folders. */
 interface Search {
-  /** Among the paths of `load`. */
+  /** Index into the paths of `load`. */
   readonly index: number;
   readonly path: TreePath;
   /** The key of the file if all guesses are right. */
   readonly file: NamedKey | undefined;
   readonly depth: number;
-  /** The next folders, with the ids that they were taken to have. */
+  /** The next folders, with their guessed ids. */
   readonly guesses: readonly { readonly key: FolderKey; readonly id: string | undefined }[];
 }
 
@@ -60,28 +69,28 @@ export interface Place {
   readonly key: Tuple;
 }
 
-/** A place in a tree with snapshots, of which something may have to be kept. */
+/** A place in a tree with snapshots, for which rows may have to be retained. */
 export interface KeptPlace extends Place {
   readonly snapshots?: TreeSnapshots | undefined;
 }
 
 export interface MovedFolder {
-  /** Where it was. */
+  /** The folder's old place. */
   readonly old: KeptPlace;
   readonly id: string;
-  /** The snapshots whose folder it has left. They need its id as a further root. */
+  /** The snapshots whose folder it has left. They need its id as an additional root. */
   readonly left: readonly number[];
 }
 
 export class NameTree {
   readonly #space: Tuple;
   readonly #newId: () => string;
-  /** Their ids are guesses, with which `load` reads all rows of a path at once. */
+  /** The cached ids are guesses, with which `load` reads all rows of a path in one call. */
   readonly #folders = new FolderMemory((around, name) => this.#folderKey(around, name), REMEMBERED_MAX);
-  /** An entry of each folder: another guess, which tells cheaply that the folder is not empty. */
+  /** One cached entry per folder: another guess, which shows cheaply that the folder is not empty. */
   readonly #entries = new Memory<Tuple>();
 
-  /** `space`: the beginning of all keys. It may have many trees: each root has an id. `newId` makes ids that are never made again. */
+  /** `space`: the prefix of all keys. It can hold many trees: each root has an id. `newId` generates unique ids. */
   constructor(space: Tuple, newId: () => string) {
     this.#space = space;
     this.#newId = newId;
@@ -94,13 +103,16 @@ export class NameTree {
     return found.length < folders.length ? undefined : { folders: found, key: this.#key(idOf(root, found), name) };
   }
 
-  /** The same, and makes the folders that are missing. `since`: the tree's newest snapshot. */
+  /** Like `find`, but creates missing folders. `since`: the tree's newest snapshot. */
   async make(rows: TransactionRows, root: string, path: string, since = 0): Promise<Place> {
     const { folders, name } = splitPath(path);
     return await this.#make(rows, root, { folders, name, since }, (id) => this.#key(id, name));
   }
 
-  /** Reads what `find` and `make` will need for many paths, and the rows `others`, in few calls. Returns the row of each file that exists. */
+  /**
+   * Prefetches the rows that `find` and `make` need for many paths, and the rows `others`, in few calls. Returns the
+   * row of each file that exists.
+   */
   async load(
     rows: TransactionRows,
     paths: readonly { readonly root: string; readonly path: string }[],
@@ -123,7 +135,10 @@ export class NameTree {
     return files;
   }
 
-  /** Adds the keys on the way to the file, as far as the ids of the folders are remembered. It begins behind `from` folders, the last of which is `first`. */
+  /**
+   * Adds the keys on the path to the file, as far as the folder ids are cached. Starts after `from` folders, the last
+   * of which is `first`.
+   */
   #guess({ index, path }: Pick<Search, "index" | "path">, first: string, from: number, keys: NamedKey[]): Search {
     const guesses: Search["guesses"][number][] = [];
     let id: string | undefined = first;
@@ -141,12 +156,12 @@ export class NameTree {
   /** Stores a file at the place that `make` has found. `file` is what `encodeFile` returned. */
   async put(rows: TransactionRows, place: Place, file: Uint8Array): Promise<void> {
     rows.put(place.key, file);
-    const folder = place.key[this.#space.length] as string; // as all keys of the tree have it
+    const folder = place.key[this.#space.length] as string; // true of all keys of the tree
     if (this.#entries.get(folder) === undefined) this.#entries.set(folder, place.key);
     if (isHiddenFile(file)) await this.#markHiding(rows, place.folders);
   }
 
-  /** T5. From the inside out. If a folder is marked already, those around it are too. */
+  /** T5. Innermost first. If a folder is already marked, so are its ancestors. */
   async #markHiding(rows: TransactionRows, folders: readonly Folder[]): Promise<void> {
     for (const { key } of folders.toReversed()) {
       const now = await rows.get(key);
@@ -157,7 +172,7 @@ export class NameTree {
     }
   }
 
-  /** T2. Removes those of the folders that have no entry any more. Called once at the end of a transaction that removed files. */
+  /** T2. Removes the folders that have become empty. Called once at the end of a transaction that removed files. */
   async prune(rows: TransactionRows, places: readonly KeptPlace[]): Promise<void> {
     const levels: Map<string, Folder>[] = [];
     const placeOf = new Map<string, KeptPlace>();
@@ -168,7 +183,7 @@ export class NameTree {
         placeOf.set(folder.id, place);
       });
     }
-    const kept = new Set<string>(); // a folder with an entry keeps all folders around it
+    const kept = new Set<string>(); // a non-empty folder keeps all its ancestors
     const guesses = levels.flatMap((level) => [...level.keys()].map((id) => this.#entries.get(id) ?? []));
     await rows.load(guesses.filter((guess) => guess.length > 0));
     for (const level of levels.toReversed()) {
@@ -177,7 +192,7 @@ export class NameTree {
           const row = await rows.get(folder.key);
           if (row === undefined || decodeFolder(folder.key, row).id !== folder.id) return [];
           if (!kept.has(folder.id) && (await this.isEmpty(rows, folder.id))) return [{ ...folder, row }];
-          kept.add(folder.key[this.#space.length] as string); // the id of the folder around it
+          kept.add(folder.key[this.#space.length] as string); // the id of the parent folder
           return [];
         }),
       );
@@ -188,7 +203,7 @@ export class NameTree {
     }
   }
 
-  /** T6. The row of a folder is removed, which is one of those of the place, or the place itself. */
+  /** T6. Retains the row of a folder that is being removed: an ancestor of the place, or the place itself. */
   #keep(rows: TransactionRows, place: KeptPlace | undefined, key: Tuple, value: Uint8Array): void {
     if (place?.snapshots === undefined) return;
     const around = place.folders.findIndex((folder) => folder.key === key);
@@ -197,16 +212,16 @@ export class NameTree {
     if (snapshots.length > 0) keepRow(rows, place.snapshots, { key, own: this.#space.length }, { snapshots, value });
   }
 
-  /** The ids of the folders around a place, or around the folder number `depth` on the way to it, with that of the root. */
+  /** The ids of the ancestors of a place, or of the folder number `depth` on its path, including the root. */
   idsAround({ folders, key }: Place, depth: number = folders.length): readonly string[] {
-    const root = (folders[0]?.key ?? key)[this.#space.length] as string; // as all keys of the tree have it
+    const root = (folders[0]?.key ?? key)[this.#space.length] as string; // true of all keys of the tree
     return [root, ...folders.slice(0, depth).map(({ id }) => id)];
   }
 
   /**
-   * Files are often deleted in order, and deleted rows stay in the store for a while: a search must not pass them again and again. So it looks just
-   * before the entry that is remembered, which finds the next one if files go from the last to the first. Otherwise it takes the last entry, which
-   * stays for long if they go from the first to the last.
+   * Files are often deleted in order, and deleted rows stay in the store for a while: a search must not scan them
+   * repeatedly. So it looks just before the cached entry, which finds the next one if files are deleted from last to
+   * first. Otherwise it takes the last entry, which stays valid for long if they are deleted from first to last.
    */
   async isEmpty(rows: TransactionRows, id: string): Promise<boolean> {
     const [from, to] = [
@@ -230,8 +245,8 @@ export class NameTree {
   }
 
   /**
-   * Gives a folder another path. Both end in `/`. Returns the place that may have to be pruned. Fails with NOT_FOUND; ALREADY_EXISTS: a folder has
-   * the new path; REQUEST_INVALID: the new path is inside the folder.
+   * Gives a folder another path. Both end in `/`. Returns the place that may have to be pruned. Fails with NOT_FOUND;
+   * ALREADY_EXISTS: a folder has the new path; REQUEST_INVALID: the new path is inside the folder.
    */
   async renameFolder(
     rows: TransactionRows,
@@ -282,7 +297,7 @@ export class NameTree {
     return row === undefined ? undefined : folder.decode(row);
   }
 
-  /** Also for the walk: what a row of the tree is. */
+  /** For the walk: decodes a row of the tree if it is a folder's. */
   folderOfRow(key: Tuple, value: Uint8Array): Folder | undefined {
     return isFolderRow(value) ? decodeFolder(key, value) : undefined;
   }
@@ -292,7 +307,7 @@ export class NameTree {
     const found: Folder[] = [];
     for (const one of names) {
       const folder = this.#folders.get(idOf(root, found), one);
-      const known = reader.known?.(folder.name); // as nearly always, and then without a promise
+      const known = reader.known?.(folder.name); // nearly always in memory, which avoids a promise
       const row = known === undefined ? await reader.get(folder.key) : known.value;
       if (row === undefined) break;
       found.push(folder.decode(row));
@@ -321,8 +336,8 @@ export class NameTree {
   }
 
   /**
-   * Where the search goes on: at the first folder whose id was remembered wrongly, or not at all. It adds to `keys` what has to be
-   * read then. The same search: all its guesses were right. Undefined: a folder is missing.
+   * Continues the search at the first folder whose cached id was wrong or missing, and adds the keys to read next to
+   * `keys`. Returns the same search if all its guesses were right, and undefined if a folder is missing.
    */
   #follow(rows: TransactionRows, search: Search, keys: NamedKey[]): Search | undefined {
     let { depth } = search;
@@ -347,7 +362,7 @@ export class NameTree {
 
 const idOf = (root: string, folders: readonly Folder[]): string => folders.at(-1)?.id ?? root;
 
-/** A bounded map that forgets its oldest entries. */
+/** A bounded map that evicts its oldest entries. */
 class Memory<V> {
   readonly #values = new Map<string, V>();
 

@@ -1,9 +1,9 @@
 /**
- * The rows of one transaction, kept in memory while it runs: each row is read once and written once, however many requests of a batch
- * need it.
+ * The rows of one transaction, buffered in memory while it runs: each row is read once and written once, however many
+ * requests of a batch need it.
  * Source  the buffer of a transaction: Kung & Robinson 1981, section 2; undo: Gray & Reuter 1993, section 10.3.
  *
- * V1. A request of a batch that is refused leaves no trace: `undoTo` restores every row that it has written.
+ * V1. A rejected request of a batch leaves no trace: `undoTo` restores every row that it has written.
  * V2. Reads and scans see all earlier writes of the transaction.
  */
 import { assert } from "../../base/assert.ts";
@@ -11,7 +11,7 @@ import type { DatabaseTransaction, Reader } from "../../database/database-transa
 import type { ValueCodec } from "../../database/value-codec.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 
-/** Rows as they are stored. The bytes are never changed, so nobody copies them. */
+/** Rows as they are stored. The bytes are never modified, so they are not copied. */
 export const storedRows: ValueCodec<Uint8Array> = { encode: (bytes) => bytes, decode: (bytes) => bytes };
 
 export interface RowSpan {
@@ -19,13 +19,16 @@ export interface RowSpan {
   readonly to: Tuple;
   readonly reverse?: boolean;
   readonly limit?: number;
-  /** Rows that are fetched at first. */
+  /** The size of the first page. */
   readonly pageRows?: number;
 }
 
 /** A transaction or a snapshot. */
 export interface RowReader {
-  /** The row of the key with this name (`nameOf`), if the reader has it in memory. Its value is undefined if there is none. */
+  /**
+   * The row of the key with this name (`nameOf`), if the reader has it in memory. Its value is undefined if there is
+   * none.
+   */
   known?(name: string): { readonly value: Uint8Array | undefined } | undefined;
   get(key: Tuple): Promise<Uint8Array | undefined>;
   scan(span: RowSpan): AsyncIterable<readonly [key: Tuple, value: Uint8Array]>;
@@ -35,7 +38,7 @@ export interface RowReader {
 type LimitedSpan = RowSpan & { readonly limit: number };
 export type ScannedRow = readonly [key: Tuple, value: Uint8Array];
 
-/** All rows of a scan, in the quickest way that the reader has. */
+/** Returns all rows of a scan, in the fastest way that the reader supports. */
 export const allRows = (reader: RowReader, span: LimitedSpan): Promise<readonly ScannedRow[]> =>
   reader.scanAll?.(span) ?? collected(reader.scan(span));
 
@@ -45,7 +48,7 @@ async function collected(scan: AsyncIterable<ScannedRow>): Promise<readonly Scan
   return rows;
 }
 
-/** A key with its text, for callers that look at it several times. */
+/** A key with its string form, for callers that look it up several times. */
 export interface NamedKey {
   readonly key: Tuple;
   /** `nameOf(key)` */
@@ -101,7 +104,7 @@ export class TransactionRows implements RowReader {
     return this.#rows.get(name);
   }
 
-  /** Reads rows that will be needed, in one call. */
+  /** Prefetches rows in one call. */
   load(keys: readonly Tuple[]): Promise<void> {
     return this.loadNamed(keys.map(named));
   }
@@ -116,8 +119,8 @@ export class TransactionRows implements RowReader {
   }
 
   /**
-   * Keeps others from writing these rows until the transaction ends. For rows that somebody writes all the time: without it such a transaction would
-   * find them changed again and again.
+   * Locks these rows against other writers until the transaction ends. For hot rows, on which the transaction would
+   * otherwise conflict repeatedly.
    */
   async lock(keys: readonly Tuple[]): Promise<void> {
     assert(this.#tx !== undefined, "a snapshot locks nothing");
@@ -141,7 +144,8 @@ export class TransactionRows implements RowReader {
 
   /** V2 */
   scan(span: RowSpan): AsyncIterable<readonly [key: Tuple, value: Uint8Array]> {
-    return this.#tx === undefined ? this.#reader.scan<Tuple>(span) : this.#scanAfterWrites(span); // a snapshot does not change
+    // A snapshot does not change
+    return this.#tx === undefined ? this.#reader.scan<Tuple>(span) : this.#scanAfterWrites(span);
   }
 
   scanAll(span: LimitedSpan): Promise<readonly ScannedRow[]> {
@@ -155,7 +159,7 @@ export class TransactionRows implements RowReader {
     }
   }
 
-  /** Gives all writes to the transaction. The last call before the commit. */
+  /** Passes all buffered writes to the transaction. The last call before the commit. */
   flush(): void {
     const tx = this.#tx;
     assert(tx !== undefined || this.#dirty.length === 0, "a snapshot is not written");
@@ -193,7 +197,7 @@ export class TransactionRows implements RowReader {
 
 export const named = (key: Tuple): NamedKey => ({ key, name: nameOf(key) });
 
-/** A text for each key, as maps need it. Lengths stand before texts, so that no two keys have the same one. */
+/** A unique string for each key, for use in maps. Strings are length-prefixed, so that no two keys collide. */
 export function nameOf(key: Tuple): string {
   let name = "";
   for (const part of key) {

@@ -1,6 +1,7 @@
 /**
- * Lists the paths of a tree in the order of their bytes (T1 of `name-tree.ts`). The cost depends on what is returned, not on what the tree has:
- * a folder that is told as one group is not entered, and many further rows of one file are skipped.
+ * Lists the paths of a tree in byte order (T1 of `name-tree.ts`). The cost depends on the result, not on the size of
+ * the tree: a folder that is reported as one group is not entered, and long runs of a file's additional rows are
+ * skipped.
  */
 import type { Tuple, TupleElement } from "../../keyspace/tuple.ts";
 import { comparePaths, pathAfter } from "./name-order.ts";
@@ -9,54 +10,60 @@ import { LAST, type NameTree } from "./name-tree.ts";
 import { allRows, type RowReader, type ScannedRow as Row } from "./transaction-rows.ts";
 import { decodeFile, type Folder, type TreeFile } from "./tree-rows.ts";
 
-/** Listings of everything have the further rows whose keys go on with this number. Others only belong to their file. */
+/**
+ * Listings of everything include the additional rows whose keys continue with this number. Others are internal to their
+ * file.
+ */
 const LISTED = 1;
 const PAGE_ROWS = 32;
-/** Of a folder that is read ahead. */
+/** Rows to fetch of a folder that is read ahead. */
 const AHEAD_ROWS = 128;
-/** Pages grow up to this size while nobody knows how many rows are needed. */
+/** Pages grow up to this size while the number of rows needed is unknown. */
 const GROWN_ROWS_MAX = 512;
-/** A whole page of S3, and the row behind it. About three milliseconds of decoding, which nothing interrupts. */
+/** A whole S3 page plus one row. About three milliseconds of uninterrupted decoding. */
 const PAGE_ROWS_MAX = 1_024;
 const FOLDERS_AHEAD_MAX = 16;
-/** A scan that meets so many further rows of one file begins again behind them. */
+/** A scan that meets this many additional rows of one file seeks past them. */
 const FURTHER_ROWS_MAX = 8;
 
 export interface TreeListOptions {
   /** Only paths that begin with it. */
   readonly prefix?: string;
-  /** Only paths from this one on; `next` of an earlier listing goes on there. */
+  /** Only paths from this one on. Pass `next` of an earlier listing to resume it. */
   readonly from?: string;
-  /** Paths with this text behind the prefix are told as one group, up to the end of the text. */
+  /** Paths with this string after the prefix are reported as one group, up to the end of the string. */
   readonly delimiter?: string;
-  /** Files and groups at most. */
+  /** Maximum number of files and groups. */
   readonly limit: number;
-  /** Also hidden files, and the further rows of files. `behind`: only those of the file `from` that come after `[…key of the file, ...behind]`. */
+  /**
+   * Includes hidden files, and the additional rows of files. `behind`: of the file `from`, only the rows after `[…key
+   * of the file, ...behind]`.
+   */
   readonly everything?: { readonly behind?: readonly TupleElement[] };
-  /** Rows that are read at once, at the beginning. */
+  /** The initial page size. */
   readonly pageRows?: number;
 }
 
 export interface TreeListEntry extends TreeFile {
   readonly path: string;
-  /** What the key of a further row has behind the name. Empty for the file itself. */
+  /** The key suffix of an additional row, after the name. Empty for the file itself. */
   readonly further: Tuple;
 }
 
 export interface TreeListing {
   readonly files: readonly TreeListEntry[];
-  /** The beginnings of groups: `photos/` for all that is in this folder. */
+  /** The common prefixes of groups: `photos/` for everything in this folder. */
   readonly groups: readonly string[];
-  /** The path where the next listing must begin. Undefined: this was all. */
+  /** The path where the next listing must start. Undefined: the listing is complete. */
   readonly next: string | undefined;
 }
 
 type Item = TreeListEntry | { readonly path: string; readonly isFolder: true };
 
-/** Items that follow one another. The walk hands on whole runs, because each step of an asynchronous generator costs more than an item. */
+/** Consecutive items. The walk yields whole runs, because each step of an async generator costs more than an item. */
 type Run = readonly Item[];
 
-/** The runs of a folder, and in their places the steps of the folders in it. */
+/** The runs of a folder, interleaved with the steps of its subfolders. */
 type Steps = AsyncGenerator<Run | Steps, void, undefined>;
 
 interface Walk {
@@ -102,7 +109,8 @@ export async function listTree(
   }
   const path = folders.join("");
   const isByFolder = delimiter === "/";
-  // Without a delimiter nearly every row becomes an entry, so the limit says how many are needed. One more says where the next listing begins.
+  // Without a delimiter nearly every row becomes an entry, so the limit says how many are needed. One more says where
+  // the next listing begins.
   const isDense = delimiter === "" && options.pageRows === undefined;
   const neededRows = (): number => (isDense ? Math.min(limit + 1 - files.length, PAGE_ROWS_MAX) : 0);
   const { pageRows = PAGE_ROWS } = options;
@@ -135,7 +143,7 @@ export async function listTree(
   return listing();
 }
 
-/** All files below a prefix, with everything that hidden ones and further rows are. For sums. */
+/** Yields all files below a prefix, including hidden ones and additional rows. For usage sums. */
 export async function* walkTree(
   tree: NameTree,
   reader: RowReader,
@@ -161,11 +169,11 @@ interface At {
 /** The first rows of a folder. */
 interface Fetched {
   readonly page: Promise<readonly Row[]>;
-  /** As many were asked for. */
+  /** The number of rows requested. */
   readonly size: number;
 }
 
-/** What is in a folder from the path `lower` on. */
+/** Walks a folder from the path `lower` on. */
 function walkFrom(
   walk: Walk,
   folder: At,
@@ -179,7 +187,10 @@ function walkFrom(
   return runsOf(comparePaths(lower, folder.path) < 0 ? [inside(walk, folder, BEGINNING, shallow)] : []);
 }
 
-/** `open` has the folders that the walk is in. With `yield*` they would be on the call stack, which a key of 1,024 slashes overflows. */
+/**
+ * `open` is the stack of folders that the walk is in. With `yield*` they would be on the call stack, which a key of
+ * 1,024 slashes overflows.
+ */
 async function* runsOf(open: Steps[]): AsyncGenerator<Run, void, undefined> {
   for (let inner = open.at(-1); inner !== undefined; inner = open.at(-1)) {
     const step = await inner.next();
@@ -189,9 +200,7 @@ async function* runsOf(open: Steps[]): AsyncGenerator<Run, void, undefined> {
   }
 }
 
-/**
- * The entries of a folder and of those below it. `shallow`: folders come as one item, if they have anything to show.
- */
+/** The entries of a folder and its subfolders. `shallow`: a folder is one item, if it has visible entries. */
 async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shallow: boolean): Steps {
   const { tree, isEverything } = walk;
   const key = (...rest: readonly TupleElement[]): Tuple => [...tree.space, id, ...rest];
@@ -215,7 +224,7 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
     let next: Tuple | undefined;
     let run: Item[] = [];
     for (const { 0: at, 1: value } of rows) {
-      const name = at[own - 1] as string; // the name of every entry is text
+      const name = at[own - 1] as string; // every entry's name is a string
       const folder = tree.folderOfRow(at, value);
       if (folder !== undefined) {
         if (isEntered(folder, name)) {
@@ -228,7 +237,7 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
           run.push({ path: path + name, further: at.slice(own), ...decodeFile(value) });
           skipped = 0;
         } else if (++skipped > FURTHER_ROWS_MAX) {
-          next = key(name, ""); // where a long name goes on
+          next = key(name, ""); // where a long name continues
           skipped = 0;
           break;
         }
@@ -241,8 +250,8 @@ async function* inside(walk: Walk, { id, path, fetched }: At, from: Start, shall
     if (run.length > 0) yield run;
     const last = rows.at(-1);
     if (next === undefined && (last === undefined || rows.length < size)) return;
-    start = next ?? [...(last?.[0] ?? []), null]; // behind the last row: null is the smallest element
-    // The rest of the page was read in vain if rows are skipped, and later files may have as many: pages grow slowly from there on.
+    start = next ?? [...(last?.[0] ?? []), null]; // after the last row: null is the smallest element
+    // Skipping rows wastes the rest of the page, and later files may have as many, so pages grow slowly from there on.
     hasJumped ||= next !== undefined;
     const needed = hasJumped ? 0 : walk.neededRows();
     size = next === undefined ? Math.max(Math.min(4 * size, GROWN_ROWS_MAX), needed) : walk.pageRows;
@@ -257,8 +266,9 @@ async function pageOf({ tree, reader, end }: Walk, from: Tuple, limit: number): 
 }
 
 /**
- * Reads the first rows of the next folders while the walk is still in the ones before: a tree of many small folders would otherwise cost a
- * round trip each. The first folder is read alone, then two at once, then four, because most listings end soon.
+ * Prefetches the first rows of the next folders while the walk is still in earlier ones: a tree of many small folders
+ * would otherwise cost a round trip each. The first folder is read alone, then two concurrently, then four, because
+ * most listings end soon.
  */
 class FoldersAhead {
   readonly #walk: Walk;
@@ -281,11 +291,11 @@ class FoldersAhead {
         const [key, value] = this.#rows[this.#next] as Row; // in range by the loop's condition
         const folder = tree.folderOfRow(key, value);
         if (folder === undefined || !this.#isEntered(folder, key[tree.space.length + 1] as string)) continue;
-        // The walk enters this one now, and may never come to the others.
+        // The walk enters this folder now, and may never reach the others.
         const needed = folder.id === id ? walk.neededRows() : Math.min(walk.neededRows(), AHEAD_ROWS);
         const size = Math.max(walk.pageRows, needed);
         const page = pageOf(walk, [...tree.space, folder.id], size);
-        page.catch(() => undefined); // whoever takes the page gets the error
+        page.catch(() => undefined); // the consumer of the page gets the error
         this.#fetched.set(folder.id, { page, size });
       }
       walk.ahead = Math.min(2 * walk.ahead, FOLDERS_AHEAD_MAX);
@@ -296,14 +306,14 @@ class FoldersAhead {
   }
 }
 
-/** A folder below: as one item, or with all that is in it. */
+/** Walks a subfolder: as one item, or with all its contents. */
 function entered(walk: Walk, folder: At, from: Start, shallow: boolean): Steps {
   return shallow && folder.path.endsWith("/") ? asGroup(walk, folder, from) : inside(walk, folder, from, shallow);
 }
 
 async function* asGroup(walk: Walk, folder: At, from: Start): Steps {
   for await (const _ of runsOf([inside(walk, folder, from, false)])) {
-    yield [{ path: folder.path, isFolder: true }]; // it has something to show
+    yield [{ path: folder.path, isFolder: true }]; // it has a visible entry
     return;
   }
 }

@@ -1,4 +1,7 @@
-/** The rows of a tree of names as bytes: files, with a value that the tree does not know, and folders. `name-tree.ts` says what they mean. */
+/**
+ * The encoding of a name tree's rows: files, whose value is opaque to the tree, and folders. `name-tree.ts` defines
+ * their meaning.
+ */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Slab } from "../../base/slab.ts";
@@ -6,15 +9,15 @@ import type { Tuple } from "../../keyspace/tuple.ts";
 
 const FILE = 1;
 const FOLDER = 2;
-/** A file that listings do not show: its newest version says that it is deleted. */
+/** A file that listings do not show, because its newest version is a delete marker. */
 const HIDDEN_FILE = 3;
 /** T5 of `name-tree.ts`. */
 const FOLDER_THAT_HIDES = 4;
-/** T6. Added to one of these numbers: that of a snapshot follows. Rows of trees without snapshots do not need it. */
+/** T6. Added to a row type if a snapshot number follows. Rows of trees without snapshots do not need it. */
 const SINCE = 16;
-/** For the type and the snapshot. */
+/** Space for the type and the snapshot number. */
 const ROOM_BYTES = 5;
-/** They are forgotten soon after their commit. */
+/** New rows become garbage soon after their commit. */
 const newRows = new Slab(32 * 1024);
 
 export interface Folder {
@@ -38,7 +41,7 @@ function beginRow(type: number, since: number, valueBytes: number): ByteWriter {
   return since === 0 ? out.u8(type) : out.u8(type + SINCE).u32(since);
 }
 
-/** The row of a file up to its value, which the caller writes behind it. */
+/** Starts the row of a file. The caller appends the value. */
 export const beginFile = (isHidden: boolean, since: number, valueBytes: number): ByteWriter =>
   beginRow(isHidden ? HIDDEN_FILE : FILE, since, valueBytes);
 
@@ -49,7 +52,7 @@ function typeOf(bytes: Uint8Array): number {
 
 const valueIn = (bytes: Uint8Array): Uint8Array => bytes.subarray((bytes[0] ?? 0) > SINCE ? 5 : 1);
 
-/** T6. Of any row of the tree. */
+/** T6. Reads the snapshot number of any row of the tree. */
 export const sinceOf = (bytes: Uint8Array): number => ((bytes[0] ?? 0) > SINCE ? new ByteReader(bytes, 1).u32() : 0);
 
 export const encodeFile = ({ isHidden, value, since = 0 }: TreeFile): Uint8Array =>

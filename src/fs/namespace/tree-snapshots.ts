@@ -1,23 +1,27 @@
 /**
- * Snapshots of folders in a tree of names: which rows belong to a snapshot, and how they are read later.
- * Source  copy-on-write with birth times, as in ZFS (Ahrens, "Is it magic?", 2005): what is replaced is kept if it was born before the newest snapshot.
+ * Snapshots of folders in a name tree: which rows belong to a snapshot, and how they are read later.
+ * Source  copy-on-write with birth times, as in ZFS (Ahrens, "Is it magic?", 2005): a replaced row is retained if it
+ *         was born before the newest snapshot.
  *
- * The snapshots of a tree have numbers. Each row says after which snapshot it was written. Whoever replaces or removes a row that is older than a snapshot
- * of a folder around it keeps a copy in a key space of its own, with the numbers of the snapshots that have it:
+ * The snapshots of a tree are numbered. Each row records after which snapshot it was written. A writer that replaces or
+ * removes a row that is older than a snapshot of an ancestor folder retains a copy in a separate key space, with the
+ * numbers of the snapshots that contain it:
  *
  *     put a = 1         a = 1, since 0
- *     snapshot 1        one row changes, whatever the folder has
- *     put a = 2         a = 2, since 1          kept: a = 1 for snapshot 1
- *     put a = 3         a = 3, since 1          a = 2 is not kept: no snapshot has seen it
+ *     snapshot 1        one row changes, regardless of the folder's size
+ *     put a = 2         a = 2, since 1          retained: a = 1 for snapshot 1
+ *     put a = 3         a = 3, since 1          a = 2 is not retained: no snapshot has seen it
  *     snapshot 2
- *     delete a                                  kept: a = 3 for snapshot 2
+ *     delete a                                  retained: a = 3 for snapshot 2
  *     snapshot 1 has 1, snapshot 2 has 3
  *
- * S1. A snapshot shows what was in its folder when it was made, whatever happens later, and nothing else.
- * S2. A row is kept for the snapshots that have it. When these are gone, it can go. If a folder was moved into that of an older snapshot, what is replaced in
- *     it is kept for this one too, although it does not show it.
+ * S1. A snapshot shows exactly what was in its folder when it was taken, whatever happens later.
+ * S2. A row is retained for the snapshots that contain it, and can be removed when they are gone. If a folder was moved
+ *     into the folder of an older snapshot, rows replaced in it are retained for that snapshot too, although it does
+ *     not show them.
  *
- * A folder may leave the folder of a snapshot by a rename. Its rows still belong to the snapshot, which therefore remembers its id as a further root.
+ * A rename can move a folder out of a snapshot's folder. Its rows still belong to the snapshot, which therefore records
+ * its id as an additional root.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
@@ -28,15 +32,15 @@ import { sinceOf } from "./tree-rows.ts";
 
 export interface TreeSnapshot {
   readonly number: number;
-  /** The ids of folders whose rows it has: first its own one, then those that were moved out of it. */
+  /** The ids of the folders whose rows it contains: first its own, then those that were moved out of it. */
   readonly roots: readonly string[];
 }
 
-/** Of one tree. */
+/** The snapshots of one tree. */
 export interface TreeSnapshots {
-  /** The beginning of the keys of rows that are kept. */
+  /** The key prefix of retained rows. */
   readonly space: Tuple;
-  /** The newest number that was given, also if that snapshot is gone. */
+  /** The highest number assigned, even if that snapshot was removed. */
   readonly last: number;
   readonly all: readonly TreeSnapshot[];
 }
@@ -47,7 +51,7 @@ export interface KeptRow {
   readonly value: Uint8Array;
 }
 
-/** Behind all numbers of snapshots. */
+/** Greater than all snapshot numbers. */
 const NUMBER_MAX = 2 ** 32;
 
 export function encodeKept({ snapshots, value }: KeptRow): Uint8Array {
@@ -62,14 +66,14 @@ export function decodeKept(bytes: Uint8Array): KeptRow {
   return { snapshots, value: reader.raw(reader.remaining) };
 }
 
-/** S2. The snapshots that have a row. `folders`: the ids of those around it, from the root on. */
+/** S2. The snapshots that contain a row. `folders`: the ids of its ancestors, from the root on. */
 export function snapshotsWith({ all }: TreeSnapshots, folders: readonly string[], since: number): readonly number[] {
   return all
     .filter(({ number, roots }) => number > since && roots.some((root) => folders.includes(root)))
     .map(({ number }) => number);
 }
 
-/** `key` is that of the row in a tree whose keys begin with `own` elements that others have too. */
+/** `key` is the row's key in a tree whose keys have a common prefix of `own` elements. */
 export function keepRow(
   rows: TransactionRows,
   { space, last }: TreeSnapshots,
@@ -81,14 +85,14 @@ export function keepRow(
   rows.put(at, encodeKept(kept));
 }
 
-/** The tree as a snapshot has it, for everything that reads a tree. */
+/** A view of the tree as of a snapshot, usable by any reader of a tree. */
 export class SnapshotRows implements RowReader {
   readonly #reader: RowReader;
   readonly #tree: Tuple;
   readonly #space: Tuple;
   readonly #number: number;
 
-  /** `tree`: the beginning of the keys of the tree's rows; `space` as in `TreeSnapshots`. */
+  /** `tree`: the key prefix of the tree's rows; `space` as in `TreeSnapshots`. */
   constructor(reader: RowReader, tree: Tuple, { space, number }: { readonly space: Tuple; readonly number: number }) {
     this.#reader = reader;
     this.#tree = tree;
@@ -100,7 +104,9 @@ export class SnapshotRows implements RowReader {
     return (await this.#find(key))?.value;
   }
 
-  /** Changes a row of the snapshot in its place. Only for what nobody sees, such as who shares its blobs. */
+  /**
+   * Updates a row of the snapshot in place. Only for fields that clients cannot see, such as the sharing of its blobs.
+   */
   async replace(rows: TransactionRows, key: Tuple, value: Uint8Array): Promise<void> {
     const found = await this.#find(key);
     assert(found !== undefined, "the snapshot has the row", { key });
@@ -122,7 +128,7 @@ export class SnapshotRows implements RowReader {
     return value !== undefined && sinceOf(value) < this.#number ? { at: key, value } : undefined;
   }
 
-  /** Only forwards, and within one folder. Further rows of files are left out. */
+  /** Only forwards, and within one folder. Additional rows of files are omitted. */
   async *scan({ from, to, limit = Number.POSITIVE_INFINITY, ...span }: RowSpan): AsyncGenerator<Row, void, undefined> {
     const [present, kept] = [this.#present({ ...span, from, to }), this.#kept({ ...span, from, to })];
     try {
@@ -152,7 +158,7 @@ export class SnapshotRows implements RowReader {
 
   async *#kept({ from, to, ...span }: RowSpan): AsyncGenerator<Row, void, undefined> {
     const inSpace = (key: Tuple): Tuple => [...this.#space, ...key.slice(this.#tree.length)];
-    // `null` behind a key begins after its row, and so after all that was kept of it: texts come after numbers.
+    // `null` after a key starts after its row, and so must skip all its retained copies: strings sort after numbers.
     const begin = from.at(-1) === null ? [...from.slice(0, -1), ""] : from;
     for await (const [at, stored] of this.#reader.scan({ ...span, from: inSpace(begin), to: inSpace(to) })) {
       const { snapshots, value } = decodeKept(stored);
@@ -168,10 +174,10 @@ async function nextOf(rows: AsyncGenerator<Row, void, undefined>): Promise<Row |
   return next.done === true ? undefined : next.value;
 }
 
-/** Both are rows of one folder: `[…, name]`, or `[…, name, ""]` where a long name goes on. */
+/** Both are rows of one folder: `[…, name]`, or `[…, name, ""]` where a long name continues. */
 function compareNames(a: Tuple, b: Tuple): number {
   const length = Math.min(a.length, b.length);
   const at = a.findIndex((part, i) => i >= length || part !== b[i]);
   if (at < 0 || at >= length) return a.length - b.length;
-  return comparePaths(a[at] as string, b[at] as string); // names of one folder are texts
+  return comparePaths(a[at] as string, b[at] as string); // names in a folder are strings
 }

@@ -1,15 +1,16 @@
 /**
- * Adds bytes at the end of an object. Any number of writers may do so at once.
- * Source  "record append" of Ghemawat, Gobioff & Leung 2003, section 3.3. There a record may come twice; here it is there once.
+ * Appends bytes to an object. Any number of writers may append concurrently.
+ * Source  "record append" of Ghemawat, Gobioff & Leung 2003, section 3.3. GFS may duplicate a record; here it is
+ *         appended exactly once.
  *
- * P1. The bytes are stored first, and get their place in the transaction that makes them visible. So writers never wait for each other's bytes, and
- *     appends that arrive together share a transaction.
- * P2. A repeated call with the same token finds the result of the first one. An object remembers its last `TOKENS_MAX` tokens.
+ * P1. The bytes are stored first, and get their offset in the transaction that makes them visible. So writers never
+ *     wait for each other's bytes, and appends that arrive together share a transaction.
+ * P2. A retry with the same token returns the result of the first call. An object retains its last `TOKENS_MAX` tokens.
  *
- * Small objects are kept in their row. When one outgrows it, its bytes become a blob:
- *     "ab" in the row, append 5,000 bytes    the transaction says: write "ab" as a blob first
- *     meanwhile another writer appends "c"   the next one says: "abc", not "ab"
- *     then the row names two blobs           "abc", and the 5,000 bytes
+ * Small objects are stored inline in their row. When one outgrows the row, its bytes become a blob:
+ *     "ab" in the row, append 5,000 bytes    the transaction returns: write "ab" as a blob first
+ *     meanwhile another writer appends "c"   the next attempt returns: "abc", not "ab"
+ *     then the row references two blobs      "abc", and the 5,000 bytes
  */
 import { AlthingError } from "../../base/errors.ts";
 import { concatBytes, EMPTY_BYTES, equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -29,7 +30,7 @@ import type { TailJoiner } from "./tail-joiner.ts";
 
 /** P2 */
 export const TOKENS_MAX = 4_096;
-/** The token is a part of a key, behind a name of up to 800 bytes. */
+/** The token is part of a key, after a name of up to 800 bytes. */
 const TOKEN_BYTES_MAX = 64;
 
 interface Appended {
@@ -100,7 +101,8 @@ async function attemptIn(
   const earlier =
     found === undefined || token === undefined ? undefined : await rows.get(tokenKey(found.place.key, token));
   if (earlier !== undefined) {
-    for (const unused of [content, ...(head === undefined ? [] : [head.content])].filter(isBlobs)) work.release(unused); // P2
+    // P2
+    for (const unused of [content, ...(head === undefined ? [] : [head.content])].filter(isBlobs)) work.release(unused);
     const result = JSON.parse(fromUtf8(decodeFile(earlier).value)) as Appended; // written by `remember`
     return { type: "done", result, extents: [] };
   }
@@ -110,7 +112,8 @@ async function attemptIn(
   if (joined === undefined) return { type: "head", bytes: before.type === "inline" ? before.bytes : EMPTY_BYTES };
   const isHeadUsed = before.type === "inline" && before.bytes.length > 0;
   if (head !== undefined && !isHeadUsed) work.release(head.content);
-  const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]); // unique, and with a `-`: nobody has read the whole
+  // Unique, and with a `-` because it is not the MD5 of the content
+  const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]);
   const result = { offset: byteCountOf(before), etag };
   const modifiedMs = clock.wallMs();
   if (found === undefined || old === undefined) {
@@ -144,7 +147,7 @@ function join(before: StoredContent, added: Content, head: Head | undefined): St
   return { ...before, byteCount: before.byteCount + added.byteCount, extents: [...before.extents, ...added.extents] };
 }
 
-/** P2. The oldest token makes room. */
+/** P2. Evicts the oldest token. */
 async function remember(
   work: Work,
   { versions, tokensMax }: Pick<StoreParts, "versions" | "tokensMax">,

@@ -1,6 +1,6 @@
 /**
- * Finds the file that a blob belongs to, among all rows in the order of their keys. For messages about a lost blob: it remembers every folder, and
- * rows name no blobs by index.
+ * Finds the file that a blob belongs to by scanning all rows in key order. Only for messages about a lost blob: it
+ * holds every folder in memory, and there is no index from blobs to rows.
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
@@ -16,7 +16,7 @@ import { baseOfLayoutRow } from "./stored-content.ts";
 import { keyOfUpload } from "./uploads.ts";
 
 interface Entry {
-  /** The id of the folder or bucket that it is in. */
+  /** The id of the parent folder or bucket. */
   readonly folder: string;
   readonly name: string;
 }
@@ -26,9 +26,9 @@ export class BlobFinder {
   readonly #references = new RowReferences();
   readonly #buckets = new Map<string, string>();
   readonly #folders = new Map<string, Entry>();
-  /** Lists of blobs that have it. */
+  /** Layouts that contain the blob. */
   readonly #layouts = new Set<string>();
-  /** For each list that extends another one, the id of that one. */
+  /** Maps each layout that extends another one to the id of its base. */
   readonly #bases = new Map<string, string>();
   #upload: Entry | undefined;
   #found: Entry | undefined;
@@ -38,9 +38,9 @@ export class BlobFinder {
   }
 
   look(key: Tuple, value: Uint8Array): void {
-    const [, kind, first = "", name = ""] = key as readonly string[]; // these parts are texts (`object-keys.ts`)
+    const [, kind, first = "", name = ""] = key as readonly string[]; // these parts are strings (`object-keys.ts`)
     if (kind === KEPT[1]) {
-      const row = [...NAMES, ...key.slice(KEPT.length + 1, -1)]; // as it was before a snapshot kept it
+      const row = [...NAMES, ...key.slice(KEPT.length + 1, -1)]; // the row's original key
       this.look(row, decodeKept(value).value);
       return;
     }
@@ -50,7 +50,7 @@ export class BlobFinder {
       this.#buckets.set(trashOf(id), `${first}, deleted`);
     } else if (kind === NAMES[1] && isFolderRow(value)) {
       const { id } = decodeFolder(key, value);
-      if (!this.#folders.has(id)) this.#folders.set(id, { folder: first, name }); // present rows come first
+      if (!this.#folders.has(id)) this.#folders.set(id, { folder: first, name }); // live rows come first
     } else if (kind === UPLOADS[1] && key.length === 3) {
       const upload = keyOfUpload(value);
       this.#upload = { folder: upload.bucket, name: upload.key };
@@ -64,7 +64,7 @@ export class BlobFinder {
     } else if (kind === UPLOADS[1] && isHere) this.#found ??= this.#upload;
   }
 
-  /** `bucket/key`. Undefined: no row names the blob. */
+  /** `bucket/key`, or undefined if no row references the blob. */
   get path(): string | undefined {
     if (this.#found === undefined) return undefined;
     let { folder, name: path } = this.#found;

@@ -1,19 +1,21 @@
 /**
- * The bytes and objects of a bucket or of a folder that has a quota (`folder-quotas.ts`), and this quota.
- * Source  escrow: O'Neil 1986, section 3 (parts of a limited quantity are set aside, so that transactions do not meet at one record).
+ * Usage counters (bytes and objects) and quota enforcement for a bucket, or for a folder with a quota
+ * (`folder-quotas.ts`).
+ * Source  escrow: O'Neil 1986, section 3 (parts of a limited quantity are reserved, so that transactions do not contend
+ *         for one record).
  *
- * Each node counts what it has added and removed in a row of its own, in the transaction that does it. So nodes never wait for each other, and the
- * sum over the rows is exact. A node may have less than nothing, if it deletes what others have stored.
+ * Each node counts what it adds and removes in its own row, in the same transaction as the change. So nodes never wait
+ * for each other, and the sum over the rows is exact. A node's count is negative if it deletes more than it stored.
  *
- * With a quota, each node has a share of what is free, and only looks at the others when its share is used up:
+ * With a quota, each node has a share of the free space, and reads the other rows only when its share is used up:
  *
- *     quota 100            a has 30, may reach 50        b has 20, may reach 40        10 are free
- *     a puts 15            a has 45, may reach 50                                      nobody else is asked
- *     a puts 25            70 > 50, so a looks: 10 free + its own 5 are too few        takes back what b does not use: b may reach 20
- *                          a has 70, may reach 75        b has 20                      100 - 70 - 20 = 10 were left: a gets half
+ *     quota 100    a has 30, may reach 50     b has 20, may reach 40     10 are free
+ *     a puts 15    a has 45, may reach 50                                no other row is read
+ *     a puts 25    70 > 50; 10 free + its own 5 are too few              a revokes b's unused share: b may reach 20
+ *                  a has 70, may reach 75     b has 20                   100 - 70 - 20 = 10 were left: a gets half
  *
- * Y1. All that nodes have, and all that they may reach, is together never more than the quota, unless the quota was lowered.
- * Y2. What fits into the quota is never refused, whoever has the shares.
+ * Y1. The usage and the unused shares of all nodes together never exceed the quota, unless the quota was lowered.
+ * Y2. A change that fits into the quota is never rejected, regardless of which nodes hold the shares.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
@@ -26,25 +28,25 @@ export interface Amount {
   readonly objects: number;
 }
 
-/** What has a count of its own. */
+/** A bucket or folder with its own usage counters. */
 export interface Counted {
   readonly id: string;
   /** For messages: `the bucket`, `the folder 2024/`. */
   readonly what: string;
   readonly quota?: QuotaLimits | undefined;
-  /** Grows with each new quota. */
+  /** Incremented with each new quota. */
   readonly quotaNumber: number;
 }
 
 interface CountRow extends Amount {
-  /** What this node may reach without looking at the others, and the quota that it is a part of. */
+  /** The usage this node may reach without reading the other rows, and the quota that this share belongs to. */
   readonly share?: Amount & { readonly quotaNumber: number };
 }
 
 export const NOTHING: Amount = { bytes: 0, objects: 0 };
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
 
-/** Each change of a transaction reads what the one before has written. */
+/** Caches the last encoded row, because each change of a transaction reads what the previous one wrote. */
 let last: { readonly bytes: Uint8Array; readonly row: CountRow } | undefined;
 
 function encode(row: CountRow): Uint8Array {
@@ -66,7 +68,7 @@ const greater = (a: Amount, b: Amount): Amount => ({
   objects: Math.max(a.objects, b.objects),
 });
 
-/** What all nodes have counted. */
+/** Returns the sum of the counters of all nodes. */
 export async function countedIn(reader: RowReader, id: string): Promise<Amount> {
   let total = NOTHING;
   for await (const [, value] of reader.scan(countsOf(id))) total = sum(total, decode(value));
@@ -99,8 +101,8 @@ export async function countChange(
 }
 
 /**
- * What this node can still get of the quota, of which `limit` is left beside its own count. If `change` does not fit into what is free, the shares
- * of the others are taken back.
+ * Returns how much of the quota is still available to this node. `limit` is the quota minus this node's usage. If
+ * `change` does not fit into the free space, the shares of the other nodes are revoked.
  */
 async function freeIn(
   rows: TransactionRows,
@@ -112,7 +114,7 @@ async function freeIn(
   for await (const [at, value] of rows.scan(countsOf(id))) {
     if (at.at(-1) !== key.at(-1)) others.push({ key: at, row: decode(value) });
   }
-  await rows.lock(others.map((other) => other.key)); // the other nodes write theirs all the time
+  await rows.lock(others.map((other) => other.key)); // the other nodes update their rows constantly
   const reached = ({ share, ...used }: CountRow): Amount =>
     share?.quotaNumber === quotaNumber ? greater(used, share) : used;
   const free = others.reduce((left, { row }) => difference(left, reached(row)), limit);
@@ -125,7 +127,7 @@ async function freeIn(
   return most;
 }
 
-/** What a change does not add may be over its quota already. */
+/** A dimension that the change does not increase may already be over its quota. */
 const fits = (change: Amount, free: Amount): boolean =>
   (change.bytes <= 0 || change.bytes <= free.bytes) && (change.objects <= 0 || change.objects <= free.objects);
 

@@ -1,5 +1,5 @@
 /**
- * Which names buckets and objects may have.
+ * Validation of bucket names and object keys.
  * Source  "General purpose bucket naming rules" and "Naming Amazon S3 objects" of the Amazon S3 User Guide.
  */
 import { utf8 } from "../../base/bytes.ts";
@@ -30,7 +30,7 @@ export function checkObjectKey(key: string): void {
       `Cannot use this key of an object: it ${key === "" ? "is empty" : "is not Unicode"}`,
     );
   }
-  if (key.length <= OBJECT_KEY_BYTES_MAX / 3) return; // at most three bytes for each unit
+  if (key.length <= OBJECT_KEY_BYTES_MAX / 3) return; // at most three bytes per UTF-16 code unit
   const { length } = utf8(key);
   if (length <= OBJECT_KEY_BYTES_MAX) return;
   const why = `it has ${length} bytes, and at most ${OBJECT_KEY_BYTES_MAX} are allowed`;

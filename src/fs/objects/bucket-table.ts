@@ -1,8 +1,8 @@
 /**
- * Buckets as rows of the database, and what this node remembers of them.
+ * Buckets as database rows, and this node's cache of them.
  *
- * K1. A bucket that was changed or deleted through this node is read anew by the next request. What other nodes change is seen within
- *     `FRESH_MS`.
+ * K1. After a bucket is changed or deleted through this node, the next request reads it again. Changes through other
+ *     nodes are visible within `FRESH_MS`.
  */
 import { equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Database } from "../../database/database.ts";
@@ -22,12 +22,12 @@ export interface BucketRow {
   readonly createdMs: number;
   readonly owner: string;
   readonly settings: BucketSettings;
-  /** Grows with each new quota (`bucket-counts.ts`). */
+  /** Incremented with each new quota (`bucket-counts.ts`). */
   readonly quotaNumber: number;
-  /** Otherwise no change has to look for quotas of folders (`folder-quotas.ts`). */
+  /** If unset, changes skip the lookup of folder quotas (`folder-quotas.ts`). */
   readonly hasFolderQuotas?: boolean;
   readonly snapshots?: readonly BucketSnapshot[];
-  /** Of the newest snapshot that there ever was. */
+  /** The number of the latest snapshot ever created. */
   readonly snapshotNumber?: number;
 }
 
@@ -38,9 +38,9 @@ export const encodeBucket = (row: BucketRow): Uint8Array => utf8(JSON.stringify(
 /** The id of the root folder of a bucket's trash (`trash.ts`). */
 export const trashOf = (bucket: string): string => `${bucket}~trash`;
 
-/** The changes of a batch get the same bytes, which may have a long policy. */
+/** Decode cache: the changes of a batch read the same bytes, which may contain a long policy. */
 const decoded = new WeakMap<Uint8Array, BucketRow>();
-/** And the next batch usually gets equal ones. */
+/** The last decoded row: the next batch usually reads equal bytes. */
 let last: { readonly bytes: Uint8Array; readonly row: BucketRow } | undefined;
 
 export function decodeBucket(bytes: Uint8Array): BucketRow {
@@ -72,7 +72,7 @@ export class BucketTable {
   readonly #database: Database<Uint8Array>;
   readonly #clock: Clock;
   readonly #known = new Map<string, Remembered>();
-  /** Ids of buckets that were used: guesses, with which one call reads the bucket and what is in it. */
+  /** Cached bucket ids. They are guesses that let one call read both the bucket and its objects. */
   readonly #ids = new Map<string, string>();
 
   constructor(database: Database<Uint8Array>, clock: Clock) {
@@ -88,7 +88,7 @@ export class BucketTable {
     this.#ids.set(name, id);
   }
 
-  /** K1. Requests that come together share one read. */
+  /** K1. Concurrent requests share one read. */
   get(name: string): Promise<BucketRow> {
     const nowMs = this.#clock.monotonicMs();
     const known = this.#known.get(name);
@@ -102,7 +102,7 @@ export class BucketTable {
     return row;
   }
 
-  /** K1. After every change, also if its outcome is unknown. */
+  /** K1. Call after every change, even if its outcome is unknown. */
   forget(name: string): void {
     this.#known.delete(name);
     this.#ids.delete(name);
@@ -110,7 +110,8 @@ export class BucketTable {
 
   async names(): Promise<readonly string[]> {
     const names: string[] = [];
-    for await (const [key] of this.#database.scan(allBuckets)) names.push(key.at(-1) as string); // `bucketKey` ends in it
+    // `bucketKey` ends in it
+    for await (const [key] of this.#database.scan(allBuckets)) names.push(key.at(-1) as string);
     return names;
   }
 

@@ -1,16 +1,18 @@
 /**
- * Group commit of metadata: all changes that arrive in one turn, or while the last transaction runs, travel in one transaction.
+ * Group commit of metadata: all changes that arrive in one event-loop iteration, or while the previous transaction
+ * runs, share one transaction.
  * Source  group commit: DeWitt et al. 1984, section 5.2.
  *
- * G1. Each change has its own result. One that is refused undoes its own writes, and the others go on.
+ * G1. Each change has its own result. A rejected change rolls back its own writes, and the others continue.
  * G2. Nothing is acknowledged, and no blob released, before the transaction has committed.
- * G3. Changes run in the order in which they came, so those of one object keep theirs.
- * G4. If the transaction fails because of what is in it, each half is tried alone. So a change that can never succeed, or meets others again and
- *     again, fails alone.
- * G5. After a transaction with several changes, the next one waits until as many have come again (`gathering.ts`): for a quarter of the time that the
- *     last one took, and at most for `GATHER_MS_MAX`. Half as many transactions then do the same work. A single client never waits.
- * G6. A transaction that has only puts guesses what it reads, as long as they bring new objects into the folders of the last one
- *     (`database/guessed-reads.ts`).
+ * G3. Changes run in arrival order, so the changes of one object stay ordered.
+ * G4. If the transaction fails because of one of its changes, each half is retried separately. So a change that can
+ *     never succeed, or that conflicts repeatedly, fails alone.
+ * G5. After a transaction with several changes, the next one waits until as many new ones have arrived
+ *     (`gathering.ts`): for a quarter of the last transaction's duration, and at most `GATHER_MS_MAX`. Half as many
+ *     transactions then do the same work. A single client never waits.
+ * G6. A transaction with only puts guesses its reads, as long as they add new objects to the same folders as the
+ *     previous one (`database/guessed-reads.ts`).
  *
  * Example: 3 puts arrive, one of them with `If-None-Match: *` for an object that exists.
  *     one transaction reads all folders and objects in one call, and writes two objects
@@ -30,12 +32,12 @@ import { type ObjectName, Refusal } from "./object-store.ts";
 import { mayHaveCommitted } from "./owned-content.ts";
 import type { PendingSpace } from "./pending-space.ts";
 
-/** What a transaction does besides writing rows. */
+/** A transaction's rows and its side effects. */
 export class Work {
   readonly rows: TransactionRows;
-  /** Where a file was removed: its folders may be empty now. */
+  /** Places of removed files, whose folders may be empty now. */
   readonly emptied: KeptPlace[] = [];
-  /** Contents that no row names after the commit. */
+  /** Contents that no row references after the commit. */
   readonly released: ReleasedContent[] = [];
   /** The name of the bucket that the running change writes to. Its quota counts what the change releases. */
   bucket: string | undefined;
@@ -52,16 +54,16 @@ export class Work {
 }
 
 export interface Change<R> extends Needs {
-  /** New blobs that the change names. */
+  /** New blobs that the change references. */
   readonly contents?: readonly Content[];
-  /** The bucket that it writes to. Default: that of the last of `objects`. */
+  /** The bucket that it writes to. Default: the bucket of the last of `objects`. */
   readonly bucket?: string;
   /** G6: it writes an object that usually does not exist yet. */
   readonly isPut?: boolean;
   run(work: Work): Promise<R>;
 }
 
-/** What a request will read: it is fetched together with that of others. */
+/** The rows that a request will read. They are prefetched together with those of other requests. */
 export interface Needs {
   readonly objects: readonly ObjectName[];
   readonly keys?: readonly Tuple[];
@@ -71,21 +73,21 @@ export interface ChangeQueueOptions {
   readonly database: Database<Uint8Array>;
   readonly clock: Clock;
   readonly names: NameTree;
-  /** Reads what the changes will need, in few calls. */
+  /** Prefetches the rows that the changes need, in few calls. */
   readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<void>;
-  /** Fails if one of these sessions has ended, and keeps them from ending before the commit. */
+  /** Fails if one of these sessions has ended, and prevents them from ending before the commit. */
   readonly demandSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
   readonly contents: Pick<ContentStore, "release" | "requestAudit">;
   readonly pending: Pick<PendingSpace, "check" | "watch">;
   readonly removeGarbage: () => void;
-  /** Changes in one transaction at most. */
+  /** Maximum number of changes per transaction. */
   readonly batchMax?: number;
-  /** Changes that may wait. */
+  /** Maximum number of queued changes. */
   readonly waitingMax?: number;
 }
 
 const BATCH_MAX = 512;
-/** Of small contents, which travel in the transaction. */
+/** Limits the inline contents of a batch, which are written in the transaction. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 const WAITING_MAX = 20_000;
 /** G5 */
@@ -126,7 +128,8 @@ export class ChangeQueue {
       return Promise.reject(new AlthingError("GROUP_OVERLOADED", `Cannot change the object: ${why}`));
     }
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ change, resolve: resolve as (result: unknown) => void, reject }); // its own change's result
+      // Receives this change's result
+      this.#waiting.push({ change, resolve: resolve as (result: unknown) => void, reject });
       this.#gathering.arrived();
       if (this.#isRunning) return;
       this.#isRunning = true;
@@ -134,10 +137,11 @@ export class ChangeQueue {
     });
   }
 
-  /** In a transaction of its own, for a change that takes long: others do not wait for it. */
+  /** Runs a slow change in its own transaction, so that other changes do not wait for it. */
   alone<R>(change: Change<R>): Promise<R> {
     return new Promise((resolve, reject) => {
-      const waiting = { change, resolve: resolve as (result: unknown) => void, reject }; // its own change's result
+      // Receives this change's result
+      const waiting = { change, resolve: resolve as (result: unknown) => void, reject };
       void this.#commit([waiting]);
     });
   }
@@ -149,8 +153,9 @@ export class ChangeQueue {
       const beganMs = clock.monotonicMs();
       await this.#commit(batch);
       if (batch.length === 1 || this.#waiting.length >= this.#batchMax) continue;
-      this.#gathering.begin(batch.length, Math.min(GATHER_MS_MAX, (clock.monotonicMs() - beganMs) * GATHER_SHARE)); // G5
-      return; // its end goes on here
+      // G5
+      this.#gathering.begin(batch.length, Math.min(GATHER_MS_MAX, (clock.monotonicMs() - beganMs) * GATHER_SHARE));
+      return; // the loop resumes when the pause ends
     }
     this.#isRunning = false;
   }
@@ -249,7 +254,7 @@ function sessionsOf(changes: readonly Change<unknown>[]): readonly number[] {
   return [...sessions];
 }
 
-/** Errors that say nothing about a single change: the next transaction would fail in the same way. */
+/** Errors that no single change causes: the next transaction would fail in the same way. */
 const general: ReadonlySet<ErrorCode> = new Set([
   "GROUP_NO_LEADER",
   "GROUP_OVERLOADED",

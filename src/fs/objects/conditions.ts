@@ -1,6 +1,6 @@
 /**
  * Conditional requests.
- * Source  RFC 9110, section 13.2.2 (the order in which conditions count); "Conditional requests" of the Amazon S3 User Guide.
+ * Source  RFC 9110, section 13.2.2 (precedence of preconditions); "Conditional requests" of the Amazon S3 User Guide.
  */
 import type { ObjectRow } from "./object-row.ts";
 import { type ReadConditions, Refusal, type WriteConditions } from "./object-store.ts";
@@ -22,7 +22,7 @@ export function checkRead(conditions: ReadConditions, { etag, modifiedMs, versio
   if (isSame) throw new Refusal("not-modified", `Cannot read ${key}: it has not changed`, details);
 }
 
-/** HTTP's dates have no parts of seconds. */
+/** HTTP dates have a resolution of one second. */
 const seconds = (ms: number): number => Math.floor(ms / 1_000);
 const isNewer = (ms: number, thanMs: number | undefined): boolean =>
   thanMs !== undefined && seconds(ms) > seconds(thanMs);

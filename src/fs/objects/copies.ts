@@ -12,7 +12,10 @@ import { type FoundObject, type NewVersion, resultOf, targetIn } from "./object-
 import { followFolder, hidesFiles, snapshotsOf, type Source, sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
 
-/** The blobs are shared. A copy onto itself only changes the attributes: rclone sets times so. */
+/**
+ * Copies an object by sharing its blobs. A copy onto itself only changes the attributes, which is how rclone sets
+ * times.
+ */
 export async function copy(
   { changes, versions, clock }: StoreParts,
   source: CopySource,
@@ -45,7 +48,7 @@ export async function copy(
   });
 }
 
-/** Lets another row have the same blobs. Returns whether that one is to be marked as shared. */
+/** Shares the blobs with another row. Returns whether the new row must be marked as shared. */
 async function share(
   versions: StoreParts["versions"],
   work: Work,
@@ -81,8 +84,8 @@ export const newVersionOf = ({
 });
 
 /**
- * A folder moves with everything in it, older versions included. An object moves with its newest version: where the bucket has versions, the old name
- * gets a delete marker, and keeps the older ones.
+ * A folder moves with everything in it, including older versions. For an object only the newest version moves: in a
+ * versioned bucket the old name gets a delete marker and keeps the older versions.
  */
 export async function rename(
   { changes, names, versions, quotas, clock }: StoreParts,

@@ -1,8 +1,8 @@
 /**
- * The file system's buckets and objects, as rows of the database (`object-keys.ts`).
+ * The file system's buckets and objects, as database rows (`object-keys.ts`).
  * Owns    how requests become transactions.
- * Leaves  what a change does to an object's rows to `object-versions.ts`, transactions of many changes to `change-queue.ts`, and the bytes of
- *         objects to the `ContentStore`.
+ * Leaves  the effect of a change on an object's rows to `object-versions.ts`, group commit to `change-queue.ts`, and
+ *         the bytes of objects to the `ContentStore`.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
@@ -82,39 +82,39 @@ export interface ObjectStoreOptions {
   readonly kernels: Kernels;
   readonly observer: Observer;
   readonly tasks?: TaskRegistry | undefined;
-  /** This node, in what it counts (`bucket-counts.ts`). Two nodes with one name only wait for each other. */
+  /** This node's name in the usage counters (`bucket-counts.ts`). A duplicate name only causes contention. */
   readonly node: string;
   /**
-   * Fails if one of these sessions of writers has ended, and keeps them from ending before the transaction has committed: a transaction that names new
-   * blobs calls it.
+   * Fails if one of these writer sessions has ended, and prevents them from ending before the commit. Called by every
+   * transaction that references new blobs.
    */
   readonly demandSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
   readonly tuning?: ObjectStoreTuning;
 }
 
-/** What tests make small. */
+/** Limits that tests lower. */
 export interface ObjectStoreTuning {
-  /** Changes in one transaction at most. */
+  /** Maximum number of changes per transaction. */
   readonly batchMax?: number;
   /** Default 8 MiB. */
   readonly blobBytes?: number;
-  /** The least that a part of an upload has, except the last one. Default 5 MiB. */
+  /** Minimum size of each part of an upload except the last. Default 5 MiB. */
   readonly partBytesMin?: number;
   /** Extents in the row of an object. */
   readonly extentsMax?: number;
-  /** The appends that an object remembers. */
+  /** Append tokens retained per object. */
   readonly tokensMax?: number;
   /** Extents in a row of a layout. */
   readonly rowExtents?: number;
   /** Rows that one transaction removes from the trash or as garbage. */
   readonly stepRows?: number;
-  /** Blobs at the end of an object that are joined at once. */
+  /** Minimum number of blobs at the end of an object that are merged together. */
   readonly joinMin?: number;
   /** Objects that the rename of a folder counts for quotas. */
   readonly movedMax?: number;
-  /** How often a node looks whether lifecycle rules have work for it. Default: an hour. */
+  /** How often a node checks whether it should apply lifecycle rules. Default: an hour. */
   readonly everyMs?: number;
-  /** Versions that lifecycle rules look at in one step. */
+  /** Versions that lifecycle rules evaluate in one step. */
   readonly pageRows?: number;
 }
 
@@ -123,9 +123,9 @@ const BUCKETS_MAX = 10_000;
 
 const PART_BYTES_MIN = 5 * 1024 * 1024;
 
-/** The object store of a node, which has work of its own now and then. */
+/** The object store of a node, with its background tasks. */
 export interface OpenObjectStore extends ObjectStore {
-  /** From now on this node takes its turn at carrying out lifecycle rules. */
+  /** Starts taking part in applying lifecycle rules. */
   beginLifecycle(): void;
   /** Starts removing the rows that this or another node has left, for example when it stopped (`garbage.ts`). */
   removeGarbage(): void;
@@ -290,7 +290,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         throw new Refusal("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
       }
       rows.delete(bucketKey(name));
-      addGarbage(rows, id, { type: "bucket" }); // its uploads, and what was counted
+      addGarbage(rows, id, { type: "bucket" }); // its uploads and usage counters
     });
     this.#garbage.soon();
   }
@@ -346,7 +346,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     return await reads.submit({
       objects: [name],
       run: (rows, loaded) => {
-        // Most reads want the newest version, and need not look for it again.
+        // Most reads are of the newest version, which is already loaded.
         const stored = outside === undefined && versionId === undefined ? loaded?.get(name) : undefined;
         const newest = stored === undefined ? undefined : decodeObject(stored);
         if (newest?.isDeleteMarker === false) return this.#objectOf(rows, name, newest, conditions);
@@ -433,7 +433,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     return this.#listing(request, (rows, bucket) => listVersions(this.#parts.names, rows, bucket, request));
   }
 
-  /** The bucket, the folders of the prefix and those in which the listing goes on are read in one call. */
+  /** Reads the bucket and the folders of the prefix and of the continuation point in one call. */
   async #listing<Page>(
     { bucket, prefix = "", continuation }: Pick<ListRequest, "bucket" | "prefix" | "continuation">,
     list: (rows: TransactionRows, bucket: BucketRow) => Promise<Page>,
@@ -506,7 +506,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     );
   }
 
-  /** Of all versions. The whole bucket and folders with a quota cost a few rows, other folders as many as they have. */
+  /**
+   * Usage over all versions. The whole bucket, or a folder with a quota, takes a few row reads; other folders are
+   * scanned.
+   */
   async usage(bucket: string, prefix = ""): ReturnType<ObjectStore["usage"]> {
     const { database, quotas } = this.#parts;
     return await database.snapshot(async (snapshot) => {
@@ -525,8 +528,9 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   /**
-   * Reads what requests need, in one call if their folders were used before. `counts`: also what this node has counted in the buckets. Only changes need it:
-   * if each GET read this row, the commit of every PUT would come too late for its timestamp. Returns the rows of the objects, if all their buckets were known.
+   * Prefetches the rows that requests need, in one call if their folders are cached. `counts`: also this node's usage
+   * counters of the buckets. Only changes need them: if each GET read this row, every PUT would be unable to commit at
+   * its timestamp. Returns the rows of the objects if all their bucket ids were cached.
    */
   async #load(
     rows: TransactionRows,
@@ -564,7 +568,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     return loaded;
   }
 
-  /** A transaction of its own, for changes of buckets. */
+  /** Changes buckets in a separate transaction. */
   async #changeBuckets<R>(name: string, change: (rows: TransactionRows) => Promise<R>): Promise<R> {
     try {
       return await this.#parts.database.transaction(async (tx) => {

@@ -1,19 +1,21 @@
 /**
- * Hard quotas of folders, beside that of their bucket.
- * Source  the quotas of directories in HDFS ("HDFS Quotas Guide"): they count everything below a directory, and move with it.
+ * Hard quotas of folders, in addition to the bucket quota.
+ * Source  directory quotas in HDFS ("HDFS Quotas Guide"): they count everything below a directory, and move with it.
  *
- * A quota is a row with the path of its folder, so it stays when the folder is empty, and nobody gets around it by deleting the folder. Each change
- * counts in all quotas above its object, in the same transaction. How nodes count without waiting for each other, `bucket-counts.ts` says.
+ * A quota is a row keyed by the path of its folder, so it persists when the folder is empty, and deleting the folder
+ * does not bypass it. Each change is counted in all quotas above its object, in the same transaction.
+ * `bucket-counts.ts` explains how nodes count without contention.
  *
- * Q1. The count is exactly what is below the folder, older versions included. This holds from the first quota of a folder on, whatever others write while
- *     the objects that were there before are being counted.
- * Q2. When a folder is renamed, the quotas of it and of what is in it go along, and those around the old and the new place count it in the same
- *     transaction.
+ * Q1. The count is exactly the usage below the folder, including older versions. This holds from the folder's first
+ *     quota on, even with concurrent writes while the existing objects are being counted.
+ * Q2. When a folder is renamed, its quota and those of its subfolders move with it, and the quotas above the old and
+ *     the new path are updated in the same transaction.
  *
  * Example for Q1: `2024/` has 70 bytes when it gets a quota.
- *     1. The row appears, without limits. From now on every change counts       somebody stores 5 bytes: 5 are counted
- *     2. At one snapshot 75 bytes are there, and 5 are counted: 70 were there before
- *     3. The 70 become a count of their own, and the limits begin to hold       10 more came during step 2: 15 + 70 are counted, and are there
+ *     1. The row is created without limits, and every change now counts. A client stores 5 bytes: 5 are counted.
+ *     2. At one snapshot 75 bytes exist and 5 are counted, so 70 existed before.
+ *     3. The 70 get their own counter, and the limits take effect. 10 more arrived during step 2: 15 + 70 are counted,
+ *        and that many exist.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -30,24 +32,24 @@ import { type FolderQuota, type QuotaLimits, Refusal } from "./object-store.ts";
 import { byteCountOf } from "./stored-content.ts";
 
 interface QuotaRow {
-  /** Of its counts. */
+  /** The id of its usage counters. */
   readonly id: string;
   readonly limits: QuotaLimits;
   readonly number: number;
-  /** Q1: what was there before is counted. */
+  /** Q1: the objects that existed before the quota are counted. */
   readonly isCounted: boolean;
 }
 
 const encode = (row: QuotaRow): Uint8Array => utf8(JSON.stringify(row));
 const decode = (bytes: Uint8Array): QuotaRow => JSON.parse(fromUtf8(bytes)) as QuotaRow; // written above
 
-/** The path is a part of a key, which has 1,024 bytes at most. */
+/** The path is part of a key, which has at most 1,024 bytes. */
 const PATH_BYTES_MAX = 900;
-/** Versions that a rename counts by default. More would keep others waiting for its transaction. */
+/** Default limit on the versions that a rename counts. More would block other writers during its transaction. */
 const MOVED_MAX = 10_000;
-/** In the key of what was there before the quota: no node has this name. */
+/** The node name in the counter of the usage that predates the quota. No real node has this name. */
 const BEFORE = "";
-/** After so many objects a sum lets other work go first. */
+/** A sum yields to the event loop after this many objects. */
 const SUM_ROWS = 256;
 
 export interface FolderQuotasOptions {
@@ -56,7 +58,7 @@ export interface FolderQuotasOptions {
   readonly names: NameTree;
   readonly node: string;
   readonly newId: () => string;
-  /** Versions that a rename counts at most. */
+  /** Maximum number of versions that a rename counts. */
   readonly movedMax?: number;
   /** A transaction that changes the row of a bucket. */
   readonly changeBucket: <R>(name: string, change: (rows: TransactionRows) => Promise<R>) => Promise<R>;
@@ -74,7 +76,7 @@ export class FolderQuotas {
     this.#options = options;
   }
 
-  /** Reads what `count` will need for many objects, in two calls. Without folders that have a quota it reads nothing. */
+  /** Prefetches the rows that `count` needs for many objects, in two calls. Reads nothing if no folder has a quota. */
   async load(rows: TransactionRows, objects: readonly ObjectIn[]): Promise<void> {
     const keys = objects.flatMap(({ bucket, key }) =>
       bucket.hasFolderQuotas === true ? foldersOf(key).map((folder) => quotaKey(bucket.id, folder)) : [],
@@ -86,12 +88,17 @@ export class FolderQuotas {
     await rows.load(quotas.map(({ id }) => countKey(id, this.#options.node)));
   }
 
-  /** Counts a change of an object in all folders around it. Fails with QUOTA_EXCEEDED if it does not fit into one of them. */
+  /**
+   * Counts a change of an object in all ancestor folders. Fails with QUOTA_EXCEEDED if it exceeds one of their quotas.
+   */
   async count(rows: TransactionRows, { bucket, key }: ObjectIn, change: Amount): Promise<void> {
     if (bucket.hasFolderQuotas === true) await this.#count(rows, bucket, foldersOf(key), change);
   }
 
-  /** Q1. Without limits there is no quota. Fails with CONFLICT if the folder is renamed, or its quota removed, meanwhile. */
+  /**
+   * Q1. Empty limits remove the quota. Fails with CONFLICT if the folder is renamed, or its quota removed,
+   *     concurrently.
+   */
   async change(bucket: string, folder: string, change: (limits: QuotaLimits) => QuotaLimits): Promise<void> {
     checkFolder(folder);
     const { changeBucket, database } = this.#options;
@@ -117,7 +124,7 @@ export class FolderQuotas {
     });
   }
 
-  /** If the folder is counted already, this is all. Otherwise counting begins. */
+  /** Completes the change if the folder is already counted. Otherwise starts counting. */
   async #begin(
     rows: TransactionRows,
     name: string,
@@ -155,7 +162,7 @@ export class FolderQuotas {
     return found;
   }
 
-  /** What is below a folder, if it has a quota and so need not be summed up. */
+  /** Returns the usage of a folder from its counters, if it has a quota. */
   async counted(reader: RowReader, bucket: BucketRow, folder: string): Promise<Amount | undefined> {
     if (bucket.hasFolderQuotas !== true || !canHaveQuota(folder)) return undefined;
     const stored = await reader.get(quotaKey(bucket.id, folder));
@@ -183,7 +190,7 @@ export class FolderQuotas {
     return { bytes, objects };
   }
 
-  /** Q2. For a folder that this transaction has just given the path `to`. */
+  /** Q2. Moves the quotas of a folder that this transaction has just renamed to `to`. */
   async move(rows: TransactionRows, bucket: BucketRow, from: string, to: string): Promise<void> {
     if (bucket.hasFolderQuotas !== true || from === to) return;
     for await (const { folder } of quotasBelow(rows, bucket, to)) {
@@ -210,7 +217,8 @@ export class FolderQuotas {
     for await (const { folder, row } of quotasBelow(rows, bucket, from)) moved.push([folder, row]);
     for (const [folder, row] of moved) {
       if (!row.isCounted) {
-        await removeQuota(rows, quotaKey(bucket.id, folder)); // `change` begins again: it may have summed up the empty path
+        // `change` must be retried: it may have summed the empty path
+        await removeQuota(rows, quotaKey(bucket.id, folder));
         continue;
       }
       const target = to + folder.slice(from.length);
@@ -248,7 +256,7 @@ export class FolderQuotas {
   }
 }
 
-/** Removes quotas of a bucket that is gone. Returns whether there may be more. */
+/** Removes quotas of a deleted bucket. Returns whether there may be more. */
 export async function removeSomeQuotas(rows: TransactionRows, bucket: string, limit: number): Promise<boolean> {
   let removed = 0;
   for await (const [key] of rows.scan({ ...quotasOf(bucket), limit })) {
@@ -270,7 +278,7 @@ async function* quotasBelow(
   bucket: Pick<BucketRow, "id">,
   prefix: string,
 ): AsyncGenerator<{ readonly folder: string; readonly row: QuotaRow }, void, undefined> {
-  if (!canHaveQuota(prefix)) return; // what is below has longer paths
+  if (!canHaveQuota(prefix)) return; // its subfolders have longer paths
   for await (const [key, value] of reader.scan(quotasOf(bucket.id, prefix))) {
     const folder = key.at(-1) as string; // `quotaKey` ends in it
     if (!folder.startsWith(prefix)) return;
@@ -278,7 +286,7 @@ async function* quotasBelow(
   }
 }
 
-/** The folders around an object from the outermost on; for the path of a folder also itself. */
+/** The ancestor folders of an object, outermost first. For the path of a folder, includes the folder itself. */
 function foldersOf(path: string): readonly string[] {
   const folders: string[] = [];
   for (let slash = path.indexOf("/"); slash >= 0; slash = path.indexOf("/", slash + 1)) {

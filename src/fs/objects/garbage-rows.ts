@@ -1,4 +1,4 @@
-/** The entries that tell `garbage.ts` what to remove. */
+/** The work queue entries of `garbage.ts`. */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
@@ -21,14 +21,15 @@ export interface EndedUpload extends CountingBucket {
   readonly unused?: readonly number[];
 }
 
-/** What a snapshot that is gone has kept (`snapshots.ts`). */
+/** The rows retained for a removed snapshot (`snapshots.ts`). */
 export interface KeptRows extends CountingBucket {
-  /** Up to here it is done. */
+  /** The key up to which the rows are processed. */
   readonly after?: Tuple;
 }
 
 export const encodeGarbage = (row: GarbageRow): Uint8Array => utf8(JSON.stringify(row));
-export const decodeGarbage = (bytes: Uint8Array): GarbageRow => JSON.parse(fromUtf8(bytes)) as GarbageRow; // written above
+// Written above
+export const decodeGarbage = (bytes: Uint8Array): GarbageRow => JSON.parse(fromUtf8(bytes)) as GarbageRow;
 
 /** `id` must have no entry yet. After the commit the caller starts the removal, or sets `Work.hasGarbage`. */
 export function addGarbage(rows: TransactionRows, id: string, row: GarbageRow): void {

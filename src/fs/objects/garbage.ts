@@ -1,11 +1,11 @@
 /**
- * Removes rows that are no longer visible, in small steps: the parts of an ended upload, a layout without users, what
- * a deleted bucket leaves, and what was kept for a removed snapshot. They have an entry in the database until they are
- * gone (`garbage-rows.ts`), so any node can resume the work.
+ * Garbage collection of rows that are no longer visible, in small steps: the parts of an ended upload, a layout without
+ * users, the remains of a deleted bucket, and rows retained for a removed snapshot. They have an entry in the database
+ * until they are gone (`garbage-rows.ts`), so any node can resume the work.
  *
- * W1. References to blobs are dropped in the transaction that removes their row. The parts that a completed upload
- *     uses have passed their references to the object.
- * W2. A bucket counts the bytes of unused parts and kept rows until they are removed.
+ * W1. References to blobs are dropped in the transaction that removes their row. The parts that a completed upload uses
+ *     have passed their references to the object.
+ * W2. A bucket counts the bytes of unused parts and retained rows until they are removed.
  * W3. An entry that cannot be processed is logged and skipped, so it does not block the others.
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
@@ -40,7 +40,7 @@ export interface GarbageOptions extends TaskPorts {
   readonly changes: ChangeQueue;
   readonly layouts: Layouts;
   readonly node: string;
-  /** Aborts some uploads of a bucket that is gone. Returns whether there may be more. */
+  /** Aborts some uploads of a deleted bucket. Returns whether there may be more. */
   readonly abortSome: (work: Work, bucket: string, limit: number) => Promise<boolean>;
   /** Default `STEP_ROWS`. */
   readonly stepRows?: number;

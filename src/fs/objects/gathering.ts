@@ -1,11 +1,12 @@
 /**
- * The pause after a batch. Clients that have just got their answers usually send their next requests at once. If the next batch began with the first
- * of them, the others would need a further one, and each batch costs the same messages between the nodes.
+ * The delay after a batch. Clients that have just received their responses usually send their next requests
+ * immediately. If the next batch started with the first of them, the others would need another batch, and each batch
+ * costs the same messages between nodes.
  * Source  PostgreSQL's `commit_delay` and `commit_siblings`.
  *
- * Example: 20 clients have their answers, and the pause is 2 ms at most.
- *     all 20 are back after 0.7 ms      the pause ends then
- *     5 of them have nothing more       it ends after 2 ms. The next one waits for 15
+ * Example: 20 clients have received their responses, and the delay is at most 2 ms.
+ *     all 20 are back after 0.7 ms      the delay ends then
+ *     5 of them send nothing more       it ends after 2 ms. The next one waits for 15
  */
 import type { Clock, Timer } from "../../ports/clock.ts";
 
@@ -24,13 +25,13 @@ export class Gathering {
     return this.#timer !== undefined;
   }
 
-  /** `count` requests were answered. A pause that has begun waits for them too, but does not get longer. */
+  /** Call after responding to `count` requests. A running delay waits for them too, but is not extended. */
   begin(count: number, limitMs: number): void {
     this.#expected += count;
     this.#timer ??= this.#clock.timer(limitMs, () => this.#end());
   }
 
-  /** A request has come. */
+  /** Call when a request arrives. */
   arrived(): void {
     if (this.isOn && --this.#expected === 0) this.#end();
   }

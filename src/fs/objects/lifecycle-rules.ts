@@ -1,8 +1,9 @@
 /**
- * What the lifecycle rules of a bucket say about one version of an object.
+ * Evaluates the lifecycle rules of a bucket for one object version.
  * Source  "Lifecycle configuration elements" and "Conflicting lifecycle configurations" of the Amazon S3 User Guide.
  *
- * An age counts in whole days: what was written on the 1st at 15:00 and expires after two days is due on the 4th at 00:00, UTC.
+ * Age counts in whole days: an object that was written on the 1st at 15:00 and expires after two days is due on the 4th
+ * at 00:00 UTC.
  */
 import type { LifecycleRule } from "./object-store.ts";
 
@@ -14,13 +15,13 @@ export interface AgingVersion {
   readonly byteCount: number;
   readonly modifiedMs: number;
   readonly isDeleteMarker: boolean;
-  /** For an older version: since when it is not the newest any more, and how many others are newer and not the newest. */
+  /** For a noncurrent version: when it became noncurrent, and how many noncurrent versions are newer. */
   readonly noncurrent?: { readonly sinceMs: number; readonly newerCount: number };
   /** There is no other version. */
   readonly isAlone: boolean;
 }
 
-/** `delete`: as a client would, which leaves the version where the bucket has versions. `remove`: this version for good. */
+/** `delete`: like a client's delete, which keeps the version in a versioned bucket. `remove`: permanently. */
 export type Verdict = "keep" | "delete" | "remove";
 
 export function verdictOn(version: AgingVersion, rules: readonly LifecycleRule[], nowMs: number): Verdict {
@@ -47,7 +48,7 @@ function verdictOf(rule: LifecycleRule, version: AgingVersion, nowMs: number): V
   return isAlone && (removeLoneDeleteMarkers || isDue) ? "remove" : "keep";
 }
 
-/** Delete markers have neither tags nor a size, so rules about these never mean them. */
+/** Delete markers have neither tags nor a size, so rules that filter on these never match them. */
 function appliesTo(rule: LifecycleRule, { key, tags, byteCount, isDeleteMarker }: AgingVersion): boolean {
   const { isEnabled, prefix, bytesOver, bytesUnder } = rule;
   if (!isEnabled || !key.startsWith(prefix)) return false;

@@ -1,16 +1,17 @@
 /**
- * What has to be done now and then: removing what lifecycle rules say, aborting forgotten uploads, and removing rows that an earlier node has left.
+ * Periodic maintenance: applies lifecycle rules, aborts abandoned uploads, and removes rows that an earlier node left
+ * behind.
  *
- * One node does it at a time, so that the work is not done twice. Every step would be harmless if two did it: it looks again, in its
- * transaction, whether the version is still the one that was judged.
+ * Only one node runs it at a time, to avoid duplicate work. Concurrent runs would be harmless: each step checks again,
+ * in its transaction, that the version is still the one that was evaluated.
  *
  * Each node checks once an hour, and an idle cluster sees no requests in between. The node that works owns the row
  * `DUTY` with a liveness session. After a pass it abandons the session instead of ending it, so other nodes skip their
  * passes. It replaces the session at its next pass. If it has died, the session expires and another node takes over.
  *
- * X1. A version that was changed or replaced after it was judged stays. So does an old one that became the newest again, because somebody has removed
- *     the delete marker above it.
- * X2. A bucket whose rules fail, for example because it was deleted meanwhile, does not keep other buckets waiting.
+ * X1. A version that was changed or replaced after its evaluation is not removed. Neither is an old version that became
+ *     the newest again because the delete marker above it was removed.
+ * X2. A bucket whose rules fail, for example because it was deleted concurrently, does not block other buckets.
  */
 import { Liveness, type LivenessSession } from "../../database/liveness.ts";
 import { SessionRows } from "../../database/session-rows.ts";
@@ -42,9 +43,9 @@ export interface LifecycleOptions {
   readonly observer: Observer;
   readonly tasks?: TaskRegistry | undefined;
   readonly node: string;
-  /** How often a node looks whether there is something to do. Default: an hour. */
+  /** How often a node checks for work. Default: an hour. */
   readonly everyMs?: number;
-  /** Versions that are judged at once. Then there is a pause. */
+  /** Versions evaluated per page. A pause follows each page. */
   readonly pageRows?: number;
 }
 
@@ -52,7 +53,7 @@ const EVERY_MS = 60 * 60 * 1_000;
 const PAGE_ROWS = 200;
 const PAUSE_MS = 20;
 
-/** A version as it was when it was judged. */
+/** A version at the time of its evaluation. */
 interface Judged {
   readonly name: ObjectName;
   readonly row: ObjectRow;
@@ -115,7 +116,7 @@ export class Lifecycle {
     }
   }
 
-  /** Everything once. */
+  /** Runs one full pass. */
   async run(): Promise<void> {
     const { garbage, buckets } = this.#options;
     await garbage.removeAll();
@@ -136,7 +137,7 @@ export class Lifecycle {
     return rules.length === 0 || ((await this.#objectsOf(name, rules)) && (await this.#uploadsOf(name, rules)));
   }
 
-  /** False: this node is to stop, or another one works. */
+  /** Returns false if this node is stopping or another node has taken over. */
   async #pause(): Promise<boolean> {
     await sleep(this.#clock, PAUSE_MS, this.#task.signal);
     return !this.#task.signal.aborted && this.#session?.isValid === true;
@@ -185,7 +186,7 @@ export class Lifecycle {
         const target = await targetIn(work.rows, name);
         const now = await versions.peek(work.rows, target, row.versionId);
         if (now?.number !== row.number || now.etag !== row.etag || now.modifiedMs !== row.modifiedMs) return;
-        if (JSON.stringify(now.attributes.tags) !== JSON.stringify(row.attributes.tags)) return; // rules look at them
+        if (JSON.stringify(now.attributes.tags) !== JSON.stringify(row.attributes.tags)) return; // rules filter on tags
         const found = await versions.find(work.rows, target);
         if ((found?.newest.number === row.number) !== isNewest) return;
         if (verdict === "remove") {
@@ -205,7 +206,7 @@ export class Lifecycle {
       const due = page.uploads.filter((upload) => isUploadDue(upload, rules, this.#clock.wallMs()));
       const abort = ({ key, uploadId }: (typeof due)[number]): Promise<void> =>
         uploads.abort({ bucket, key, uploadId });
-      await Promise.allSettled(due.map(abort)); // others may have ended them meanwhile
+      await Promise.allSettled(due.map(abort)); // clients may have ended them concurrently
       after = page.uploads.at(-1);
       if (page.isWhole || after === undefined) return true;
       if (!(await this.#pause())) return false;
@@ -213,7 +214,7 @@ export class Lifecycle {
   }
 }
 
-/** Takes the versions of a bucket in their order, the newest of each object first, and judges each when the next one is known. */
+/** Consumes the versions of a bucket in order, newest first per object, and evaluates each once the next is known. */
 class Judge {
   readonly #bucket: string;
   readonly #rules: readonly LifecycleRule[];

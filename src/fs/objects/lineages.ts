@@ -1,16 +1,18 @@
 /**
- * Counts the bytes that snapshots share with a file, so that its bucket counts them once, and for as long as anybody has them.
+ * Tracks the bytes that snapshots share with a file, so that the bucket counts them once, for as long as they are
+ * referenced.
  *
- * A file that is tagged, appended to, renamed, put into the trash or made an older version after a snapshot lives on in a new row, and the old row is kept
- * (`tree-snapshots.ts`). All these rows are one *lineage*. They have its id, and the lineage has a row of its own while a snapshot has one of them:
+ * A file that is tagged, appended to, renamed, trashed or superseded by a new version after a snapshot continues in a
+ * new row, and the old row is retained (`tree-snapshots.ts`). All these rows are one *lineage*. They carry its id, and
+ * the lineage has its own row while a snapshot contains one of them:
  *
- *     put a, 100 bytes; snapshot 1                                                       the bucket counts 100
- *     append 20 bytes         lineage: 1 kept row, 100 bytes                             120, for the file
- *     delete a                lineage: 1 kept row, 100 bytes, counted                    100, for the lineage
- *     remove snapshot 1       the kept row goes, and with it the lineage                 0
+ *     put a, 100 bytes; snapshot 1                                          the bucket counts 100
+ *     append 20 bytes      lineage: 1 retained row, 100 bytes               120, for the file
+ *     delete a             lineage: 1 retained row, 100 bytes, counted      100, for the lineage
+ *     remove snapshot 1    the retained row and the lineage are removed     0
  *
- * D1. A bucket counts either the file or its lineage. A file only grows, so its last kept row has all that the earlier ones have. The lineage has the size
- *     of that row until all of them are gone.
+ * D1. A bucket counts either the file or its lineage. A file only grows, so its last retained row has all bytes of the
+ *     earlier ones. The lineage has the size of that row until all of them are removed.
  */
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -36,7 +38,7 @@ function write(rows: TransactionRows, id: string, row: LineageRow): void {
   rows.put(lineageKey(id), utf8(JSON.stringify(row)));
 }
 
-/** One more row is kept. `isCounted`: it is the last one, and the file is gone. Returns the id of the lineage. */
+/** Adds a retained row. `isCounted`: it is the last one, and the file is gone. Returns the id of the lineage. */
 export async function joinLineage(
   rows: TransactionRows,
   { lineage, content }: ObjectRow,
@@ -49,7 +51,10 @@ export async function joinLineage(
   return id;
 }
 
-/** A file goes for good. Returns what its bucket counts from now on in its place. A second call returns nothing. */
+/**
+ * Call when a file is permanently deleted. Returns the usage that its bucket counts instead; a second call returns
+ * zero.
+ */
 export async function leaveToSnapshots(rows: TransactionRows, { lineage }: ObjectRow): Promise<Amount> {
   const found = lineage === undefined ? undefined : await read(rows, lineage);
   if (lineage === undefined || found === undefined || found.isCounted) return NOTHING;
@@ -57,7 +62,7 @@ export async function leaveToSnapshots(rows: TransactionRows, { lineage }: Objec
   return { bytes: found.bytes, objects: 1 };
 }
 
-/** A kept row goes. Returns what its bucket no longer counts. */
+/** Removes a retained row from its lineage. Returns the usage that its bucket no longer counts. */
 export async function dropKept(rows: TransactionRows, { lineage, isCounted, content }: ObjectRow): Promise<Amount> {
   if (lineage === undefined) return isCounted === true ? { bytes: byteCountOf(content), objects: 1 } : NOTHING;
   const found = await read(rows, lineage);

@@ -1,4 +1,4 @@
-/** Reads what changes need besides the rows of their objects, in few calls for all changes of a transaction. */
+/** Prefetches the rows that changes need in addition to their objects, in few calls per transaction. */
 import type { NameTree } from "../namespace/name-tree.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { type BucketRow, decodeBucket, trashOf } from "./bucket-table.ts";
@@ -8,7 +8,7 @@ import { bucketKey } from "./object-keys.ts";
 import type { Target } from "./object-versions.ts";
 import { hasTrash } from "./trash.ts";
 
-/** Quotas of folders and places in the trash. Buckets that have neither cost nothing. */
+/** Loads folder quotas and trash entries. Buckets that have neither cost nothing. */
 export async function loadAround(
   rows: TransactionRows,
   needs: readonly Needs[],

@@ -4,8 +4,8 @@ import type { Random } from "../../ports/random.ts";
 const LETTERS = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_";
 
 /**
- * Ids that nobody makes again: a random beginning with 72 bits, and a counter. So the folders that one node makes lie together, and a batch of its
- * changes touches few tablets.
+ * Generates unique ids: a random 72-bit prefix and a counter. So the folders that one node creates are adjacent, and a
+ * batch of its changes touches few tablets.
  */
 export function idsOf(random: Random): () => string {
   const beginning = Array.from({ length: 12 }, () => LETTERS.charAt(random.below(LETTERS.length))).join("");

@@ -1,31 +1,32 @@
 /**
  * The keys of the file system in the database.
  *
- *     ["fs", "b", name]                        a bucket
- *     ["fs", "c", bucket, node]                what a node has counted in a bucket, or in a folder with a quota
- *     ["fs", "d", lineage]                     what snapshots share with a file (`lineages.ts`)
- *     ["fs", "e", session, blob]               the extra references to shared blobs (`shared-blobs.ts`)
- *     ["fs", "f", name]                        deleted bytes of a bucket that are not freed yet (`pending-space.ts`)
- *     ["fs", "k", bucket, path]                the quota of a folder (`folder-quotas.ts`)
- *     ["fs", "n", folder, name]                the newest version of an object, or a folder (`name-tree.ts`)
- *     ["fs", "n", folder, name, 1, n]          an older version, the newest of them first
- *     ["fs", "n", folder, name, 2, token]      the result of an append that may be repeated
- *     ["fs", "n", folder, name, 3, n]          the token of the append number n
- *     ["fs", "l", layout]                      how many versions have a list of blobs that is too long for their row
- *     ["fs", "l", layout, n]                   a part of that list
- *     ["fs", "o", bucket, folder, name, s]     a row of "n" that was replaced after snapshot s (`tree-snapshots.ts`)
- *     ["fs", "p", folder, name, 1, upload]     an upload in parts that was begun for a key
- *     ["fs", "u", upload]                      the same upload
- *     ["fs", "u", upload, part]                one of its parts
- *     ["fs", "g", id]                          rows of an ended upload, bucket, snapshot or layout, which have to be removed
- *     ["fs", "h", session, …]                  a backup, during which no blob is deleted (`upkeep/holds.ts`)
- *     ["fs", "w", session]                     a session of a writer (`contents/sessions.ts`)
- *     ["fs", "x"]                              the number of sessions that were made and audits that were requested
- *     ["fs", "y"]                              the id of the session that applies lifecycle rules (`lifecycle.ts`)
- *     ["fs", "y", session, …]                  that liveness session
+ *     ["fs", "b", name]                      a bucket
+ *     ["fs", "c", bucket, node]              a node's usage counter for a bucket, or for a folder with a quota
+ *     ["fs", "d", lineage]                   bytes that snapshots share with a file (`lineages.ts`)
+ *     ["fs", "e", session, blob]             the extra references to shared blobs (`shared-blobs.ts`)
+ *     ["fs", "f", name]                      deleted bytes of a bucket that are not freed yet (`pending-space.ts`)
+ *     ["fs", "k", bucket, path]              the quota of a folder (`folder-quotas.ts`)
+ *     ["fs", "n", folder, name]              the newest version of an object, or a folder (`name-tree.ts`)
+ *     ["fs", "n", folder, name, 1, n]        an older version, newest first
+ *     ["fs", "n", folder, name, 2, token]    the result of an append that may be retried
+ *     ["fs", "n", folder, name, 3, n]        the token of append number n
+ *     ["fs", "l", layout]                    the use count of a blob list that is too long for a version's row
+ *     ["fs", "l", layout, n]                 a part of that list
+ *     ["fs", "o", bucket, folder, name, s]   a row of "n" that was replaced after snapshot s (`tree-snapshots.ts`)
+ *     ["fs", "p", folder, name, 1, upload]   a multipart upload in progress for a key
+ *     ["fs", "u", upload]                    the same upload
+ *     ["fs", "u", upload, part]              one of its parts
+ *     ["fs", "g", id]                        garbage rows of an ended upload, bucket, snapshot or layout
+ *     ["fs", "h", session, …]                a backup, during which no blob is deleted (`upkeep/holds.ts`)
+ *     ["fs", "w", session]                   a writer session (`contents/sessions.ts`)
+ *     ["fs", "x"]                            the number of sessions created and audits requested
+ *     ["fs", "y"]                            the id of the session that applies lifecycle rules (`lifecycle.ts`)
+ *     ["fs", "y", session, …]                that liveness session
  *
- * `bucket` and `folder` are ids; the root folder of a bucket has the bucket's id. An object's rows lie together, so that one tablet has
- * them. And a folder can be renamed with everything in it, because the keys below it have its id and not its name.
+ * `bucket` and `folder` are ids; the root folder of a bucket has the bucket's id. An object's rows are adjacent, so
+ * that they are in one tablet. A folder can be renamed with everything in it, because the keys below it contain its id
+ * and not its name.
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
 import { LAST } from "../namespace/name-tree.ts";
@@ -33,13 +34,13 @@ import type { RowSpan } from "../namespace/transaction-rows.ts";
 
 const SPACE = "fs";
 
-/** The beginning of all these keys. */
+/** The prefix of all these keys. */
 export const FILES: Tuple = [SPACE];
 
-/** The beginning of the keys of names. */
+/** The key prefix of names. */
 export const NAMES: Tuple = [SPACE, "n"];
 
-/** Rows of names that only snapshots have. */
+/** Name rows that are retained only for snapshots. */
 export const KEPT: Tuple = [SPACE, "o"];
 
 const BUCKETS: Tuple = [SPACE, "b"];
@@ -61,7 +62,7 @@ export const pendingSpaceKey = (name: string): Tuple => [SPACE, "f", name];
 
 const QUOTAS: Tuple = [SPACE, "k"];
 export const quotaKey = (bucket: string, folder: string): Tuple => [...QUOTAS, bucket, folder];
-/** From the folder `from` on, which may be the beginning of a name. */
+/** The quotas from the folder `from` on, which may be a name prefix. */
 export const quotasOf = (bucket: string, from = ""): RowSpan => ({
   from: quotaKey(bucket, from),
   to: [...QUOTAS, bucket, LAST],
@@ -71,40 +72,40 @@ export const quotasOf = (bucket: string, from = ""): RowSpan => ({
 export const LAYOUTS: Tuple = [SPACE, "l"];
 export const layoutKey = (layout: string, ...part: readonly number[]): Tuple => [...LAYOUTS, layout, ...part];
 
-/** The beginning of the keys of uploads by the key of their object. */
+/** The key prefix of the index of uploads by object key. */
 export const PENDING: Tuple = [SPACE, "p"];
 export const pendingKey = (object: Tuple, upload: string): Tuple => [...object, 1, upload];
 
 export const UPLOADS: Tuple = [SPACE, "u"];
 export const uploadKey = (upload: string): Tuple => [...UPLOADS, upload];
 export const partKey = (upload: string, part: number): Tuple => [...UPLOADS, upload, part];
-/** Behind the part `after`. */
+/** The parts after part number `after`. */
 export const partsOf = (upload: string, after = 0): RowSpan => ({
   from: partKey(upload, after + 1),
   to: [...UPLOADS, upload, LAST],
 });
 
-/** Who does the work of `lifecycle.ts`. */
+/** Records which node does the work of `lifecycle.ts`. */
 export const DUTY: Tuple = [SPACE, "y"];
 
 const GARBAGE: Tuple = [SPACE, "g"];
 export const garbageKey = (id: string): Tuple => [...GARBAGE, id];
 export const allGarbage: RowSpan = { from: GARBAGE, to: [...GARBAGE, LAST] };
 
-/** Everything that names blobs, in one range: layouts, names, what snapshots keep of them, uploads. */
+/** All rows that reference blobs, in one range: layouts, names, rows retained for snapshots, uploads. */
 export const NAMING: RowSpan = { from: LAYOUTS, to: [...UPLOADS, LAST] };
 
-/** Further rows of an object. */
+/** Kinds of an object's additional rows. */
 export const VERSION = 1;
 const TOKEN = 2;
 const TOKEN_OF_NUMBER = 3;
 /** More versions than any object can get: a million a second for twelve days. */
 const NUMBER_MAX = 2 ** 40;
 
-/** The row of an older version. The greater its number, the newer it is, and the earlier it comes. */
+/** The key of an older version. A greater number is newer and sorts first. */
 export const versionKey = (object: Tuple, number: number): Tuple => [...object, VERSION, NUMBER_MAX - number];
 export const versionsOf = (object: Tuple): RowSpan => ({ from: [...object, VERSION], to: [...object, VERSION + 1] });
-/** For a listing that goes on behind a version: what its key has behind the object's. */
+/** The key suffix, after the object's key, at which a listing resumes after a version. */
 export const behindVersion = (number: number): Tuple => [VERSION, NUMBER_MAX - number + 1];
 
 export const tokenKey = (object: Tuple, token: string): Tuple => [...object, TOKEN, token];

@@ -13,7 +13,7 @@ import type { ListRequest, ObjectPage, ObjectStore, VersionPage } from "./object
 import { numberOf, rowsOf } from "./object-versions.ts";
 import { foldersOfSnapshots, pathInBucket, snapshotAt } from "./snapshots.ts";
 
-/** Also of a snapshot, if the prefix leads into one, or of the folder with the snapshots. */
+/** Lists objects. Also lists a snapshot if the prefix leads into one, or the folder of snapshots. */
 export async function listObjects(
   names: NameTree,
   reader: RowReader,
@@ -49,7 +49,7 @@ export async function listObjects(
   };
 }
 
-/** Adds the folders of snapshots to what clients have stored beside them. */
+/** Merges the folders of snapshots into a page of the objects that clients have stored. */
 function withFolders({ objects, prefixes, next }: ObjectPage, folders: readonly string[], limit: number): ObjectPage {
   const isBefore = (path: string, end: string | undefined): boolean => end === undefined || comparePaths(path, end) < 0;
   const groups = [...new Set([...prefixes, ...folders.filter((folder) => isBefore(folder, next))])].sort(comparePaths);
@@ -78,8 +78,8 @@ async function listFolder(
 }
 
 /**
- * The first path behind a key. If the key is in a group, the group counts as told: clients go on behind the last group of a page.
- * Undefined: there is nothing behind it.
+ * Returns the first path after a key, or undefined if there is none. If the key is in a group, the whole group is
+ * skipped, because clients resume after the last group of a page.
  */
 export function behind(key: string, prefix: string, delimiter: string): string | undefined {
   const cut = delimiter === "" || !key.startsWith(prefix) ? -1 : key.indexOf(delimiter, prefix.length);
@@ -114,7 +114,9 @@ export async function listVersions(
 
 type Start = Pick<TreeListOptions, "from" | "everything">;
 
-/** Where the next page of versions begins. What was deleted since the last one does not hide what comes after it. */
+/**
+ * Returns where the next page of versions starts. A version deleted since the last page does not hide its successors.
+ */
 async function startOf(
   names: NameTree,
   reader: RowReader,

@@ -1,6 +1,6 @@
 /**
- * A version of an object as a row of the database: one byte string with a head in JSON, and behind it the bytes of a small object. The names in
- * the head are short, because there may be a billion of these rows.
+ * An object version as a database row: one byte string with a JSON header, followed by the bytes of a small object. The
+ * field names in the header are short, because there may be a billion of these rows.
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES, fromUtf8, varintSize } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
@@ -9,7 +9,7 @@ import type { Checksum, ObjectAttributes, ObjectInfo } from "./object-store.ts";
 import { byteCountOf, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
 
 export interface ObjectRow {
-  /** 1 for the first version of an object, and one more for each further one. */
+  /** 1 for the first version of an object, incremented for each further one. */
   readonly number: number;
   readonly versionId: string | null;
   readonly isDeleteMarker: boolean;
@@ -20,19 +20,19 @@ export interface ObjectRow {
   readonly content: StoredContent;
   readonly partSizes?: readonly number[];
   readonly partChecksums?: readonly string[];
-  /** Other rows may name the same blobs (C2 of `shared-blobs.ts`). */
+  /** Other rows may reference the same blobs (C2 of `shared-blobs.ts`). */
   readonly isShared: boolean;
-  /** The upload that this object was made from, so that its completion can be repeated. */
+  /** The upload that created this object, so that its completion can be retried. */
   readonly uploadId?: string;
   /** Only in the newest version: the number of the older one whose id is `null`. */
   readonly nullNumber?: number;
   /** Only in the newest version: the snapshot after which the row was written. Absent: there was none. */
   readonly since?: number;
-  /** Only in the trash: when it may go, in milliseconds since 1970. */
+  /** Only in the trash: the expiry time, in milliseconds since 1970. */
   readonly untilMs?: number;
-  /** Only in rows that are kept for snapshots: the bucket counts it (H2 of `snapshots.ts`). */
+  /** Only in rows retained for snapshots: the bucket counts it (H2 of `snapshots.ts`). */
   readonly isCounted?: boolean;
-  /** Rows that are kept for snapshots may have the same bytes, and then this id too (`lineages.ts`). */
+  /** Rows retained for snapshots may share its bytes, and then have this id too (`lineages.ts`). */
   readonly lineage?: string | undefined;
   /** Only in the newest version: how many appends with a token the object has had. */
   readonly tokenCount?: number;
@@ -65,7 +65,8 @@ interface Head {
 
 export function encodeObject(row: ObjectRow): Uint8Array {
   const { attributes, content, checksum } = row;
-  const head: Mutable<Head> = { n: row.number, t: row.modifiedMs }; // assigned for the same reason as in `decodeObjectValue`
+  // Assigned for the same reason as in `decodeObjectValue`
+  const head: Mutable<Head> = { n: row.number, t: row.modifiedMs };
   if (row.versionId !== null) head.v = row.versionId;
   if (row.isDeleteMarker) head.d = 1;
   if (row.etag !== "") head.e = row.etag;
@@ -96,7 +97,7 @@ export function encodeObject(row: ObjectRow): Uint8Array {
     .finish();
 }
 
-/** Each head is copied out of it at once. */
+/** Scratch buffer. Each header is copied out of it immediately. */
 const texts = new ByteWriter(1_024);
 
 export function decodeObject(stored: Uint8Array): ObjectRow {
@@ -105,13 +106,13 @@ export function decodeObject(stored: Uint8Array): ObjectRow {
   return since === 0 ? row : { ...row, since };
 }
 
-/** The row without the tree's part of it. */
+/** Decodes a row without the name tree's header. */
 export function decodeObjectValue(value: Uint8Array): ObjectRow {
   const reader = new ByteReader(value);
   const head = JSON.parse(fromUtf8(reader.bytes())) as Head; // written by `encodeObject`
   const content: StoredContent =
     head.x === undefined ? { type: "inline", bytes: reader.raw(reader.remaining) } : blobsOf(head.x, head.l);
-  // Assigned one after the other: an object that is put together with `...` costs several times as much, and a listing has a thousand of them.
+  // Fields are assigned one by one: spread syntax costs several times as much, and a listing decodes a thousand rows.
   const row: Mutable<ObjectRow> = {
     number: head.n,
     versionId: head.v ?? null,

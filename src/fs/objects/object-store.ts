@@ -1,11 +1,11 @@
 /**
- * The contract of the file system for protocols: buckets, and objects with versions, as S3 defines them. `protocols/s3` and the native API
- * stand on it. Types, and the reasons for refusals.
+ * The file system's contract for protocols: buckets and versioned objects, as S3 defines them. `protocols/s3` and the
+ * native API are built on it. Contains the types and the rejection reasons.
  * Source  "Operations" and "Error responses" of the Amazon S3 API reference.
  *
- * An upload has two steps. The protocol writes the bytes with `contents.write()`, while it computes the digests that the client has
- * announced. If they are right, it calls `put`, which makes the object visible in one transaction. So a body that breaks off, or has a wrong
- * digest, never becomes an object.
+ * An upload has two steps. The protocol writes the bytes with `contents.write()`, while it computes the digests that
+ * the client has declared. If they match, it calls `put`, which makes the object visible in one transaction. So a body
+ * that is truncated, or has a wrong digest, never becomes an object.
  */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
@@ -34,7 +34,9 @@ export type RefusalReason =
   | "space-pending"
   | "read-only";
 
-/** Why a request about files is refused, and the code that programs see. `protocols/s3` has S3's code for each reason. */
+/**
+ * Maps each rejection reason to the error code that applications see. `protocols/s3` maps the reasons to S3's codes.
+ */
 export const refusals: {
   readonly [Reason in RefusalReason]: ErrorCode;
 } = {
@@ -42,7 +44,7 @@ export const refusals: {
   "no-such-object": "NOT_FOUND",
   "no-such-version": "NOT_FOUND",
   "no-such-upload": "NOT_FOUND",
-  /** The newest version says that the object is deleted. */
+  /** The newest version is a delete marker. */
   "is-delete-marker": "NOT_FOUND",
   "bucket-exists": "ALREADY_EXISTS",
   "bucket-owned-by-you": "ALREADY_EXISTS",
@@ -54,7 +56,7 @@ export const refusals: {
   "object-too-large": "REQUEST_TOO_LARGE",
   /** A condition such as `ifMatch` is not true. */
   "precondition-failed": "CHECK_FAILED",
-  /** The object is as the client has it: `ifNoneMatch`, `ifModifiedSince` of a read. */
+  /** The client's copy is up to date: `ifNoneMatch`, `ifModifiedSince` of a read. */
   "not-modified": "CHECK_FAILED",
   "invalid-part": "REQUEST_INVALID",
   "invalid-part-order": "REQUEST_INVALID",
@@ -70,7 +72,10 @@ export const refusals: {
 export class Refusal extends AlthingError {
   readonly reason: RefusalReason;
 
-  /** `text` reads `Cannot <do what>: <why>`. `details` may have `etag`, `versionId`, `isDeleteMarker` for the protocol's answer. */
+  /**
+   * `text` reads `Cannot <do what>: <why>`. `details` may have `etag`, `versionId`, `isDeleteMarker` for the protocol's
+   * response.
+   */
   constructor(reason: RefusalReason, text: string, details: Readonly<Record<string, unknown>> = {}) {
     super(refusals[reason], text, { details: { ...details, reason } });
     this.reason = reason;
@@ -82,7 +87,7 @@ export class Refusal extends AlthingError {
 export interface BucketInfo {
   readonly name: string;
   readonly createdMs: number;
-  /** The name of a user; empty: made without credentials. */
+  /** A user name; empty if the bucket was created without credentials. */
   readonly owner: string;
 }
 
@@ -90,14 +95,14 @@ export interface BucketSettings {
   readonly versioning: "never" | "enabled" | "suspended";
   readonly tags: Readonly<Record<string, string>>;
   readonly quota?: QuotaLimits;
-  /** How long deleted objects can be brought back. Absent: not at all. A bucket with versions does not need it. */
+  /** How long deleted objects can be restored. Absent: no trash. A versioned bucket does not need it. */
   readonly trashDays?: number;
   readonly lifecycle: readonly LifecycleRule[];
-  /** Documents of the protocol that the file system only keeps: policy, cors, acl, by name. */
+  /** Protocol documents that the file system only stores, by name: policy, cors, acl. */
   readonly documents: Readonly<Record<string, string>>;
 }
 
-/** Bytes and objects at most, older versions included. Hard limits. */
+/** Hard limits on bytes and objects, including older versions. */
 export interface QuotaLimits {
   readonly bytes?: number;
   readonly objects?: number;
@@ -115,11 +120,11 @@ export interface SnapshotInfo {
   readonly createdMs: number;
 }
 
-/** Folders as they were. Their objects are read below `folder/.snapshot/name/`. */
+/** Point-in-time snapshots of folders. Their objects are read below `folder/.snapshot/name/`. */
 export interface SnapshotStore {
-  /** At once, whatever the folder has. Fails with ALREADY_EXISTS. */
+  /** Creates a snapshot instantly, regardless of the folder's size. Fails with ALREADY_EXISTS. */
   make(bucket: string, folder: string, name: string): Promise<void>;
-  /** Those of a bucket, the oldest first. */
+  /** Lists the snapshots of a bucket, oldest first. */
   list(bucket: string): Promise<readonly SnapshotInfo[]>;
   remove(bucket: string, folder: string, name: string): Promise<void>;
 }
@@ -128,21 +133,23 @@ export interface TrashedObject {
   readonly key: string;
   readonly byteCount: number;
   readonly modifiedMs: number;
-  /** Until then it can be brought back. */
+  /** The object can be restored until this time. */
   readonly untilMs: number;
   readonly versionId: string | null;
 }
 
-/** Deleted objects of buckets without versions, if the settings say for how many days they are kept. */
+/** Deleted objects of unversioned buckets whose settings have a retention period. */
 export interface TrashStore {
-  /** By key, of equal ones the last deleted first. `next` of a page leads to the next one. */
+  /** Lists by key, and within a key the most recently deleted first. `next` of a page leads to the next one. */
   list(
     bucket: string,
     request: { readonly prefix?: string; readonly next?: string; readonly limit: number },
   ): Promise<{ readonly objects: readonly TrashedObject[]; readonly next: string | undefined }>;
-  /** The last deleted object with this name. Refused if there is a new one, unless `replace` is set. */
+  /**
+   * Restores the most recently deleted object with this name. Rejected if a new one exists, unless `replace` is set.
+   */
   restore(name: ObjectName, options?: { readonly replace?: boolean }): Promise<void>;
-  /** Removes some objects for good, at `dueMs` only those whose time is over. To be called again with `next`. */
+  /** Permanently removes some objects; with `dueMs`, only those expired by then. Call it again with `next`. */
   removeSome(
     bucket: string,
     request: { readonly prefix?: string; readonly next?: string; readonly dueMs?: number },
@@ -173,9 +180,11 @@ export interface ObjectName {
 }
 
 export interface ObjectAttributes {
-  /** By their names in lower case: content-type, cache-control, content-disposition, content-encoding, content-language, expires. */
+  /**
+   * By lowercase name: content-type, cache-control, content-disposition, content-encoding, content-language, expires.
+   */
   readonly headers: Readonly<Record<string, string>>;
-  /** What S3 sends as `x-amz-meta-…`, by the names behind the prefix. */
+  /** S3's `x-amz-meta-…` headers, by name without the prefix. */
   readonly metadata: Readonly<Record<string, string>>;
   readonly tags: Readonly<Record<string, string>>;
   /** A document of the protocol, such as a canned ACL. */
@@ -195,7 +204,10 @@ export interface ObjectInfo extends ObjectAttributes {
   readonly key: string;
   readonly byteCount: number;
   readonly modifiedMs: number;
-  /** Without quotes. If it has no `-`, it is the MD5 of the content: clients compare it. So that of an appended object has one. */
+  /**
+   * Without quotes. If it has no `-`, it is the MD5 of the content, which clients verify. So an appended object's has
+   * one.
+   */
   readonly etag: string;
   /** `null` for S3's version "null": written while versioning was not enabled. */
   readonly versionId: string | null;
@@ -211,7 +223,7 @@ export interface StoredObject {
   readonly content: Content;
 }
 
-/** All that are given must be true. ETags without quotes; `*` is any object. */
+/** All given conditions must be true. ETags are without quotes; `*` matches any object. */
 export interface ReadConditions {
   readonly ifMatch?: readonly string[];
   readonly ifNoneMatch?: readonly string[];
@@ -223,7 +235,7 @@ export interface WriteConditions {
   readonly ifMatch?: string;
   /** Only `*`: there must be no object. */
   readonly ifNoneMatch?: "*";
-  /** Has no meaning beside `ifMatch`, or if there is no object. */
+  /** Ignored if `ifMatch` is given, or if there is no object. */
   readonly ifUnmodifiedSinceMs?: number;
   /** The object must have this size. */
   readonly ifByteCount?: number;
@@ -259,7 +271,7 @@ export interface ListRequest {
   readonly bucket: string;
   readonly prefix?: string;
   readonly delimiter?: string;
-  /** Only keys behind this one. */
+  /** Only keys after this one. */
   readonly after?: string;
   /** `next` of the last page. */
   readonly continuation?: string;
@@ -280,7 +292,7 @@ export interface ObjectVersion extends ObjectInfo {
 export interface VersionPage {
   readonly versions: readonly ObjectVersion[];
   readonly prefixes: readonly string[];
-  /** Where the next page begins: behind this version of this key. */
+  /** Where the next page starts: after this version of this key. */
   readonly next: { readonly key: string; readonly versionId: string | null | undefined } | undefined;
 }
 
@@ -307,7 +319,7 @@ export interface PartInfo {
   readonly checksum?: Checksum;
 }
 
-/** What `complete` names. The parts must be in order, and match what was uploaded. */
+/** A part listed in `complete`. The parts must be in order, and match what was uploaded. */
 export interface ChosenPart {
   readonly partNumber: number;
   readonly etag: string;
@@ -317,8 +329,9 @@ export interface ChosenPart {
 // ---------------------------------------------------------------- the store
 
 /**
- * Methods fail with `Refusal`, and with the errors of the database: GROUP_NO_LEADER, TIMEOUT, OUTCOME_UNKNOWN, DISK_FULL and the like. A failed
- * call has changed nothing, unless its outcome is unknown. After a failed `put` or `putPart` the content is abandoned by the store.
+ * Methods fail with `Refusal`, and with the errors of the database: GROUP_NO_LEADER, TIMEOUT, OUTCOME_UNKNOWN,
+ * DISK_FULL and the like. A failed call has changed nothing, unless its outcome is unknown. After a failed `put` or
+ * `putPart` the content is abandoned by the store.
  */
 export interface ObjectStore {
   readonly contents: ContentStore;
@@ -326,10 +339,10 @@ export interface ObjectStore {
   readonly trash: TrashStore;
 
   createBucket(name: string, options: { readonly owner: string }): Promise<void>;
-  /** Refused while there are objects, versions or delete markers. Open uploads are aborted. */
+  /** Rejected while there are objects, versions or delete markers. Open uploads are aborted. */
   deleteBucket(name: string): Promise<void>;
   listBuckets(): Promise<readonly BucketInfo[]>;
-  /** At most a second old, so that each request can ask. Changes made through this node are seen at once. */
+  /** Cached for at most a second, so each request can call it. Changes through this node are visible immediately. */
   bucket(name: string): Promise<BucketInfo & { readonly settings: BucketSettings }>;
   changeBucket(name: string, change: (settings: BucketSettings) => BucketSettings): Promise<void>;
 
@@ -339,7 +352,7 @@ export interface ObjectStore {
     name: ObjectName,
     options?: { readonly versionId?: string | null; readonly conditions?: ReadConditions },
   ): Promise<StoredObject>;
-  /** Deleting what is not there succeeds, as in S3. */
+  /** Deleting a missing object succeeds, as in S3. */
   delete(
     name: ObjectName,
     options?: { readonly versionId?: string | null; readonly conditions?: WriteConditions },
@@ -370,12 +383,12 @@ export interface ObjectStore {
       readonly checksum?: Checksum;
     },
   ): Promise<void>;
-  /** The part of an existing object as a part of an upload. */
+  /** Copies a range of an existing object as a part of an upload. */
   copyPart(
     source: CopySource & { readonly range?: { readonly from: number; readonly to: number } },
     upload: UploadName & { readonly partNumber: number },
   ): Promise<PartInfo>;
-  /** Repeating it after it has succeeded gives the same result, as long as the object is the upload's. */
+  /** Idempotent: a retry after success returns the same result, as long as the object has not been replaced. */
   completeUpload(
     upload: UploadName,
     parts: readonly ChosenPart[],
@@ -398,22 +411,28 @@ export interface ObjectStore {
     options: { readonly after?: number; readonly limit: number },
   ): Promise<{ readonly upload: UploadInfo; readonly parts: readonly PartInfo[]; readonly isWhole: boolean }>;
 
-  // what S3 does not have; for the native API
+  // extensions to S3, for the native API
 
-  /** Moves an object, or a folder with everything in it and its versions (names that end in `/`), in one transaction. */
+  /**
+   * Moves an object, or a folder with everything in it and its versions (names that end in `/`), in one transaction.
+   */
   rename(bucket: string, from: string, to: string, options?: { readonly replace?: boolean }): Promise<void>;
   /**
-   * Adds bytes at the end of an object, which is created if it is missing. Any number of writers may do so at once; each part is there once and
-   * whole. `token`: repeating a call with the same one changes nothing and returns the first result.
+   * Appends bytes to an object, which is created if it is missing. Any number of writers may append concurrently; each
+   * append is atomic and applied once. `token`: a retry with the same token changes nothing and returns the first
+   * result.
    */
   append(
     name: ObjectName,
     content: Content,
     options?: { readonly token?: string },
   ): Promise<{ readonly offset: number; readonly etag: string }>;
-  /** Limits for a folder, whose name ends in `/`. No limits remove the quota. The first quota of a folder reads the rows of all its objects. */
+  /**
+   * Sets the limits of a folder, whose name ends in `/`. Empty limits remove the quota. The first quota of a folder
+   * scans the rows of all its objects.
+   */
   changeFolderQuota(bucket: string, folder: string, change: (limits: QuotaLimits) => QuotaLimits): Promise<void>;
-  /** Those of the folders whose names begin with `prefix`, at most `limit`. */
+  /** Lists the quotas of the folders whose names start with `prefix`, at most `limit`. */
   folderQuotas(bucket: string, prefix: string, limit: number): Promise<readonly FolderQuota[]>;
   /** The bytes and objects below a prefix. A whole bucket has `pendingBytes` while `pending-space.ts` counts any. */
   usage(
@@ -425,6 +444,9 @@ export interface ObjectStore {
 export interface CopyOptions {
   readonly replace?: ObjectAttributes;
   readonly conditions?: WriteConditions;
-  /** The checksum of the copy, if it is to have another algorithm than the source. The protocol reads the source to compute it. */
+  /**
+   * The checksum of the copy, if it is to have another algorithm than the source. The protocol reads the source to
+   * compute it.
+   */
   readonly checksum?: Checksum;
 }

@@ -1,8 +1,9 @@
 /**
- * The versions of an object: what a put, a delete and a change of attributes do to its rows.
+ * Object versioning: the effect of a put, a delete and an attribute change on an object's rows.
  * Source  "How S3 Versioning works" and "Working with delete markers" of the Amazon S3 User Guide.
  *
- * The newest version is the object's own row, so a read or a listing needs no other. Older ones follow it, each in a row of its own:
+ * The newest version is the object's own row, so a read or a listing needs no other. Older versions follow it, each in
+ * its own row:
  *
  *     versioning enabled:    put 1       photo = 1
  *                            put 2       photo = 2                older: 1
@@ -10,8 +11,9 @@
  *     remove the marker:                 photo = 2                older: 1
  *
  * O1. An object has at most one version whose id is `null`. A new one replaces it, wherever it is.
- * O2. A version that is removed drops its references to its blobs, unless an heir or a snapshot takes them over.
- * O3. Before the newest version is replaced or removed, the snapshots that have it get a row of their own (`snapshots.ts`).
+ * O2. A removed version drops its references to its blobs, unless an heir or a snapshot takes them over.
+ * O3. Before the newest version is replaced or removed, a copy of its row is retained for the snapshots that contain it
+ *     (`snapshots.ts`).
  */
 import { assert } from "../../base/assert.ts";
 import type { NameTree, Place } from "../namespace/name-tree.ts";
@@ -54,14 +56,14 @@ export interface NewVersion
     | "untilMs"
     | "lineage"
   > {
-  /** It has the same blobs as the newest version. If it replaces that one, they stay. */
+  /** The version has the same blobs as the newest one, and takes them over if it replaces it. */
   readonly isHeir?: boolean;
 }
 
-/** Who gets the content of an object that goes. What is in the trash still counts in the bucket. */
+/** The row that takes over the content of a removed object. The trash still counts in the bucket. */
 export type Heir = "none" | "object" | "trash";
 
-/** What the row of an heir has to say about other rows with the same content. */
+/** The fields in which an heir records that other rows have the same content. */
 export type Sharing = Pick<ObjectRow, "isShared" | "lineage">;
 
 export interface Target {
@@ -96,7 +98,7 @@ export class ObjectVersions {
     this.#newId = options.newId;
   }
 
-  /** Adds a version, or replaces the one without an id. `make` gets the newest version that there is. */
+  /** Adds a version, or replaces the one without an id. `make` receives the current newest version. */
   async add(
     work: Work,
     { bucket, key }: Target,
@@ -110,7 +112,7 @@ export class ObjectVersions {
     return await this.#add(work, { bucket, key }, { place, newest }, make(newest), false);
   }
 
-  /** Deletes the object, or in a bucket with versions adds a delete marker. */
+  /** Deletes the object, or adds a delete marker in a versioned bucket. */
   async delete(
     work: Work,
     { bucket, key }: Target,
@@ -131,7 +133,7 @@ export class ObjectVersions {
     return { versionId: row.versionId, isDeleteMarker: true };
   }
 
-  /** Removes one version for good. If it was the newest, the one before it takes its place. */
+  /** Permanently removes one version. If it was the newest, the previous one takes its place. */
   async deleteVersion(
     work: Work,
     { bucket, key }: Target,
@@ -160,7 +162,8 @@ export class ObjectVersions {
   }
 
   /**
-   * Replaces a version in its place. Its number and id stay. `isSilent`: nobody sees the change, so snapshots get it too. Fails as `get` does.
+   * Updates a version in place, keeping its number and id. `isSilent`: the change is invisible to clients, so it also
+   * applies to snapshots. Fails as `get` does.
    */
   async change(
     work: Work,
@@ -189,7 +192,7 @@ export class ObjectVersions {
     return changed;
   }
 
-  /** The newest version gets other contents. Returns whether other rows may name the old ones. */
+  /** Replaces the content of the newest version. Returns whether other rows may reference the old content. */
   async grow(work: Work, target: Target, found: FoundObject, row: ObjectRow): Promise<boolean> {
     const { isShared, since, lineage } = await this.#renewed(work, target, found);
     const grown = { ...row, isShared: isShared || row.isShared, lineage, ...(since !== undefined && { since }) };
@@ -205,7 +208,7 @@ export class ObjectVersions {
     return await versionIn(reader, target.key, await this.find(reader, target), versionId);
   }
 
-  /** A version, also if it is a delete marker. */
+  /** Returns a version, even if it is a delete marker. */
   async peek(reader: RowReader, target: Target, versionId: string | null): Promise<ObjectRow | undefined> {
     const found = await this.find(reader, target);
     const number = found === undefined ? undefined : numberOf(versionId, found.newest);
@@ -310,7 +313,7 @@ export class ObjectVersions {
     await this.#countGone(work, target, row);
   }
 
-  /** O2, O3: the newest version goes. */
+  /** O2, O3: removes the newest version. */
   async #replaced(work: Work, target: Target, { place, newest }: FoundObject, heir: Heir): Promise<Sharing> {
     const snapshots = this.#snapshotsWith(target, place, newest);
     const isKept = snapshots.length > 0;
@@ -327,7 +330,7 @@ export class ObjectVersions {
     return { isShared, lineage };
   }
 
-  /** O3: the newest version lives on in a row that replaces this one, or behind it. It is returned as it has to be stored there. */
+  /** O3: the newest version continues in a row that replaces this one or follows it. Returns the row to store there. */
   async #renewed(work: Work, target: Target, { place, newest }: FoundObject): Promise<ObjectRow> {
     const snapshots = this.#snapshotsWith(target, place, newest);
     if (snapshots.length === 0) return newest;
@@ -338,7 +341,7 @@ export class ObjectVersions {
     return { ...row, ...(since !== undefined && { since }) };
   }
 
-  /** A delete marker need not be kept: what is not there is not shown either. */
+  /** A delete marker need not be retained: a missing row is equally invisible. */
   #snapshotsWith({ bucket }: Target, place: Place, { isDeleteMarker, since = 0 }: ObjectRow): readonly number[] {
     const snapshots = snapshotsOf(bucket);
     if (snapshots === undefined || isDeleteMarker || since === snapshots.last) return [];
@@ -351,7 +354,7 @@ export class ObjectVersions {
     if (all !== undefined) keepRow(rows, all, { key, own: NAMES.length }, kept);
   }
 
-  /** Another row gets the same content. Returns whether both have to say that it is shared. */
+  /** Shares the content with another row. Returns whether both rows must be marked as shared. */
   async #share({ rows }: Work, { content, isShared }: ObjectRow): Promise<boolean> {
     return (await this.layouts.share(rows, content)) || isShared;
   }
@@ -361,7 +364,7 @@ export class ObjectVersions {
     return this.#count(work, target, { bytes: sign * byteCountOf(row.content), objects: sign });
   }
 
-  /** A version is gone for good. Its bucket goes on counting what snapshots have of it, and its folders do not. */
+  /** Counts a permanent removal. The bucket still counts the bytes that snapshots retain; the folders do not. */
   async #countGone(work: Work, target: Target, row: ObjectRow): Promise<void> {
     if (row.lineage === undefined) return await this.#countVersion(work, target, row, -1);
     const own = { bytes: byteCountOf(row.content), objects: 1 };
@@ -389,7 +392,7 @@ export function rowsOf(reader: RowReader, { bucket, snapshot }: Source): Snapsho
   return new SnapshotRows(reader, NAMES, { space: [...KEPT, bucket.id], number: snapshot.number });
 }
 
-/** What only the newest version says about the others. */
+/** The fields that only the newest version has. */
 interface OfNewest {
   readonly nullNumber?: number | undefined;
   readonly tokenCount?: number | undefined;
@@ -404,7 +407,7 @@ function asOlder({ nullNumber: _, tokenCount: __, since: ___, ...row }: ObjectRo
 }
 
 function asNewest(row: ObjectRow, of: OfNewest): ObjectRow {
-  if (saysNothing(row) && saysNothing(of)) return row; // as for most objects
+  if (saysNothing(row) && saysNothing(of)) return row; // the common case
   const { nullNumber, tokenCount, since } = of;
   return {
     ...asOlder(row),
@@ -458,14 +461,14 @@ export function numberOf(versionId: string | null, newest: ObjectRow): number | 
   return Number.isSafeInteger(number) && number > 0 && number <= newest.number ? number : undefined;
 }
 
-/** An object that is to be changed. Fails with `no-such-bucket` and `read-only`. */
+/** Resolves an object for a change. Fails with `no-such-bucket` and `read-only`. */
 export async function targetIn(reader: RowReader, { bucket, key }: ObjectName): Promise<Target> {
   const row = await bucketIn(reader, bucket);
   if (snapshotAt(row, key) === undefined) return { bucket: row, key };
   throw new Refusal("read-only", `Cannot change ${key}: snapshots stay as they are; copy the file to another place`);
 }
 
-/** S3 tells no version of buckets that never had versions. */
+/** S3 reports no version id for buckets that never had versioning. */
 export const reportedId = (bucket: BucketRow, versionId: string | null): string | null | undefined =>
   bucket.settings.versioning === "never" ? undefined : versionId;
 

@@ -1,11 +1,11 @@
-/** Contents that were written and that no row names yet. */
+/** Contents that were written and that no row references yet. */
 import { AlthingError } from "../../base/errors.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
 
 export const mayHaveCommitted = (error: unknown): boolean =>
   !(error instanceof AlthingError) || error.retry === "unsafe";
 
-/** Runs the last transaction that may name the contents. If it fails, they are discarded or left to an audit. */
+/** Runs the last transaction that may reference the contents. If it fails, they are discarded or left to an audit. */
 export async function owning<R>(store: ContentStore, contents: readonly Content[], work: () => Promise<R>): Promise<R> {
   try {
     const result = await work();
@@ -17,7 +17,7 @@ export async function owning<R>(store: ContentStore, contents: readonly Content[
   }
 }
 
-/** After the failure of a call that may have named the contents. No later transaction may name them. */
+/** Call after the failure of a call that may have referenced the contents. No later transaction may reference them. */
 export function giveUp(store: ContentStore, contents: readonly Content[], error: unknown): void {
   const blobs = contents.filter(({ type }) => type === "blobs");
   if (blobs.length === 0) return;
@@ -25,7 +25,7 @@ export function giveUp(store: ContentStore, contents: readonly Content[], error:
   else store.discard(blobs);
 }
 
-/** The same bytes as blobs, for a content that will be a part of a larger one. */
+/** Converts a content to blobs, so that it can become part of a larger one. */
 export async function asBlobs(store: ContentStore, content: Content): Promise<Extract<Content, { type: "blobs" }>> {
   if (content.type === "blobs") return content;
   if (content.bytes.length === 0) return { type: "blobs", byteCount: 0, extents: [] };

@@ -1,7 +1,7 @@
 /**
- * ETag and checksum of an object that was uploaded in parts, from those of its parts: nobody reads the object again.
- * Source  "Checking object integrity" of the Amazon S3 User Guide, sections "Full object and composite checksum types" and "Using part-level
- *         checksums".
+ * Computes the ETag and checksum of a multipart object from those of its parts, without reading the object again.
+ * Source  "Checking object integrity" of the Amazon S3 User Guide, sections "Full object and composite checksum types"
+ *         and "Using part-level checksums".
  */
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
@@ -37,7 +37,7 @@ export function checksumOfParts(
     const value = `${toBase64(sumOf(kernels, algorithm, concatBytes(sums)))}-${parts.length}`;
     return { algorithm, type, value };
   }
-  if (algorithm === "sha1" || algorithm === "sha256") return undefined; // digests of parts cannot be joined
+  if (algorithm === "sha1" || algorithm === "sha256") return undefined; // digests of parts cannot be combined
   const joiner = new CrcJoiner(algorithm);
   parts.forEach(({ byteCount }, i) => joiner.add(numberOf(sums[i] ?? new Uint8Array(0)), byteCount));
   return { algorithm, type, value: toBase64(bytesOfNumber(joiner.crc, algorithm === "crc64nvme" ? 8 : 4)) };
@@ -49,7 +49,7 @@ function sumOf(kernels: Kernels, algorithm: ChecksumAlgorithm, bytes: Uint8Array
   return sum.digest();
 }
 
-/** A checksum over bytes that come in parts, as S3 sends it. */
+/** Starts an incremental checksum, in S3's format. */
 export function startSum(kernels: Kernels, algorithm: ChecksumAlgorithm): Digest {
   switch (algorithm) {
     case "sha1":

@@ -31,7 +31,7 @@ export const EXPIRY_MS = 60_000;
 interface Report {
   readonly node: string;
   readonly bytes: number;
-  /** The bytes that the bucket counted at that time. Writers that added up the counts would conflict with each other. */
+  /** The bucket's usage at that time. Writers that summed the counters themselves would conflict with each other. */
   readonly usedBytes: number;
   readonly untilMs: number;
 }
@@ -67,7 +67,7 @@ export class PendingSpace {
     this.#task.stop();
   }
 
-  /** What all nodes have reported for a bucket. */
+  /** Returns the total that all nodes have reported for a bucket. */
   async bytesOf(reader: RowReader, bucket: string): Promise<number> {
     return bytesIn(await this.#reports(reader, bucket));
   }

@@ -1,22 +1,25 @@
 /**
- * Reads of objects share snapshots, each of which reads all its rows in few calls: those that arrive in one turn, or while others run. A busy node so
- * has larger snapshots instead of more of them.
+ * Batches object reads into shared snapshots, each of which fetches all its rows in few calls. A batch has the reads
+ * that arrive in one event-loop iteration, or while other batches run. So a busy node has larger snapshots instead of
+ * more of them.
  *
- * R1. A snapshot begins after its reads have arrived, so they see everything that was acknowledged before.
- * R2. No read waits longer than `WAIT_MS` for others, because they may have to wait for a tablet without a leader.
- * R3. If the snapshot fails because of what is read, each half is tried alone, as in G4 of `change-queue.ts`. So nobody can make the reads of others
- *     fail, for example with the id of an upload that is too long for a key.
- * R4. The rows of a snapshot come together, so a read may find itself waiting for the rows of others. After `LATE_MS` the reads of each folder go on in
- *     a lane of their own, and so do later reads of that folder, until the lane is empty.
- * R5. A snapshot begins beside another one only if as many reads wait for it as for the other one. So few clients never wait for each other, and many share
- *     large snapshots: each costs messages to the timestamp oracle, to tablets, and to prove that their leaders still lead.
- * R6. After a snapshot with `GATHER_READS_MIN` reads or more, the next one waits until as many have come again (`gathering.ts`): for half of the time
- *     that the snapshot took, and at most for `GATHER_MS_MAX`.
+ * R1. A snapshot starts after its reads have arrived, so they see everything that was acknowledged before.
+ * R2. No read waits longer than `WAIT_MS` for others, because they may be blocked on a tablet without a leader.
+ * R3. If the snapshot fails because of one of its reads, each half is retried separately, as in G4 of
+ *     `change-queue.ts`. So a client cannot make other clients' reads fail, for example with an upload id that is too
+ *     long for a key.
+ * R4. The rows of a snapshot arrive together, so a read may be blocked by the rows of others. After `LATE_MS` the reads
+ *     of each folder continue in their own lane, and so do later reads of that folder, until the lane is empty.
+ * R5. A snapshot starts concurrently with another only if at least as many reads wait for it as for the running one. So
+ *     a few clients never wait for each other, and many clients share large snapshots: each costs messages to the
+ *     timestamp oracle, to tablets, and to confirm their leadership.
+ * R6. After a snapshot with `GATHER_READS_MIN` reads or more, the next one waits until as many new ones have arrived
+ *     (`gathering.ts`): for half of the snapshot's duration, and at most `GATHER_MS_MAX`.
  *
- * Example: the tablet with the folder `a/` has lost its leader, and gets a new one after a second.
+ * Example: the tablet with the folder `a/` has lost its leader, and elects a new one after a second.
  *     0 ms       a/1 and b/1 are read in one snapshot, which hangs
- *     50 ms      both begin again, apart. b/1 has its answer at 52 ms, and the lane of b/ is gone
- *     60 ms      a/2 joins the lane of a/. b/2 shares snapshots with everybody else, and has its answer at once
+ *     50 ms      both are retried separately. b/1 completes at 52 ms, and the lane of b/ is removed
+ *     60 ms      a/2 joins the lane of a/. b/2 uses the shared lane, and completes without delay
  */
 import type { Database } from "../../database/database.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
@@ -38,20 +41,20 @@ export interface ReadQueueOptions {
   readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<LoadedObjects | undefined>;
 }
 
-/** Reads in one snapshot at most: they share their fate. */
+/** Maximum number of reads per snapshot, because they share their fate. */
 const BATCH_MAX = 256;
-/** While so many snapshots run, further reads gather in any case. */
+/** While this many snapshots run, further reads always queue. */
 const RUNNING_MAX = 2;
-/** R2. A usual snapshot takes 1 to 3 ms. */
+/** R2. A typical snapshot takes 1 to 3 ms. */
 const WAIT_MS = 10;
 /** R4 */
 const LATE_MS = 50;
 /** R6 */
 const GATHER_READS_MIN = 4;
 const GATHER_MS_MAX = 2;
-/** Timers have whole milliseconds, so after a quicker snapshot the pause would cost more than a further one. */
+/** Timers have millisecond resolution, so after a faster snapshot the delay would cost more than another snapshot. */
 const SLOW_MS = 1;
-/** Folders with a lane. On a cluster that is slow everywhere, more snapshots would make it slower. */
+/** Maximum number of folder lanes. If the whole cluster is slow, more snapshots would make it slower. */
 const LANES_MAX = 64;
 
 interface Waiting {
@@ -76,7 +79,7 @@ export class ReadQueue {
   submit<R>(read: Read<R>): Promise<R> {
     return new Promise((resolve, reject) => {
       const lane = this.#apart.size === 0 ? undefined : this.#apart.get(folderOf(read));
-      // its own read's result
+      // receives this read's result
       (lane ?? this.#shared).add({ read, resolve: resolve as (result: unknown) => void, reject, isAnswered: false });
     });
   }
@@ -87,7 +90,7 @@ export class ReadQueue {
       const folder = folderOf(waiting.read);
       let lane = this.#apart.get(folder);
       if (lane === undefined) {
-        if (this.#apart.size >= LANES_MAX) continue; // it has its first snapshot
+        if (this.#apart.size >= LANES_MAX) continue; // it stays in its first snapshot
         lane = new Lane(this.#options, { onEmpty: () => void this.#apart.delete(folder) });
         this.#apart.set(folder, lane);
       }
@@ -96,7 +99,7 @@ export class ReadQueue {
   }
 }
 
-/** Rows of one folder are neighbours, so they are late together. */
+/** Rows of one folder are adjacent, so they are delayed together. */
 function folderOf({ objects, keys = [] }: Needs): string {
   const [object] = objects;
   if (object !== undefined) return `${object.bucket}/${object.key.slice(0, object.key.lastIndexOf("/") + 1)}`;
@@ -111,9 +114,9 @@ function unansweredIn(batch: readonly Waiting[]): number {
 }
 
 interface LaneEvents {
-  /** The rows of these reads have not come after `LATE_MS`. The lane still waits for them. */
+  /** The rows of these reads have not arrived after `LATE_MS`. The lane still waits for them. */
   readonly onLate?: (late: readonly Waiting[]) => void;
-  /** Nothing waits or runs any more. */
+  /** No reads are queued or running. */
   readonly onEmpty?: () => void;
 }
 
@@ -123,9 +126,9 @@ class Lane {
   readonly #events: LaneEvents;
   #waiting: Waiting[] = [];
   #isScheduled = false;
-  /** The reads of each snapshot that runs. */
+  /** The reads of each running snapshot. */
   readonly #running = new Set<readonly Waiting[]>();
-  /** R2: runs while reads gather. */
+  /** R2: runs while reads are queued. */
   #timer: Timer | undefined;
   /** R6 */
   readonly #gathering: Gathering;
@@ -158,7 +161,7 @@ class Lane {
     else this.#timer ??= this.#options.clock.timer(WAIT_MS, () => this.#begin());
   }
 
-  /** R5. Reads that still fetch rows of their own count, and those that have their result do not. */
+  /** R5. Counts the reads that are still fetching rows, and not those that have completed. */
   #unanswered(): number {
     let count = 0;
     for (const batch of this.#running) count += unansweredIn(batch);
@@ -195,7 +198,7 @@ class Lane {
           rows,
           batch.map(({ read }) => read),
         );
-        late?.cancel(); // what a read fetches now, others do not wait for
+        late?.cancel(); // further fetches by one read do not block the others
         const tookMs = clock.monotonicMs() - beganMs;
         const count = unansweredIn(batch);
         if (count >= GATHER_READS_MIN && tookMs >= SLOW_MS)
@@ -217,7 +220,7 @@ class Lane {
       });
     } catch (error) {
       late?.cancel();
-      // Those that have their result do not notice what comes now.
+      // Reads that have already completed are unaffected by the following.
       if (batch.length === 1 || !isAboutContents(error)) {
         for (const waiting of batch) {
           waiting.reject(error);

@@ -1,10 +1,11 @@
 /**
- * Every blob that a row names, for the audit: what a node has and nothing names can be deleted.
+ * Lists every blob that a row references, for the audit: a stored blob without a reference can be deleted.
  *
- * N1. All rows are read at one snapshot, and the end is reached only if none was left out. An error ends the audit: nothing may be deleted after it.
+ * N1. All rows are read at one snapshot, and the end is reached only if none was skipped. An error aborts the audit:
+ *     nothing may be deleted after it.
  *
- * The snapshot is what makes this safe without a clock. A blob that nothing names in it can only be named later by its writer, and the audit
- * looks only at blobs whose writers have finished (U1 of `upkeep/audit.ts`).
+ * The snapshot makes this safe without a clock. A blob that is unreferenced in it can only be referenced later by its
+ * writer, and the audit considers only blobs whose writers have finished (U1 of `upkeep/audit.ts`).
  */
 import type { Database } from "../../database/database.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
@@ -14,10 +15,12 @@ import { storedRows } from "../namespace/transaction-rows.ts";
 import { NAMING } from "./object-keys.ts";
 import { RowReferences } from "./row-references.ts";
 
-/** Rows whose extents come together. In between other work gets its turn. */
+/** Rows per page of extents. The scan yields to the event loop between pages. */
 const PAGE_ROWS = 256;
 
-/** The extents, in pages. Some may come twice, because objects can share blobs. Fails as reads of the database do. */
+/**
+ * Yields the extents in pages, possibly with duplicates, because objects can share blobs. Fails as database reads do.
+ */
 export async function* references(
   database: Database,
   clock: Pick<Clock, "laterTurn">,

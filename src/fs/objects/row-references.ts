@@ -1,5 +1,5 @@
 /**
- * The blobs that rows name. Rows come in the order of their keys, and none of the range `NAMING` may be left out.
+ * Extracts the blobs that rows reference. Rows must arrive in key order, and none in the range `NAMING` may be skipped.
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Extent } from "../contents/content-store.ts";
@@ -12,13 +12,13 @@ import { extentsOfLayoutRow } from "./stored-content.ts";
 
 export interface RowBlobs {
   readonly extents: readonly Extent[];
-  /** Other rows may name some of the same blobs. */
+  /** Other rows may reference some of the same blobs. */
   readonly isShared: boolean;
 }
 
 const NOTHING: RowBlobs = { extents: [], isShared: false };
 
-/** Of the row of an object or a folder. */
+/** The blobs of an object or folder row. */
 function blobsOf(row: Uint8Array): RowBlobs {
   if (isFolderRow(row)) return NOTHING;
   const { content, isShared } = decodeObject(row);
@@ -26,7 +26,7 @@ function blobsOf(row: Uint8Array): RowBlobs {
 }
 
 export class RowReferences {
-  /** The last upload whose own row was there. Parts of others belong to nobody. */
+  /** The last upload whose own row was seen. Parts of other uploads are orphans. */
   #upload: unknown;
 
   of(key: Tuple, value: Uint8Array): RowBlobs {

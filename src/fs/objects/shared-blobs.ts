@@ -1,5 +1,5 @@
 /**
- * Reference counts of blobs that several rows name: copies, copied parts, and rows that snapshots keep (ADR 62).
+ * Reference counts of blobs that several rows share: copies, copied parts, and rows retained for snapshots (ADR 62).
  *
  * A blob has one reference for each extent that covers it, in the row of a version, a layout or a part. Only the
  * references beyond the first are stored, so an object that is never copied costs no extra row and no extra read.
@@ -10,7 +10,8 @@
  *     abort the upload           41 is released
  *
  * C1. A blob is released exactly once, by the transaction that drops its last reference.
- * C2. Every version or part that names a blob with extra references has `isShared` set. The others skip the lookup.
+ * C2. Every version or part that references a blob with extra references has `isShared` set. The others skip the
+ *     lookup.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";

@@ -1,4 +1,4 @@
-/** Makes, lists and removes snapshots (`snapshots.ts`). `garbage.ts` removes what they have kept. */
+/** Creates, lists and removes snapshots (`snapshots.ts`). `garbage.ts` removes the rows retained for them. */
 import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { NameTree } from "../namespace/name-tree.ts";

@@ -1,15 +1,17 @@
 /**
- * Snapshots of buckets and folders. Making one changes the row of the bucket, whatever the folder has. `tree-snapshots.ts` says how its rows are kept.
+ * Snapshots of buckets and folders. Creating one only changes the bucket's row, regardless of the folder's size.
+ * `tree-snapshots.ts` explains how its rows are retained.
  * Source  `.snapshot` folders as in HDFS ("HDFS Snapshots"), so that every client can read them.
  *
- * A snapshot is read below the folder that it was made of, and cannot be changed:
+ * A snapshot is read-only, and appears below the folder that it was taken of:
  *
  *     snapshot of 2024/, named monday     2024/.snapshot/monday/cat.jpg is 2024/cat.jpg as it was
  *
- * H1. The blobs of a file stay as long as a snapshot has it, and are released when the last one is gone. If a present row names some of them too, both
- *     rows hold a reference (`shared-blobs.ts`).
- * H2. A bucket counts what only its snapshots have until it is released. Folders count only what is in them. What a snapshot shares with a file that was changed in its place
- *     counts once, also when this file is gone (`lineages.ts`).
+ * H1. The blobs of a file are retained while a snapshot contains it, and are released after the last one is removed. If
+ *     a live row references some of them too, both rows hold a reference (`shared-blobs.ts`).
+ * H2. A bucket counts bytes that only its snapshots have until they are released. Folders count only their live
+ *     contents. Bytes that a snapshot shares with a file that was modified in place count once, even after that file is
+ *     deleted (`lineages.ts`).
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -33,15 +35,17 @@ import type { Layouts } from "./stored-content.ts";
 export interface Source {
   readonly bucket: BucketRow;
   readonly key: string;
-  /** Then `key` is the path in its folder. */
+  /** If set, `key` is relative to the snapshot's folder. */
   readonly snapshot?: BucketSnapshot;
 }
 
 const SNAPSHOTS = ".snapshot/";
-/** They are in the bucket's row, which every change reads. */
+/** Snapshots are stored in the bucket's row, which every change reads. */
 const SNAPSHOTS_MAX = 256;
 const NAME_BYTES_MAX = 100;
-/** More folders that were moved away are not remembered one by one: then the snapshot keeps what changes in the whole bucket. */
+/**
+ * Maximum number of moved-out folders that a snapshot tracks. Beyond it, it retains changed rows in the whole bucket.
+ */
 const ROOTS_MAX = 50;
 
 const pathOf = ({ folder, name }: Pick<SnapshotInfo, "folder" | "name">): string => `${folder}${SNAPSHOTS}${name}/`;
@@ -50,7 +54,7 @@ const pathOf = ({ folder, name }: Pick<SnapshotInfo, "folder" | "name">): string
 export const snapshotsOf = ({ id, snapshots = [], snapshotNumber: last = 0 }: BucketRow): TreeSnapshots | undefined =>
   last === 0 ? undefined : { space: [...KEPT, id], last, all: snapshots };
 
-/** Where an object is read. Fails with `no-such-bucket`. */
+/** Resolves an object for a read. Fails with `no-such-bucket`. */
 export async function sourceIn(reader: RowReader, { bucket, key }: ObjectName): Promise<Source> {
   const row = await bucketIn(reader, bucket);
   const snapshot = snapshotAt(row, key);
@@ -72,15 +76,15 @@ export const foldersOfSnapshots = ({ snapshots = [] }: BucketRow, prefix: string
         .sort(comparePaths)
     : [];
 
-/** The path of the folder `path` in the snapshot, for those that read it. */
+/** Converts a path within the snapshot to the path that clients read. */
 export const pathInBucket = (snapshot: SnapshotInfo, path: string): string => pathOf(snapshot) + path;
 
 /**
- * If a path may lead into a snapshot: the path that the file had when it was made. Usually there is one, but a client may have stored a folder
- * with the name `.snapshot/` too.
+ * For a path that may lead into a snapshot, returns the paths that the file could have had when the snapshot was taken.
+ * Usually there is one, but a client may also have stored a folder named `.snapshot/`.
  */
 export function pathsOutsideSnapshots(path: string): readonly string[] {
-  if (!path.includes(SNAPSHOTS)) return []; // every read of an object asks
+  if (!path.includes(SNAPSHOTS)) return []; // fast path: every object read calls this
   return [...path.matchAll(/(?<=^|\/)(?=(\.snapshot\/[^/]+\/))/g)].map(
     ({ index, 1: folders = "" }) => path.slice(0, index) + path.slice(index + folders.length),
   );
@@ -117,7 +121,9 @@ export async function makeSnapshot(
   rows.put(bucketKey(bucket), encodeBucket({ ...row, snapshots: [...snapshots, made], snapshotNumber: number }));
 }
 
-/** Whether files of the folder `folder`, which has just got this path, have the path of a snapshot: its own folder may have moved away before. */
+/**
+ * Whether the just renamed `folder` has files at the path of a snapshot, whose own folder may have been moved earlier.
+ */
 export async function hidesFiles(
   rows: TransactionRows,
   names: NameTree,
@@ -130,7 +136,7 @@ export async function hidesFiles(
   return false;
 }
 
-/** Takes a snapshot out of the row of its bucket. What it has kept is garbage now. Returns the bucket's id. */
+/** Removes a snapshot from the row of its bucket. Its retained rows are garbage now. Returns the bucket's id. */
 export async function dropSnapshot(
   rows: TransactionRows,
   { bucket, folder, name }: { readonly bucket: string } & Pick<SnapshotInfo, "folder" | "name">,
@@ -145,7 +151,7 @@ export async function dropSnapshot(
   return row.id;
 }
 
-/** A folder was moved out of those of some snapshots. */
+/** Records that a folder was moved out of the folders of some snapshots. */
 export function followFolder(
   rows: TransactionRows,
   name: string,
@@ -162,7 +168,10 @@ export function followFolder(
   rows.put(bucketKey(name), encodeBucket({ ...bucket, ...(snapshots !== undefined && { snapshots }) }));
 }
 
-/** The rows behind `after` that no snapshot has any more go, and with them their blobs (H1). Returns where to go on, and what the bucket lost. */
+/**
+ * Removes the rows after `after` that no snapshot contains any more, and releases their blobs (H1). Returns where to
+ * resume, and the change in the bucket's usage.
+ */
 export async function removeKept(
   work: Work,
   layouts: Layouts,
@@ -172,7 +181,7 @@ export async function removeKept(
     after,
     limit,
   }: {
-    /** Its id. */
+    /** The bucket's id. */
     readonly bucket: string;
     readonly all: readonly TreeSnapshot[];
     readonly after: Tuple | undefined;

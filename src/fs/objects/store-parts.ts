@@ -1,4 +1,4 @@
-/** What the parts of the object store share. */
+/** The dependencies that the components of the object store share. */
 import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -19,12 +19,12 @@ export interface StoreParts {
   readonly quotas: FolderQuotas;
   readonly changes: ChangeQueue;
   readonly reads: ReadQueue;
-  /** Makes ids that are never made again. */
+  /** Generates unique ids. */
   readonly newId: () => string;
   /** The size of a full blob. */
   readonly blobBytes: number;
-  /** The least that a part of an upload has, except the last one. */
+  /** Minimum size of each part of an upload except the last. */
   readonly partBytesMin: number;
-  /** The appends that an object remembers. */
+  /** Append tokens retained per object. */
   readonly tokensMax: number;
 }

@@ -1,6 +1,6 @@
 /**
- * Contents as rows name them. A list of blobs that is too long for an object's row is a *layout*: rows of its own, which copies of the object
- * share. So a listing reads little, and a copy of 5 TiB writes two small rows.
+ * How rows reference contents. A blob list that is too long for an object's row is a *layout*: separate rows, which
+ * copies of the object share. So a listing reads little, and a copy of 5 TiB writes two small rows.
  *
  * L1. A layout exists as long as it has a user: a version, or a layout that extends it. Its first row counts them.
  * L2. A layout holds one reference to each of its blobs (`shared-blobs.ts`), however many users it has. After the last
@@ -31,7 +31,7 @@ export interface Layout {
   readonly rowCount: number;
 }
 
-/** What a row has instead of an object per extent: session, first blob, bytes, and the bytes to skip if there are any. */
+/** The compact form of an extent in a row: session, first blob, bytes, and the bytes to skip if there are any. */
 export type ExtentNumbers = readonly number[];
 
 interface LayoutHead {
@@ -48,13 +48,13 @@ interface LayoutRow {
   readonly q?: readonly string[];
 }
 
-/** Above it an object's row would be larger than 8 KiB. */
+/** With more extents an object's row would exceed 8 KiB. */
 const EXTENTS_MAX = 200;
 /** The checksum of a part takes as much space as this many extents. */
 const CHECKSUM_EXTENTS = 2;
 /** About 50 KB a row. */
 const ROW_EXTENTS = 2_000;
-/** Layouts are remembered up to so many extents, because a large object is read in many small ranges. */
+/** Capacity of the layout cache, in extents. A large object is read in many small ranges. */
 const REMEMBERED_EXTENTS_MAX = 200_000;
 
 const encode = (row: LayoutHead | LayoutRow): Uint8Array => utf8(JSON.stringify(row));
@@ -99,7 +99,7 @@ export class Layouts {
     this.#extentsMax = extentsMax;
   }
 
-  /** What the row of a version gets. A long list moves into rows of its own. */
+  /** Returns the content to store in a version's row. A long list moves into its own rows. */
   async store(
     rows: TransactionRows,
     { content, partSizes = [], partChecksums = [] }: Assembled<StoredContent>,
@@ -115,14 +115,15 @@ export class Layouts {
       rows.noteAbsent(key);
       rows.put(key, encode(row));
     };
-    if (content.layout !== undefined && content.layout !== layout) add({ b: content.layout }); // it takes over the version's use
+    // It takes over the version's use
+    if (content.layout !== undefined && content.layout !== layout) add({ b: content.layout });
     for (const part of slices(content.extents, this.#rowExtents)) add({ x: part.map(numbersOf) });
     for (const part of slices(partSizes, this.#rowExtents)) add({ p: part });
     for (const part of slices(partChecksums, this.#rowExtents)) add({ q: part });
     return { content: { ...content, layout: { id: layout.id, rowCount }, extents: [] } };
   }
 
-  /** A layout that only this version has, so that it can grow. */
+  /** Returns a layout that only this version uses, so that it can grow. */
   async #ownLayout(rows: TransactionRows, layout: Layout | undefined): Promise<Layout> {
     if (layout !== undefined && (await headOf(rows, layout)).users === 1) return layout;
     const own = { id: this.#newId(), rowCount: 0 };
@@ -132,7 +133,7 @@ export class Layouts {
     return own;
   }
 
-  /** The whole content. */
+  /** Loads the whole content. */
   async load(rows: TransactionRows, stored: Assembled<StoredContent>): Promise<Assembled<Content>> {
     const { content } = stored;
     if (content.type === "inline") return { content };
@@ -147,7 +148,8 @@ export class Layouts {
       this.#remember(name, known);
     }
     const parts = stored.partSizes === undefined ? known : stored;
-    const inParts = parts.partSizes?.reduce((sum, size) => sum + size, 0); // less than all, if bytes were appended later
+    // Less than all, if bytes were appended later
+    const inParts = parts.partSizes?.reduce((sum, size) => sum + size, 0);
     return {
       content: {
         type: "blobs",
@@ -158,7 +160,7 @@ export class Layouts {
     };
   }
 
-  /** L1: another version gets the same content. Returns whether the row of the first one must be marked as shared. */
+  /** L1: shares the content with another version. Returns whether the first version's row must be marked as shared. */
   async share(rows: TransactionRows, content: StoredContent): Promise<boolean> {
     if (content.type === "inline") return false;
     if (content.layout !== undefined) {
@@ -169,7 +171,7 @@ export class Layouts {
     return content.extents.length > 0;
   }
 
-  /** L1: a version is gone. */
+  /** L1: drops the references of a removed version. */
   async drop(work: Work, content: StoredContent, isShared: boolean): Promise<void> {
     if (content.type === "inline") return;
     await this.blobs.drop(work, content.extents, isShared);
@@ -250,12 +252,12 @@ function assembled(stored: readonly LayoutRow[]): Assembled<readonly Extent[]> {
 
 type Parts = Omit<Assembled<unknown>, "content">;
 
-/** Leaves out empty lists. */
+/** Omits empty lists. */
 function partsOf({ partSizes = [], partChecksums = [] }: Parts): Parts {
   return { ...(partSizes.length > 0 && { partSizes }), ...(partChecksums.length > 0 && { partChecksums }) };
 }
 
-/** Extents that a row of a layout names. For the audit. */
+/** The extents that a layout row references. For the audit. */
 export const extentsOfLayoutRow = (bytes: Uint8Array): readonly Extent[] => assembled([decodeRow(bytes)]).content;
 
 /** The id of the layout that a row's layout extends. */
@@ -268,7 +270,8 @@ function slices<T>(all: readonly T[], size: number): readonly (readonly T[])[] {
 /**
  * The extents of the bytes `from` up to `to` of a content.
  *
- * Example, with blobs of 8 bytes: the bytes 10 to 20 of { first: 40, byteCount: 24 } are { first: 41, skip: 2, byteCount: 10 }.
+ * Example, with blobs of 8 bytes: the bytes 10 to 20 of { first: 40, byteCount: 24 } are { first: 41, skip: 2,
+ * byteCount: 10 }.
  */
 export function cutExtents(
   extents: readonly Extent[],

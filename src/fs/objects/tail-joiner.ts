@@ -1,13 +1,15 @@
 /**
- * Joins the small blobs that appends leave at the end of an object. A log of 100,000 lines would have as many blobs otherwise, and reading it would fetch
- * each.
- * Source  the merges of a log-structured merge tree: O'Neil et al. 1996, section 2. Runs double in size, so each byte is copied a few times only.
+ * Merges the small blobs that appends leave at the end of an object. Otherwise a log of 100,000 lines would have as
+ * many blobs, and a read would fetch each of them.
+ * Source  the merges of a log-structured merge tree: O'Neil et al. 1996, section 2. Runs double in size, so each byte
+ *         is copied only a few times.
  *
- *     sizes of the blobs    4,800  1,600  and 16 of 100      the 16 and the 1,600 become 3,200, and then also the 4,800: 8,000
+ *     blob sizes 4,800, 1,600 and 16 of 100:  the 16 and the 1,600 make 3,200, and with the 4,800 they make 8,000
  *
- * J1. The object keeps its bytes and its ETag, and others may append meanwhile: blobs are replaced only if they are still where they were.
- * J2. The new blobs are given up only if the object certainly does not have them. If nobody knows whether the transaction has committed, the audit finds
- *     out.
+ * J1. The object keeps its bytes and its ETag, and concurrent appends are allowed: blobs are replaced only if they are
+ *     still in place.
+ * J2. The new blobs are discarded only if the object certainly does not reference them. If the outcome of the
+ *     transaction is unknown, the audit decides.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
@@ -17,7 +19,7 @@ import { targetIn } from "./object-versions.ts";
 import { owning } from "./owned-content.ts";
 import type { StoreParts } from "./store-parts.ts";
 
-/** So many at least are joined at once. */
+/** Minimum number of blobs per merge. */
 const EXTENTS_MIN = 16;
 const BYTES_MAX = 8 * 1024 * 1024;
 
@@ -26,7 +28,7 @@ type Blobs = Extract<Content, { readonly type: "blobs" }>;
 export class TailJoiner {
   readonly #parts: StoreParts;
   readonly #extentsMin: number;
-  /** Objects whose blobs are being joined. */
+  /** Objects whose blobs are being merged. */
   readonly #busy = new Set<string>();
 
   constructor(parts: StoreParts, { joinMin = EXTENTS_MIN }: { readonly joinMin?: number } = {}) {
@@ -34,7 +36,7 @@ export class TailJoiner {
     this.#extentsMin = joinMin;
   }
 
-  /** After an append. Does its work in the background; if it fails, a later append tries again. */
+  /** Call after an append. Merges in the background; if that fails, a later append retries it. */
   consider(name: ObjectName, extents: readonly Extent[]): void {
     const run = runAtEnd(extents);
     const object = JSON.stringify([name.bucket, name.key]);
@@ -90,7 +92,7 @@ export class TailJoiner {
   }
 }
 
-/** The blobs at the end of which each is at most twice as large as all behind it. */
+/** Returns the trailing blobs of which each is at most twice as large as all its successors together. */
 function runAtEnd(extents: readonly Extent[]): readonly Extent[] {
   let bytes = 0;
   let from = extents.length;

@@ -1,14 +1,14 @@
 /**
- * The trash of a bucket without versions: deleted objects can be brought back for some days.
+ * The trash of an unversioned bucket: deleted objects can be restored for some days.
  *
- * It is a tree of its own, in which every deleted object is a version, as in a bucket that has versions. So a name can be deleted several times, listings of
- * the bucket never meet what is deleted, and no bytes move.
+ * It is a separate tree in which every deleted object is a version, as in a versioned bucket. So a name can be deleted
+ * several times, listings of the bucket never scan deleted objects, and no bytes move.
  *
- *     put cat = 1, delete it, put cat = 2, delete it      the trash has cat = 2, and behind it the older cat = 1
+ *     put cat = 1, delete it, put cat = 2, delete it      the trash has cat = 2, and the older cat = 1
  *     restore cat                                         cat = 2 is an object again, and the trash has cat = 1
  *
- * B1. A deleted object is in the trash or in the bucket, never in both, and never in none before its time is over.
- * B2. The bucket counts its trash, so that its quota holds for the disks.
+ * B1. Until it expires, a deleted object is in exactly one of the trash and the bucket.
+ * B2. The bucket counts its trash, so that its quota bounds disk usage.
  */
 import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -40,7 +40,7 @@ export interface TrashOptions {
   readonly stepRows?: number;
 }
 
-/** The trash as a bucket with versions. */
+/** The trash as a versioned bucket. */
 const inTrash = ({ bucket, key }: Target): Target => ({
   key,
   bucket: {
@@ -63,7 +63,7 @@ export class DatabaseTrash implements TrashStore {
     this.#options = options;
   }
 
-  /** B1: in place of deleting an object for good. */
+  /** B1: moves an object into the trash instead of deleting it permanently. */
   async take(work: Work, target: Target, found: FoundObject): Promise<void> {
     const { versions, clock } = this.#options;
     const untilMs = clock.wallMs() + (target.bucket.settings.trashDays ?? 0) * DAY_MS;
@@ -134,7 +134,7 @@ export class DatabaseTrash implements TrashStore {
         for (const { key, versionId } of due) {
           const target = await targetIn(work.rows, { bucket, key });
           const row = await versions.peek(work.rows, inTrash(target), versionId);
-          if (row === undefined) continue; // somebody was faster
+          if (row === undefined) continue; // removed concurrently
           const left = await leaveToSnapshots(work.rows, row); // first, or the trash would count it and not the bucket
           await versions.deleteVersion(work, inTrash(target), versionId);
           await this.#uncount(work, target.bucket, row, left);
@@ -143,12 +143,12 @@ export class DatabaseTrash implements TrashStore {
         return count;
       },
     });
-    // If all of them go, an older one of the last name becomes its newest: the next step begins with the name again.
+    // If all are removed, an older version of the last name becomes its newest, so the next step starts at that name.
     const isAll = due.length === page.objects.length;
     return { removed, next: isAll ? page.next?.replace(/^\d* /, " ") : page.next };
   }
 
-  /** B2. `left`: what snapshots still have of it. */
+  /** B2. `left`: the bytes that snapshots still retain. */
   async #uncount({ rows }: Work, bucket: BucketRow, { content }: ObjectRow, left: Amount = NOTHING): Promise<void> {
     const change = difference(left, { bytes: byteCountOf(content), objects: 1 });
     await countChange(rows, countedBucket(bucket), this.#options.node, change);

@@ -1,15 +1,19 @@
 /**
- * Uploads in parts.
+ * Multipart uploads.
  * Source  "Uploading and copying objects using multipart upload" of the Amazon S3 User Guide.
  *
- * Parts are rows under the upload's id, so that any number of them can arrive at once without meeting at one row. A second tree of names
- * (`object-keys.ts`) finds the uploads of a key. There a file has no row of its own, only one for each upload.
+ * Parts are rows under the upload's id, so any number of them can arrive concurrently without contending for one row. A
+ * second name tree (`object-keys.ts`) indexes the uploads by key. In it a file has no row of its own, only one per
+ * upload.
  *
- * U1. The object appears with all chosen parts in one transaction, or it does not appear. Completing it again gives the same result.
- * U2. A part that is put while its upload ends either belongs to it, or is refused: both transactions read the upload's row.
- * U3. A part that is copied from an object names the blobs that the object has when the part is stored. Until then they may have been joined with
- *     others, or the object was deleted and put again with the same bytes.
- * U4. The rows of parts go step by step after the upload's own row, because there may be 10,000. They name nothing then.
+ * U1. The object appears with all chosen parts in one transaction, or not at all. Retrying the completion gives the
+ *     same result.
+ * U2. A part that is put while its upload ends is either included or rejected: both transactions read the upload's row.
+ * U3. A part that is copied from an object references the blobs that the object has when the part is stored. Before
+ *     that they may have been merged with others, or the object may have been deleted and put again with the same
+ *     bytes.
+ * U4. The rows of parts are removed in steps after the upload's own row, because there may be 10,000. By then they no
+ *     longer count as references.
  * U5. Parts count in the bytes of their bucket, and so in its quota, until they become an object or are removed.
  */
 import { toBase64 } from "../../base/base64.ts";
@@ -63,7 +67,7 @@ const decodeUpload = (bytes: Uint8Array): UploadRow => JSON.parse(fromUtf8(bytes
 
 type PendingRow = Pick<UploadInfo, "owner" | "checksum">;
 
-/** The path of the file that an upload will become, after its bucket's id. */
+/** The bucket id and the path of the file that an upload will become. */
 export const keyOfUpload = (bytes: Uint8Array): Pick<UploadRow, "bucket" | "key"> => decodeUpload(bytes);
 
 const infoOf = (uploadId: string, { key, startedMs, owner, checksum }: UploadRow): UploadInfo => ({
@@ -74,7 +78,7 @@ const infoOf = (uploadId: string, { key, startedMs, owner, checksum }: UploadRow
   ...(checksum !== undefined && { checksum }),
 });
 
-/** Ids begin with the time, so that the uploads of a key are listed in the order in which they began. */
+/** Ids start with the time, so that the uploads of a key are listed in the order in which they started. */
 const MS_DIGITS = 9;
 const idAt = (ms: number, id: string): string => `${ms.toString(36).padStart(MS_DIGITS, "0")}-${id}`;
 const startOf = (uploadId: string): number => Number.parseInt(uploadId.slice(0, MS_DIGITS), 36);
@@ -199,7 +203,7 @@ export class Uploads {
       const why = `bytes ${from} to ${to} are not in the source, which has ${size}`;
       throw new Refusal("invalid-part", `Cannot copy a part: ${why}`);
     }
-    const etag = `${etagOfParts(kernels, [{ byteCount: 0, etag: newId() }])}`; // nobody has read the bytes
+    const etag = `${etagOfParts(kernels, [{ byteCount: 0, etag: newId() }])}`; // the bytes were not read
     const checksum =
       header.checksum === undefined ? undefined : await this.#sum(content, { from, to }, header.checksum);
     const part = { partNumber, etag, ...(checksum !== undefined && { checksum }) };
@@ -226,7 +230,7 @@ export class Uploads {
     });
   }
 
-  /** The checksum of the whole needs those of all parts. */
+  /** The checksum of the whole object needs the checksums of all parts. */
   async #sum(
     content: Content,
     { from, to }: { readonly from: number; readonly to: number },
@@ -342,7 +346,7 @@ export class Uploads {
     });
   }
 
-  /** U4. Also for uploads of a bucket that is gone. */
+  /** U4. Also for uploads of a deleted bucket. */
   async #end(
     work: Work,
     uploadId: string,
@@ -367,7 +371,8 @@ export class Uploads {
     for (const { further } of files) {
       const uploadId = further[1] as string; // `pendingKey` ends in it
       const stored = await rows.get(uploadKey(uploadId));
-      if (stored !== undefined) await this.#end(work, uploadId, decodeUpload(stored), { bucket: "" }); // no bucket counts it
+      // No bucket counts it
+      if (stored !== undefined) await this.#end(work, uploadId, decodeUpload(stored), { bucket: "" });
     }
     return next !== undefined;
   }

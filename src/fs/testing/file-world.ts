@@ -1,4 +1,4 @@
-/** An object store for tests of what stands on it. Its contents can be slowed down, and made to fail. */
+/** An object store for tests of the layers above it. Its contents can be slowed down, and made to fail. */
 import { AlthingError } from "../../base/errors.ts";
 import type { Content, ContentStore, ContentWriter, LocatedRange } from "../contents/content-store.ts";
 import type { ObjectStoreTuning } from "../objects/database-object-store.ts";
@@ -10,7 +10,7 @@ import { ObjectWorld } from "./object-world.ts";
 const TICK_MS = 2;
 
 export class PacedContents implements ContentStore {
-  /** Called before each piece is taken or given. */
+  /** Called before each chunk is written or read. */
   pace: (piece: Uint8Array) => Promise<void> = () => Promise.resolve();
   /** Writers that have neither finished nor been abandoned. */
   open = 0;
@@ -101,7 +101,7 @@ export class FileWorld {
     this.contents = new PacedContents(pieceBytes);
     const { store, cluster } = new ObjectWorld({ contents: this.contents, tuning });
     this.objects = store;
-    // The database in memory has a clock that stands still by itself.
+    // The clock of the in-memory database does not advance automatically.
     // oxlint-disable-next-line eslint/no-restricted-globals -- this timer is what moves that clock
     this.#timer = setInterval(() => void cluster.link.clock.advance(TICK_MS), TICK_MS);
   }
@@ -111,6 +111,6 @@ export class FileWorld {
   }
 }
 
-/** For `pace`: what a disk says that has no room. */
+/** For `pace`: fails like a full disk. */
 export const diskFull = (): Promise<void> =>
   Promise.reject(new AlthingError("DISK_FULL", "Cannot store the blob: the disk is full"));

@@ -1,6 +1,6 @@
 /**
- * Contents in memory, for tests of what stands on a `ContentStore`. A released blob is gone at once, so a row that still names it is found by the
- * next read.
+ * In-memory contents, for tests of the layers above a `ContentStore`. A released blob is deleted immediately, so the
+ * next read detects a row that still references it.
  */
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -16,7 +16,7 @@ import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 
 export interface MemoryContentsOptions {
   readonly session?: number;
-  /** Contents up to this size are kept in the metadata. */
+  /** Contents up to this size are stored inline in the metadata. */
   readonly inlineMax?: number;
   /** Tests make it tiny, so that small contents have many blobs. */
   readonly blobBytes?: number;
@@ -29,14 +29,14 @@ export class MemoryContents implements ContentStore {
   readonly blobs: Map<string, Uint8Array>;
   /** The blobs of this store's session that are neither settled nor released. */
   readonly unsettled: Set<string> = new Set();
-  /** Unnamed blobs may be left, because a transaction had an unknown outcome. */
+  /** Unreferenced blobs may be left, because a transaction had an unknown outcome. */
   needsAudit = false;
   /** While it is set, released contents wait here, as during a backup. */
   held: ReleasedContent[] | undefined;
   readonly #options: Required<MemoryContentsOptions>;
   #next: number;
 
-  /** `blobs`: those of a cluster that several stores use. */
+  /** `blobs`: the blobs of a cluster that several stores use. */
   constructor(options: MemoryContentsOptions = {}, blobs: Map<string, Uint8Array> = new Map()) {
     this.#options = { session: 1, inlineMax: 4, blobBytes: 4, first: 1, ...options };
     this.#next = this.#options.first;

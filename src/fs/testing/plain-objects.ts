@@ -1,16 +1,16 @@
 /**
- * What S3 says about objects and versions, over flat lists in memory: the twin beside which tests run the object store. It takes every decision from
- * the whole list, so it has none of the store's shortcuts.
+ * A reference model of S3's objects and versions, over flat in-memory lists, which tests compare with the object store.
+ * It takes every decision from the whole list, so it has none of the store's shortcuts.
  */
 import { comparePaths } from "../namespace/name-order.ts";
 
 export interface PlainVersion {
-  /** As the store told it. */
+  /** The id that the store reported. */
   readonly id: string | null;
   readonly isMarker: boolean;
   readonly body: string;
   readonly tags: Readonly<Record<string, string>>;
-  /** Then its ETag says nothing about the body. */
+  /** If set, its ETag does not depend on the body. */
   readonly isAppended?: boolean;
 }
 
@@ -40,7 +40,7 @@ export class PlainObjects {
     this.objects.set(key, [version, ...kept]);
   }
 
-  /** Changes a version in its place. */
+  /** Updates a version in place. */
   replace(key: string, version: PlainVersion): void {
     const versions = this.objects.get(key) ?? [];
     versions[versions.findIndex(({ id }) => id === version.id)] = version;

@@ -1,4 +1,4 @@
-/** Random requests of every kind that stores, shares or drops blobs. They meet at a few names of one bucket. */
+/** Random requests of every kind that stores, shares or drops blobs. They contend for a few names in one bucket. */
 import { AlthingError } from "../../base/errors.ts";
 import type { Content } from "../contents/content-store.ts";
 import type { ChosenPart, ObjectName, ObjectStore } from "../objects/object-store.ts";
@@ -77,7 +77,7 @@ export class RandomRequests {
     }
   }
 
-  /** Removes all snapshots, uploads, versions and the trash. Fails as the store does; it can be repeated. */
+  /** Removes all snapshots, uploads, versions and the trash. Fails as the store does; it can be retried. */
   async removeAll(store: ObjectStore): Promise<void> {
     const { bucket } = this.#options;
     for (const { name } of await store.snapshots.list(bucket)) await store.snapshots.remove(bucket, "", name);

@@ -8,7 +8,7 @@ import { RowReferences } from "../objects/row-references.ts";
 import { storedRows } from "../namespace/transaction-rows.ts";
 
 export interface ReferenceCounts {
-  /** The blobs that rows name, as `session/counter`. */
+  /** The blobs that rows reference, as `session/counter`. */
   readonly named: ReadonlySet<string>;
   /** Violations of C1 and C2 of `objects/shared-blobs.ts`, and garbage that is not removed yet. */
   readonly problems: readonly string[];

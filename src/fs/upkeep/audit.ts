@@ -1,17 +1,20 @@
 /**
- * One audit of this node's blobs: compares what its disk has with what all metadata name. Every node audits its own disk, so all of them
- * share the work, and nobody has to send lists around.
- * Source  mark and sweep: McCarthy 1960, section 4; garbage collection of a distributed store after an incomplete listing is how JuiceFS 6479
- *         lost data, so any error ends the audit before it deletes.
+ * One audit of this node's blobs: compares its disk with the references in all metadata. Every node audits its own
+ * disk, so they share the work, and no lists are exchanged.
+ * Source  mark and sweep: McCarthy 1960, section 4; garbage collection of a distributed store after an incomplete
+ *         listing is how JuiceFS 6479 lost data, so any error ends the audit before it deletes.
  *
- * U1. A blob is an orphan only if it could no longer get its first name before the scan began, and the scan did not meet
- *     it. That is so if its session had ended (Z1 of `contents/sessions.ts`), or if its writer had settled it (I4 of
+ * U1. A blob is an orphan only if it could no longer get its first reference before the scan began, and the scan found
+ *     none. That is so if its session had ended (Z1 of `contents/sessions.ts`), or if its writer had settled it (I4 of
  *     `contents/blob-ids.ts`). Such a blob stays an orphan.
- * U2. Nothing is deleted unless the scan has seen every reference, at one snapshot, and the slot table is still the same.
- * U3. A session that begins during the audit is not touched: only sessions count that had blobs here before the audit asked which ones live.
+ * U2. Nothing is deleted unless the scan has seen every reference, at one snapshot, and the slot table is still the
+ *     same.
+ * U3. A session that starts during the audit is not touched: only sessions that had blobs here before the audit listed
+ *     the live sessions are considered.
  *
- * Example for U3: the audit asks which sessions live: 5 and 6. Then node 2 starts, makes session 7, and writes a blob here. The audit finds a
- * blob of session 7, which is not in its list and has no name yet. Without U3 it would delete it, a moment before the file is committed.
+ * Example for U3: the audit lists the live sessions: 5 and 6. Then node 2 starts, creates session 7, and writes a blob
+ * here. The audit finds a blob of session 7, which is not in its list and has no reference yet. Without U3 it would
+ * delete it just before the file is committed.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -29,7 +32,9 @@ export interface AuditOptions {
   readonly clock: Pick<Clock, "laterTurn">;
   /** Undefined: this node has no blobs. */
   readonly store: BlobStore | undefined;
-  /** All blobs that metadata name, at one snapshot that begins after the call. It must fail if it cannot tell all. */
+  /**
+   * All blobs that metadata reference, at one snapshot that starts after the call. It must fail if it cannot list all.
+   */
   readonly references: () => AsyncIterable<readonly Extent[]>;
   /** The sessions that can still commit, each with what its node reports. Undefined: it reports nothing. */
   readonly liveSessions: () => Promise<ReadonlyMap<number, SessionProgress | undefined>>;
@@ -46,37 +51,41 @@ export interface AuditOptions {
 
 export interface AuditResult {
   readonly version: number;
-  /** Blobs that metadata name, on all nodes. */
+  /** The number of blobs that metadata reference, on all nodes. */
   readonly named: number;
-  /** Blobs that this node should have and has not. */
+  /** Blobs that this node should have but lacks. */
   readonly missing: readonly BlobId[];
   /** There are more than `LIST_MAX` missing ones: another audit has to follow. */
   readonly isCut: boolean;
   readonly orphans: readonly BlobId[];
   readonly orphanBytes: number;
-  /** The live sessions that have unnamed blobs here, and whose nodes have reported nothing. */
+  /** The live sessions that have unreferenced blobs here, and whose nodes have reported nothing. */
   readonly undecided: ReadonlySet<number>;
-  /** Blobs with a name that other nodes should have instead. */
+  /** Referenced blobs that other nodes should have instead. */
   readonly surplus: readonly BlobId[];
-  /** There are more orphans or surplus copies than fit into their lists. */
+  /** There are more orphans or surplus replicas than fit into their lists. */
   readonly hasMore: boolean;
 }
 
 /** Ids that an audit keeps in memory, of each kind. */
 export const LIST_MAX = 200_000;
-/** Blobs in one turn: half a millisecond. */
+/** Blobs per event-loop iteration: half a millisecond. */
 const STEP = 1_000;
-/** A part of the index counts as so many blobs besides its own, because its empty places are looked at too. */
+/** A part of the index costs this many blobs in addition to its own, because its empty entries are scanned too. */
 const PART = 64;
-/** Room in the filter, 32 KB. So a node with few blobs takes no orphan for a blob with a name, which would stay for a day. */
+/**
+ * Minimum capacity of the filter, 32 KB. So a node with few blobs has no false positives, each of which would leave an
+ * orphan for a day.
+ */
 const FILTER_BLOBS_MIN = 25_000;
 
-/** Only looks. Fails with CONFLICT if the slot table changes meanwhile, and as `references` does. */
+/** Read-only. Fails with CONFLICT if the slot table changes concurrently, and as `references` does. */
 export async function audit(options: AuditOptions): Promise<AuditResult> {
   const { store, references, liveSessions, mustHave, listMax = LIST_MAX } = options;
   const version = options.version();
   const pace = pacer(options);
-  await store?.settled(); // on a slow disk the last blobs of a writer that has died would come behind the audit, and stay for a day
+  // On a slow disk the last blobs of a dead writer would land after the audit, and stay for a day
+  await store?.settled();
   const before = new Set<number>();
   for (let part = 0; store !== undefined && part < INDEX_PARTS; part++) {
     const blobs = store.blobsOf(part);
@@ -97,7 +106,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
       named++;
       const isHere = store?.find(id) !== undefined;
       if (isHere || mustHave(slotOfBlob(id))) {
-        filter.add(id); // also if it is missing: it may come during the audit
+        filter.add(id); // even if it is missing: it may arrive during the audit
         assert(filter.has(id), "F1: a blob with a name is never taken for an orphan", id);
         if (!isHere && missingCount++ < listMax) missing.push(id);
       }
@@ -126,12 +135,13 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
     await pace(PART + blobs.length);
   }
   if (options.version() !== version) {
-    throw new AlthingError("CONFLICT", "Cannot finish the audit: nodes have come or gone meanwhile; it begins again"); // U2
+    // U2
+    throw new AlthingError("CONFLICT", "Cannot finish the audit: nodes have come or gone meanwhile; it begins again");
   }
   return { version, named, missing, isCut: missingCount > listMax, orphans, orphanBytes, undecided, surplus, hasMore };
 }
 
-/** Gives way to other work after every `STEP` blobs. */
+/** Yields to the event loop after every `STEP` blobs. */
 function pacer({ clock, signal }: AuditOptions): (blobs: number) => Promise<void> {
   let left = STEP;
   return async (blobs) => {

@@ -1,7 +1,8 @@
 /**
- * What operators want to know of all copies: whether files are whole, and whether a node may leave.
+ * The replication report for operators: whether all files are fully replicated, and whether a node may leave.
  *
- * R1. A node may leave only if it has no blobs, or if every other node has audited its disk under the present slot table and lacks nothing.
+ * R1. A node may leave only if it has no blobs, or if every other node has audited its disk under the current slot
+ *     table and lacks nothing.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";

@@ -1,9 +1,9 @@
 /**
- * Remembers which blobs metadata name, in ten bits for each.
+ * A Bloom filter of the blobs that metadata reference, with ten bits for each.
  * Source  Bloom 1970, *Space/time trade-offs in hash coding with allowable errors*.
  *
- * F1. A blob that was added is always found. Of the others about one in a hundred is found too: it stays until the next audit, which has
- *     another seed.
+ * F1. There are no false negatives. About one in a hundred other blobs is a false positive: it stays until the next
+ *     audit, which has another seed.
  */
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 

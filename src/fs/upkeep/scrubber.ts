@@ -1,6 +1,6 @@
 /**
  * Continuously reads all blobs on this disk at a limited rate, so that damage is found while other nodes still have
- * intact copies. The store verifies the checksum of each block and records damaged blobs; `upkeep.ts` replaces them.
+ * intact replicas. The store verifies the checksum of each block and records damaged blobs; `upkeep.ts` replaces them.
  * Source  Schwarz et al. 2004, *Disk scrubbing in large archival storage systems*.
  */
 import { AlthingError } from "../../base/errors.ts";

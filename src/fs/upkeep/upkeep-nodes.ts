@@ -1,23 +1,23 @@
-/** What nodes tell each other, and operators, about the state of their copies. Types only. */
+/** The state of its replicas that a node reports to other nodes and to operators. Types only. */
 import type { NodeId } from "../../base/ids.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { SessionProgress } from "../contents/blob-nodes.ts";
 
 export interface UpkeepNodes {
-  /** K2 of `upkeep.ts`. Fails if the node does not answer. */
+  /** K2 of `upkeep.ts`. Fails if the node does not respond. */
   keeps(node: NodeId, ids: readonly BlobId[], version: number): Promise<readonly number[]>;
   state(node: NodeId): Promise<UpkeepState>;
   /** I4 of `contents/blob-ids.ts`. Fails if the node does not respond. */
   progress(node: NodeId): Promise<readonly SessionProgress[]>;
 }
 
-/** The copies of one node. In a healthy cluster `damaged`, `missing`, `lost`, `orphanBytes` and `surplus` are 0. */
+/** The replicas of one node. In a healthy cluster `damaged`, `missing`, `lost`, `orphanBytes` and `surplus` are 0. */
 export interface UpkeepState {
   readonly blobs: number;
   readonly bytes: number;
-  /** Copies whose checksums are wrong, and that have no replacement yet. */
+  /** Replicas with wrong checksums that have not been replaced yet. */
   readonly damaged: number;
-  /** Blobs that this node should have and has not yet. Other nodes have them. */
+  /** Blobs that this node should have but still lacks. Other nodes have them. */
   readonly missing: number;
   /** Blobs that files need and no node has. */
   readonly lost: number;
@@ -28,7 +28,7 @@ export interface UpkeepState {
   readonly orphanBytes: number;
   /** Bytes of deleted blobs that compaction has not freed yet. */
   readonly garbageBytes: number;
-  /** Copies that other nodes should have instead. */
+  /** Replicas that other nodes should have instead. */
   readonly surplus: number;
   /** The version of the slot table for which the last audit was complete. 0: there was none. */
   readonly auditedVersion: number;
@@ -38,14 +38,14 @@ export interface UpkeepState {
 
 export interface NodeCopies {
   readonly node: NodeId;
-  /** Undefined: the node does not answer. */
+  /** Undefined: the node does not respond. */
   readonly state: UpkeepState | undefined;
 }
 
 export interface FilesReport {
-  /** True: every blob has all its copies, as far as the last audits know, and all nodes answer. */
+  /** True: every blob has all its replicas, according to the last audits, and all nodes respond. */
   readonly healthy: boolean;
   readonly nodes: readonly NodeCopies[];
-  /** What is wrong, and what follows from it. */
+  /** The problems and their consequences. */
   readonly problems: readonly string[];
 }

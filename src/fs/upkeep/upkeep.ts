@@ -1,29 +1,32 @@
 /**
- * Keeps the copies of this node complete, intact and without garbage, for as long as the node runs.
+ * Keeps this node's replicas complete, intact and free of garbage, for as long as the node runs.
  * Owns    when an audit runs, and what is done about its result.
- * Leaves  looking to `audit.ts` and `scrubber.ts`; getting copies to `contents/copy-fetcher.ts`.
+ * Leaves  detection to `audit.ts` and `scrubber.ts`; fetching replicas to `contents/copy-fetcher.ts`.
  *
- * K1. An audit runs after the start, and whenever its result could be another one: the slot table has changed (a node has joined, left, was
- *     drained, or has another weight), a connection was lost (a node that restarts forgets which copies others still need), a node is absent
- *     for `absentMs` or is back, a writer has begun a new session or has requested an audit, the last one found more garbage than it could note, or a day has passed. Audits take at most a twentieth of the time.
- * K2. A copy that is not needed here is deleted only when every owner has the blob, and says so under the same slot table. This node says first
- *     that it will not keep the blob. So of all nodes that delete a copy, the one with the newest table relies on copies that stay.
- *     While a slot has fewer owners than a blob needs copies, as in a cluster that has just got its second node, nobody deletes one.
- * K3. When an owner is absent, the next node in the slot's order takes its place until it returns. That makes more copies, never fewer, so
- *     it does no harm if two nodes disagree about who is absent.
+ * K1. An audit runs after startup, and whenever its result could differ: the slot table has changed (a node has joined,
+ *     left, was drained, or has another weight), a connection was lost (a node that restarts forgets which replicas
+ *     others still need), a node is absent for `absentMs` or is back, a writer has started a new session or has
+ *     requested an audit, the last audit found more garbage than it could record, or a day has passed. Audits take at
+ *     most a twentieth of the time.
+ * K2. A surplus replica is deleted only when every owner has the blob, and confirms that under the same slot table.
+ *     This node first marks the blob as one that it will not keep. So of all nodes that delete a replica, the one with
+ *     the newest table relies on replicas that stay. While a slot has fewer owners than a blob needs replicas, as in a
+ *     cluster that has just got its second node, no node deletes one.
+ * K3. When an owner is absent, the next node in the slot's order takes its place until it returns. That creates more
+ *     replicas, never fewer, so it is harmless if two nodes disagree about which node is absent.
  *
  * K4. No garbage is deleted while a backup holds the blobs (`holds.ts`). Another audit follows then.
- * K5. A node ends its old sessions also if nobody writes through it any more. Otherwise what its last process left
- *     would stay for ever. An audit does not wait for that, because a full disk refuses the new session.
- * K6. The first audit under a new slot table is followed by another one, `checkMs` later. A file whose blobs went to the old owners may get its name
- *     just after the first one has looked. A node that is stalled or cut off writes to the old owners for longer. So one more audit follows `checkMs`
- *     after all nodes have audited under the new table.
- * K7. If a node does not report which blobs of its session are settled, and this disk has unnamed ones, the audit is
- *     repeated as soon as that node reports.
+ * K5. A node ends its old sessions even if no client writes through it any more. Otherwise the blobs that its last
+ *     process left would stay forever. An audit does not wait for that, because a full disk rejects the new session.
+ * K6. The first audit under a new slot table is followed by another one, `checkMs` later. A file whose blobs went to
+ *     the old owners may be committed just after the first scan. A node that is stalled or partitioned writes to the
+ *     old owners for longer. So one more audit follows `checkMs` after all nodes have audited under the new table.
+ * K7. If a node does not report which blobs of its session are settled, and this disk has unreferenced ones, the audit
+ *     is repeated as soon as that node reports.
  *
- * Example for K2: blob b moves from A, B, C to B, C, D. A finds that it need not have b, and asks B, C and D.
- *     D has no copy yet: A tells D to fetch it, and keeps its own
- *     the next audit of A: B, C and D have it: A deletes its copy
+ * Example for K2: blob b moves from A, B, C to B, C, D. A finds that b is surplus, and queries B, C and D.
+ *     D has no replica yet: A asks D to fetch it, and keeps its own
+ *     at A's next audit B, C and D have it: A deletes its replica
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -54,11 +57,11 @@ export interface UpkeepOptions {
   readonly losses: () => number;
   readonly store: () => Promise<BlobStore | undefined>;
   readonly fetcher: Pick<CopyFetcher, "fetch">;
-  /** All blobs that metadata name, at one snapshot. */
+  /** All blobs that metadata reference, at one snapshot. */
   readonly references: () => AsyncIterable<readonly Extent[]>;
   /** The sessions that can still commit, each with its node. */
   readonly liveSessions: () => Promise<ReadonlyMap<number, number>>;
-  /** The number of sessions that were ever made. 0: there are no files with blobs. */
+  /** The number of sessions ever created. 0: there are no files with blobs. */
   readonly sessionCount: () => Promise<number>;
   /** K5. */
   readonly renewSession: () => Promise<void>;
@@ -66,35 +69,35 @@ export interface UpkeepOptions {
   readonly removeGarbage: () => void;
   /** The size of the contents that this node has released and not yet deleted. */
   readonly releasedBytes: () => number;
-  /** K4. To be asked after the audit. */
+  /** K4. Call it after the audit. */
   readonly isHeld: () => Promise<boolean>;
   readonly blobBytes: number;
   readonly tuning?: UpkeepTuning;
 }
 
 export interface UpkeepTuning {
-  /** How often the node looks whether there is something to do. Default a minute. */
+  /** How often the node checks for work. Default a minute. */
   readonly checkMs?: number;
-  /** A node that was not heard for this long counts as lost (K3). Default ten minutes. */
+  /** A node that has been disconnected for this long counts as lost (K3). Default ten minutes. */
   readonly absentMs?: number;
   /** The time between two audits, as a multiple of what the last one took. Default 20. */
   readonly restShare?: number;
-  /** Blobs that an audit notes, of each kind. Default 200,000. */
+  /** Blobs that an audit records, of each kind. Default 200,000. */
   readonly listMax?: number;
 }
 
 const CHECK_MS = 60_000;
-/** K6: no table was before this one. */
+/** K6: no table precedes this one. */
 const FIRST_VERSION = 1;
 /** How often the slot table is polled within `checkMs`. Draining a node waits for the audit that follows. */
 const POLLS = 12;
-/** Of `checkMs`: a reader that got its extents just before the deletion has a second to register. */
+/** A fraction of `checkMs`: a reader that got its extents just before the deletion has a second to register. */
 const READER_SHARE = 1 / 60;
 const ABSENT_MS: number = 10 * 60_000;
 const AUDIT_EVERY_MS: number = 24 * 60 * 60_000;
 /** K1. */
 const REST_SHARE = 20;
-/** Blobs that are fetched at the same time after an audit. */
+/** The number of blobs that are fetched concurrently after an audit. */
 const FETCHES = 4;
 
 export class Upkeep {
@@ -102,18 +105,18 @@ export class Upkeep {
   readonly #repairTask: BackgroundTask;
   readonly #metricsTask: BackgroundTask;
   readonly #heardMs = new Map<NodeId, number>();
-  /** K2: copies that are about to be deleted. */
+  /** K2: replicas that are about to be deleted. */
   readonly #leaving = new Set<string>();
   readonly #missing = new Map<string, BlobId>();
-  /** No node had a copy. If the next audit finds their names again, they are lost. */
+  /** Blobs of which no node had a replica. If the next audit still finds references to them, they are lost. */
   #gone = new Set<string>();
   #lost = 0;
   #orphanBytes = 0;
-  /** Orphans that were left, to a backup (K4) or to a client that reads them. */
+  /** Orphans were skipped because of a backup (K4) or a client that reads them. */
   #hasLeftOrphans = false;
-  /** The last audit could not note or decide all that has to go. */
+  /** The last audit could not record or decide everything that has to be deleted. */
   #hasMore = false;
-  /** K2: copies that other nodes should have instead. Those that the owners do not have yet are asked for again and again. */
+  /** K2: replicas that other nodes should have instead. The owners are polled until they have them. */
   #surplus: Pick<AuditResult, "surplus" | "version"> = { surplus: [], version: 0 };
   /** K7: sessions and their nodes. */
   #undecided: ReadonlyMap<number, number> = new Map();
@@ -121,7 +124,7 @@ export class Upkeep {
   #needsSecondAudit = false;
   /** K6: the newest table under which all nodes have audited, and when this node learned that. */
   #settled = { version: FIRST_VERSION, atMs: Number.NEGATIVE_INFINITY };
-  /** What the last complete audit was about (K1). */
+  /** The cluster state that the last complete audit covered (K1). */
   #audited:
     | { readonly situation: string; readonly version: number; readonly atMs: number; readonly tookMs: number }
     | undefined;
@@ -158,7 +161,7 @@ export class Upkeep {
     this.#metricsTask.stop();
   }
 
-  /** K2: the indexes of the blobs that this node has, should have, and keeps, if its slot table has that version. */
+  /** K2: the indexes of the blobs that this node has, owns and will keep, if its slot table has that version. */
   async keeps(ids: readonly BlobId[], version: number): Promise<readonly number[]> {
     const { nodes, placement, store } = this.#options;
     const opened = await store();
@@ -178,7 +181,7 @@ export class Upkeep {
       damaged: stats?.damaged ?? 0,
       missing: this.#missing.size,
       lost: this.#lost,
-      // Not the sum: the audit also finds the blobs that this node has released and a backup or a reader keeps.
+      // Not the sum: the audit also finds the blobs that this node has released and a backup or a reader retains.
       orphanBytes: Math.max(this.#orphanBytes, this.#options.releasedBytes()),
       garbageBytes: stats === undefined ? 0 : stats.bytes - stats.liveBytes,
       surplus: this.#surplus.surplus.length,
@@ -247,7 +250,7 @@ export class Upkeep {
     return isOther && sinceMs >= (this.#options.tuning?.restShare ?? REST_SHARE) * this.#audited.tookMs;
   }
 
-  /** Members that were not heard for `absentMs`. */
+  /** Members that have been disconnected for `absentMs`. */
   #absent(): readonly NodeId[] {
     const { placement, isConnected, nodes, ports, tuning = {} } = this.#options;
     const nowMs = ports.clock.monotonicMs();
@@ -257,7 +260,7 @@ export class Upkeep {
     });
   }
 
-  /** True if there are more missing blobs than it could note. */
+  /** Returns true if there are more missing blobs than it could record. */
   async #audit(absent: readonly NodeId[], situation: string): Promise<boolean> {
     const { ports, placement, store, references, liveSessions, blobBytes } = this.#options;
     const slots = Array.from({ length: BLOB_SLOTS }, (_, slot) => this.#mustHave(slot, absent));
@@ -293,7 +296,7 @@ export class Upkeep {
     return isCut;
   }
 
-  /** What the nodes of these sessions report about them. */
+  /** Fetches the progress of these sessions from their nodes. */
   async #progressOf(sessions: ReadonlyMap<number, number>): Promise<ReadonlyMap<number, SessionProgress | undefined>> {
     const { nodes, placement, isConnected } = this.#options;
     const writers = new Set(sessions.values());
@@ -332,7 +335,7 @@ export class Upkeep {
   /** A client may still read a file that was deleted: its blobs wait for the next audit, which follows soon. */
   async #deleteOrphans({ orphans }: AuditResult): Promise<void> {
     const { nodes, placement, store, isHeld, ports, tuning } = this.#options;
-    this.#hasLeftOrphans = orphans.length > 0; // also if the next call fails
+    this.#hasLeftOrphans = orphans.length > 0; // even if the next call fails
     if (orphans.length === 0 || (await isHeld())) return; // K4
     await sleep(ports.clock, (tuning?.checkMs ?? CHECK_MS) * READER_SHARE, this.#repairTask.signal);
     const opened = await store();
@@ -357,7 +360,8 @@ export class Upkeep {
     if (placement.version !== version) return;
     const opened = await store();
     const left: BlobId[] = [];
-    const here = surplus.filter((id) => opened?.find(id) !== undefined); // the others were released: no owner will ever have them
+    // The others were released: no owner will ever have them
+    const here = surplus.filter((id) => opened?.find(id) !== undefined);
     const bySlot = Map.groupBy(here, slotOfBlob);
     for (const [slot, ids] of bySlot) {
       for (let from = 0; opened !== undefined && from < ids.length; from += BLOBS_A_REQUEST) {
@@ -377,7 +381,7 @@ export class Upkeep {
     this.#surplus = { surplus: left, version };
   }
 
-  /** The blobs that all owners have. The others are told to get theirs. */
+  /** Returns the blobs that all owners have. Owners are asked to fetch those that they lack. */
   async #keptByAll(owners: readonly NodeId[], ids: readonly BlobId[], version: number): Promise<readonly BlobId[]> {
     const { nodes, placement } = this.#options;
     let kept = owners.length < placement.copiesNeeded ? [] : ids;
@@ -391,7 +395,7 @@ export class Upkeep {
   }
 }
 
-/** A node that does not answer has said nothing. */
+/** Treats a node that does not respond as an empty response. */
 async function answerOf<T>(answer: Promise<readonly T[]>): Promise<readonly T[]> {
   try {
     return await answer;
