@@ -1,12 +1,12 @@
 /**
- * The entries of a run's journal: everything that a replay must know. The state of a run is what its entries add up to.
- * Source  Mohan et al. 1992 (ARIES), section 5.1: undoing is logged too, so that a crash in the middle of it undoes nothing twice.
+ * The entries of a run's journal: everything that a replay needs. The state of a run is derived from its entries.
+ * Source  Mohan et al. 1992 (ARIES), section 5.1: undo is logged too, so that a crash during it undoes nothing twice.
  *
- * Paths name operations: `reserve`, `all/tax/rate`, `ship#2` for the second `ship` in its scope. They do not depend on which of two parallel
- * branches was faster.
+ * Paths identify operations: `reserve`, `all/tax/rate`, `ship#2` for the second `ship` in its scope. They do not depend
+ * on the timing of parallel branches.
  *
- * On disk an entry has two lines: its fields, and its data as the program gave them. Neither JSON text contains a line end, so nothing is
- * escaped twice.
+ * A stored entry has two lines: its fields, and the program's data. Neither JSON string contains a newline, so nothing
+ * is escaped twice.
  */
 import { AlthingError } from "../base/errors.ts";
 import type { Failure } from "./failure.ts";
@@ -24,7 +24,7 @@ import {
   type Shape,
 } from "./stored-data.ts";
 
-/** JSON text of a program's value; undefined stands for undefined, which JSON does not have. */
+/** A program's value as a JSON string, or undefined for undefined, which JSON cannot represent. */
 export type JsonValue = string | undefined;
 
 export type Entry =
@@ -35,17 +35,20 @@ export type Entry =
       readonly owes?: true;
       readonly pivot?: true;
       readonly child?: true;
-      /** Of its retry rule, if it has a limit. Crash recovery needs it before the replay. */
+      /** The limit of the step's retry policy, if any. Crash recovery needs it before the replay. */
       readonly maxAttempts?: number;
     }
   | { readonly type: "sleep"; readonly path: string; readonly untilMs: number }
-  /** `question`: what a person is asked. */
+  /** `question`: the prompt for the approver. */
   | { readonly type: "signal"; readonly path: string; readonly untilMs?: number; readonly question?: string }
-  /** A time, which the program has asked for. */
+  /** A timestamp that the program requested. */
   | { readonly type: "value"; readonly path: string; readonly data: JsonValue }
-  /** Of the branches below `path`, `branch` counts; "": none does. `undoes`: what the others have done is compensated. */
+  /**
+   * `branch` is the winner among the branches below `path`, or "" if none won. `undoes`: the other branches are
+   * compensated.
+   */
   | { readonly type: "choice"; readonly path: string; readonly branch: string; readonly undoes: boolean }
-  /** An attempt failed, and there will be another one. */
+  /** An attempt failed and will be retried. */
   | {
       readonly type: "retry";
       readonly path: string;
@@ -67,11 +70,11 @@ export type Entry =
       readonly dueMs: number;
       readonly reason: string;
     }
-  /** `skipped`: a person decided that it needs no compensation, or has made it by hand. */
+  /** `skipped`: an operator decided that no compensation is needed, or performed it manually. */
   | { readonly type: "undone"; readonly path: string; readonly skipped?: true }
   /**
-   * The program begins anew with `data` as its input. Nothing before this is replayed or compensated. `number`: its place among all entries of the run;
-   * those before it may be deleted. `received`: ids of signals, so that they are not received again.
+   * The program restarts with `data` as its input. Nothing before this is replayed or compensated. `number`: its index
+   * among all entries of the run; earlier ones may be deleted. `received`: signal ids, for deduplication.
    */
   | {
       readonly type: "checkpoint";
@@ -79,11 +82,11 @@ export type Entry =
       readonly received: readonly string[];
       readonly data: JsonValue;
     }
-  /** A person has to look. A replay goes on where it was. */
+  /** The run needs an operator. A replay resumes where it stopped. */
   | { readonly type: "parked"; readonly reason: string }
   | { readonly type: "ended" };
 
-/** With the wall time at which it was recorded. People read it; nothing depends on it. */
+/** An entry with the wall time at which it was recorded. The time is informational only. */
 export type RecordedEntry = Entry & { readonly atMs: number };
 
 export function encodeEntry(entry: Entry, atMs: number): string {
@@ -92,7 +95,7 @@ export function encodeEntry(entry: Entry, atMs: number): string {
   return `${JSON.stringify({ ...fields, atMs })}\n${data ?? ""}`;
 }
 
-/** Entries that were written together, as one text. */
+/** Joins entries that are written together into one string. */
 export const joinEntries = (entries: readonly string[]): string => entries.join("\n");
 
 /** Fails with AlthingError DATA_CORRUPT. */

@@ -1,8 +1,8 @@
 /**
- * What can go wrong in a saga, as errors for programs and as records for the journal. A replay must see the same error as the first
- * run did, so programs always get an error that was made from its record.
- * Source  Garcia-Molina & Salem 1987 (Sagas), section 2: a saga either completes or is undone; which of the two a failure leads to must
- *         be known from the failure.
+ * Saga failures, as errors for programs and as records for the journal. A replay must see the same error as the
+ * original execution, so programs always get an error that is built from its record.
+ * Source  Garcia-Molina & Salem 1987 (Sagas), section 2: a saga either completes or is compensated; the failure must
+ *         determine which.
  */
 import { AlthingError } from "../base/errors.ts";
 import { type JsonCompatible, jsonText } from "../database/value-codec.ts";
@@ -55,10 +55,10 @@ export class Cancelled extends Error {
 }
 
 /**
- * - `abort`: the business says no; no retry, compensation.
- * - `step-failed`: the retries of a step are over; compensation.
- * - `transient`: it may work next time; retry.
- * - `bug`: no retry and no compensation can repair it; a person has to look.
+ * - `abort`: a business failure; compensated, not retried.
+ * - `step-failed`: a step has exhausted its retries; compensated.
+ * - `transient`: retried.
+ * - `bug`: neither a retry nor a compensation can fix it; it needs an operator.
  * - `cancelled`: the branch or run was cancelled.
  */
 export type FailureType = "abort" | "step-failed" | "transient" | "bug" | "cancelled";
@@ -66,20 +66,22 @@ export type FailureType = "abort" | "step-failed" | "transient" | "bug" | "cance
 export interface Failure {
   readonly type: FailureType;
   readonly message: string;
-  /** The name of the error's class, for people. */
+  /** The name of the error's class, for display. */
   readonly name?: string;
   readonly details?: JsonCompatible;
-  /** `transient`: when it can be tried again. Absent: after the usual pause. */
+  /** For `transient`: the delay before the retry. Default: the normal backoff. */
   readonly afterMs?: number;
 }
 
-/** Longer messages are cut: an error can hold a whole page of HTML. */
+/** Longer messages are truncated: an error can contain a whole HTML page. */
 const MESSAGE_MAX = 4_096;
 const CAUSES_MAX = 16;
-/** Characters of JSON. They are written several times, and a write that is too large would keep all runs of the process waiting. */
+/**
+ * In characters of JSON. Details are written several times, and an oversized write would block all runs of the process.
+ */
 const DETAILS_MAX = 100_000;
 
-/** What an action or a compensation has thrown. Everything but `SagaAbort` may work next time. */
+/** Classifies an error thrown by an action or compensation. Anything but `SagaAbort` may succeed on retry. */
 export function failureOfAttempt(error: unknown): Failure {
   const abort = abortIn(error);
   if (abort !== undefined) return abort;
@@ -88,7 +90,7 @@ export function failureOfAttempt(error: unknown): Failure {
   return { type: "transient", ...textsOf(error), ...(isLater ? { afterMs: error.afterMs } : {}) };
 }
 
-/** What the saga's function has thrown, outside of its steps. Only what it throws on purpose leads to compensation. */
+/** Classifies an error thrown by the saga function outside its steps. Only deliberate errors lead to compensation. */
 export function failureOfProgram(error: unknown, level = 0): Failure {
   for (let at: unknown = error, depth = level; at instanceof Error && depth < CAUSES_MAX; at = at.cause, depth++) {
     const combined = at instanceof AggregateError ? failureOfAll(at, depth + 1) : undefined;
@@ -136,12 +138,12 @@ function abortIn(error: unknown): Failure | undefined {
   return { type: "abort", ...textsOf(error), ...(details === undefined ? {} : { details: plain(details) }) };
 }
 
-/** Details that the journal cannot hold are left out: the reason of a failure must not fail itself. */
+/** Drops details that the journal cannot store: recording a failure must not itself fail. */
 function plain(details: JsonCompatible): JsonCompatible {
   try {
     const text = jsonText(details);
     if (text.length > DETAILS_MAX) return `details of ${text.length} characters, which are too many`;
-    return JSON.parse(text) as JsonCompatible; // written by the line itself
+    return JSON.parse(text) as JsonCompatible; // serialized just above
   } catch {
     return "details that JSON cannot hold";
   }
@@ -149,7 +151,8 @@ function plain(details: JsonCompatible): JsonCompatible {
 
 function textsOf(error: unknown): Pick<Failure, "message" | "name"> {
   if (!(error instanceof Error)) return { message: cut(textOf(error)) };
-  const cause = error.cause instanceof Error ? ` (${error.cause.message})` : ""; // fetch says why only there
+  // Fetch reports the reason only in `cause`
+  const cause = error.cause instanceof Error ? ` (${error.cause.message})` : "";
   return { message: cut(`${error.message}${cause}`), name: error.name };
 }
 

@@ -1,14 +1,17 @@
 /**
- * Where runs live: their journals, their inboxes, and who owns them. One contract for Althing's keyspace, for PostgreSQL and for tests.
- * Source  Gray & Cheriton 1989 (Leases); Kleppmann 2016: a lease needs a fence that the storage checks, because its holder may sleep.
+ * The storage contract for runs: their entries, inboxes and owners. It is implemented for Althing's keyspace, for
+ * PostgreSQL and for tests.
+ * Source  Gray & Cheriton 1989 (Leases); Kleppmann 2016: a lease needs a fence that the storage checks, because its
+ *         holder may be paused.
  *
- * A process that executes runs is a **worker**. It joins under an id that nobody else ever has, and beats. Whoever sees no beat for a whole
- * lease ends the worker. A worker that was ended writes nothing any more, whatever it believes:
+ * A process that executes runs is a **worker**. It joins under a unique id and sends heartbeats. Any worker that sees
+ * no heartbeat from it for a whole lease ends it. An ended worker is fenced, whether or not it knows:
  *
- * J1. `write` checks in the same transaction that the worker has not been ended. So each run has one owner that can write.
- * J2. A run leaves a worker only after the worker has been ended, or by the worker's own hand.
- * J3. Of each run, a write is all or nothing, and repeating it has the effect of doing it once.
- * J4. A signal leaves the inbox in the write that records it. So it is received once.
+ * J1. `write` checks in the same transaction that the worker has not been ended. So each run has one owner that can
+ *     write.
+ * J2. A worker loses a run only after the worker has been ended, or by releasing the run itself.
+ * J3. A write is atomic for each run, and idempotent.
+ * J4. A signal is removed from the inbox by the write that records it. So it is received once.
  */
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
@@ -16,21 +19,23 @@ import type { JsonValue } from "./entry.ts";
 import type { RunStatus } from "./run/run-events.ts";
 import type { SharedRows } from "./shared-rows.ts";
 
-/** What never changes. */
+/** The immutable fields of a run. */
 export interface RunHeader {
   readonly id: string;
   readonly saga: string;
   readonly version: number;
   readonly input: JsonValue;
-  /** Two runs of one id have different ones. See `randomPartOf` and `instanceOf`. */
+  /** Differs between two runs with the same id. See `randomPartOf` and `instanceOf`. */
   readonly seed: string;
   readonly createdMs: number;
-  /** The run begins when it is its turn there. */
+  /** The queue that must admit the run before it starts. */
   readonly queue?: string | undefined;
 }
 
 export const SEED_MARK = "~";
-/** What `ctx.random()` depends on: a fork has it from the first run, and a part of its own behind it. */
+/**
+ * The part of the seed that `ctx.random()` uses. A fork inherits it from the original run, and appends its own suffix.
+ */
 export const randomPartOf = (seed: string): string => seed.split(SEED_MARK, 1)[0] ?? seed;
 
 /**
@@ -39,7 +44,7 @@ export const randomPartOf = (seed: string): string => seed.split(SEED_MARK, 1)[0
  */
 export const instanceOf = (seed: string): string => seed.slice(seed.lastIndexOf(SEED_MARK) + 1);
 
-/** The idempotency key of a step. That of its compensation is the same, followed by `UNDO_SUFFIX`. */
+/** The idempotency key of a step. The key of its compensation appends `UNDO_SUFFIX`. */
 export const stepKey = ({ id, seed }: Pick<RunHeader, "id" | "seed">, path: string): string =>
   `${id}/${instanceOf(seed)}/${path}`;
 export const UNDO_SUFFIX = "/undo";
@@ -62,7 +67,10 @@ export interface RunView extends RunHeader, RunState {}
 
 export interface InboxMessage {
   readonly id: string;
-  /** `signal`: for the program. The others are decisions of people; `retry`: do not wait for the next attempt. `corrupt`: its row cannot be read. */
+  /**
+   * `signal` is for the program. The others are operator commands; `retry` skips the delay before the next attempt.
+   * `corrupt`: the row cannot be read.
+   */
   readonly type: "signal" | "cancel" | "skip" | "pause" | "retry" | "corrupt";
   /** The signal's name, the reason, or the path of the step. */
   readonly name: string;
@@ -71,27 +79,27 @@ export interface InboxMessage {
 }
 
 export interface ClaimedRun extends RunView {
-  /** Texts of `joinEntries`, in their order. */
+  /** Strings from `joinEntries`, in order. */
   readonly entries: readonly string[];
   readonly messages: readonly InboxMessage[];
 }
 
-/** What a worker adds to one run. */
+/** A worker's update to one run. */
 export interface JournalChange {
   readonly id: string;
-  /** The run begins with this write. It is refused, with all its changes, if another run has the id. */
+  /** Set if this write creates the run. The run and all its changes are rejected if another run has the id. */
   readonly header?: RunHeader | undefined;
-  /** The id was made up at random for this run, so no other one has it. */
+  /** The id was generated randomly for this run, so it is unique. */
   readonly isNewId?: boolean | undefined;
   /** The number of the first entry. The numbers of a run have no gaps. */
   readonly from: number;
-  /** Text of `joinEntries`; "": no entries. */
+  /** A string from `joinEntries`, or "" for no entries. */
   readonly entries: string;
   readonly received: readonly string[];
   readonly status?: Omit<RunState, "owner"> | undefined;
-  /** Wall time, when the run has ended. */
+  /** The wall time at which the run ended. */
   readonly endedMs: number | undefined;
-  /** The worker lets go of the run: it has ended, or waits for a person. */
+  /** The worker releases the run: it has ended, or waits for an operator. */
   readonly releases: boolean;
 }
 
@@ -101,84 +109,95 @@ export interface Served {
   readonly version: number;
 }
 
-/** A free run. */
+/** An unowned run. */
 export interface Waiting extends Served {
   readonly id: string;
 }
 
 export interface WorkerView {
   readonly id: string;
-  /** Changes with each beat. Negative: it owns no run, and beats seldom. */
+  /** Changes with each heartbeat. Negative: the worker owns no run, and sends heartbeats rarely. */
   readonly beat: number;
   readonly isEnded: boolean;
 }
 
 export interface Survey {
   readonly workers: readonly WorkerView[];
-  /** Runs of this worker with something new in the inbox. */
+  /** This worker's runs that have new inbox messages. */
   readonly mail: readonly string[];
   /** Runs without an owner that this worker could execute. */
   readonly free: readonly string[];
 }
 
-/** What a journal says by itself. It is a hint and may be lost, so whoever listens also asks, only less often. */
+/** A notification from the journal. It is a hint and may be lost, so listeners also poll, at a lower rate. */
 export type JournalNews =
-  /** There are free runs, or there is mail. */
+  /** There are unowned runs or new inbox messages. */
   | { readonly type: "work" }
-  /** Perhaps the run has ended or is parked. The journal tells it once for each `await`. */
+  /** The run may have ended or been parked. Sent once for each `await`. */
   | { readonly type: "ended"; readonly run: string }
   /** The journal has skipped a row that it cannot read. */
   | { readonly type: "corrupt"; readonly what: string }
-  /** News may have been lost. */
+  /** Notifications may have been lost. */
   | { readonly type: "gap" };
 
 /**
- * Decides how a run that rests goes on: `running`, so it is free, or `queued`. It changes shared rows in the same transaction, may run several times, and
- * what it throws changes nothing.
+ * Decides the next status of a suspended run: `running`, which makes it claimable, or `queued`. It changes shared rows
+ * in the same transaction and may be retried. If it throws, nothing changes.
  */
 export type Resumption = (rows: SharedRows, status: RunStatus) => Promise<Omit<RunState, "owner">>;
 
 /** Methods fail with AlthingError SESSION_EXPIRED when the calling worker has been ended. */
 export interface Journal {
-  /** Characters of an input, a result or a signal. */
+  /** The size limit of an input, result or signal, in characters. */
   readonly payloadMax: number;
-  /** `served`: what it has registered. Default: nothing. */
+  /** `served`: the saga versions that the worker has registered. Default: none. */
   join(worker: string, served?: readonly Served[]): Promise<void>;
-  /** What the workers have registered that were not ended. Undefined or absent: nobody can tell. */
+  /** Returns the versions registered by workers that were not ended. Undefined or absent: unknown. */
   deployed?(): Promise<readonly Served[] | undefined>;
-  /** One for each version of a saga that has free runs. */
+  /** Returns one run for each saga version that has unowned runs. */
   waiting?(): Promise<readonly Waiting[]>;
-  /** `isBack`: it has rested, and others have to watch it again. */
+  /** `isBack`: the worker was idle, and other workers must monitor it again. */
   beat(worker: string, beat: number, isBack?: boolean): Promise<void>;
   survey(worker: string, served: readonly Served[], limit: number): Promise<Survey>;
   /**
-   * Ends a worker: itself, or one that is silent. Its runs stay its own until `release`. With `beat` it ends only if this is still the last
-   * one: a worker that has just woken up may have beaten again. Resolves with whether it has ended. An end with `beat` is a crash, and `release` counts it
-   * for each run; one without is an orderly shutdown.
+   * Ends a worker: the caller itself, or an expired one. It keeps its runs until `release`. With `beat`, it is ended
+   * only if that is still its last heartbeat: a stalled worker may just have sent another. Resolves with whether it has
+   * ended. An end with `beat` is a crash, which `release` counts for each run; one without is a graceful shutdown.
    */
   end(worker: string, beat?: number): Promise<boolean>;
-  /** Gives up to `limit` runs of an ended worker free, and forgets the worker with the last one. Resolves with whether it is forgotten. */
+  /**
+   * Releases up to `limit` runs of an ended worker, and deletes the worker with its last run. Resolves with whether it
+   * was deleted.
+   */
   release(worker: string, limit: number): Promise<boolean>;
   /**
-   * Those of the runs that are still free belong to the worker. There may be thousands, and their histories may fill the memory. So it gets some of them, about as
-   * many as have `charsMax` characters at most, and asks again for the others, until the answer is empty. Default `CLAIMED_CHARS_MAX`.
+   * Assigns to the worker those runs that are still unowned. Thousands of histories could exhaust memory, so one call
+   * returns only about `charsMax` characters at most (default `CLAIMED_CHARS_MAX`). The worker calls again for the
+   * rest, until the result is empty.
    */
   claim(worker: string, runs: readonly string[], charsMax?: number): Promise<readonly ClaimedRun[]>;
   /**
-   * Resolves with the ids of new runs that were refused, because another run has their id. `isRepeated`: nobody knows whether the same write has
-   * happened before.
+   * Resolves with the ids of new runs that were rejected because another run has their id. `isRepeated`: this is a
+   * retry of a write whose outcome is unknown.
    */
   write(worker: string, changes: readonly JournalChange[], isRepeated?: boolean): Promise<readonly string[]>;
-  /** A run that nobody owns yet. With a queue it is `queued`, and nobody can claim it before `resume`. Resolves with false if another run has its id. */
+  /**
+   * Creates an unowned run. With a queue it is `queued`, and cannot be claimed before `resume`. Resolves with false if
+   * another run has its id.
+   */
   create(header: RunHeader): Promise<boolean>;
   /** Fails with AlthingError NOT_FOUND, or CONFLICT when the run has ended. */
   send(run: string, message: InboxMessage): Promise<void>;
   /** New messages of a run that the worker owns. */
   inbox(worker: string, run: string): Promise<readonly InboxMessage[]>;
-  /** One for each id; undefined: there is no such run. `isBrief`: inputs and results that are long may be missing. */
+  /**
+   * Returns one view for each id, or undefined if there is no such run. `isBrief`: long inputs and results may be
+   * omitted.
+   */
   look(runs: readonly string[], isBrief?: boolean): Promise<readonly (RunView | undefined)[]>;
   /**
-   * Commits the writes of `work` in the journal's own database, together with its result. A second call for the same path returns that result.
+   * Commits the writes of `work` in the journal's own database, together with its result. A second call for the same
+   * path returns that result.
    * Absent: the journal has no database for programs.
    */
   once?(
@@ -189,26 +208,29 @@ export interface Journal {
   ): Promise<unknown>;
   /** A transaction on rows that all processes share: for locks and queues. Absent: the journal has neither. */
   share?<T>(work: (rows: SharedRows) => Promise<T>): Promise<T>;
-  /** Deletes entries that nobody needs any more, because the one with the number `before` is a checkpoint. Some may stay. */
+  /** Deletes entries made obsolete by the checkpoint at entry number `before`. Some may remain. */
   trim?(run: string, before: number): Promise<void>;
-  /** Deletes runs that ended before this wall time, as many as fit into one go. Resolves with whether there may be more. */
+  /** Deletes one batch of runs that ended before this wall time. Resolves with whether there may be more. */
   forget(beforeMs: number, limit: number): Promise<boolean>;
   /** The whole journal of a run, in order. */
   entries(run: string): Promise<readonly string[]>;
   /**
-   * A parked, paused or queued run becomes free, or what `decide` says. Fails with AlthingError NOT_FOUND, or CONFLICT when it is none of them.
+   * Makes a parked, paused or queued run claimable, or applies the result of `decide`. Fails with AlthingError
+   * NOT_FOUND, or CONFLICT for any other status.
    */
   resume(run: string, decide?: Resumption): Promise<void>;
-  /** Runs in the order of their ids, from after `from`. Inputs and results that are long may be missing. */
+  /** Lists runs in id order, starting after `from`. Long inputs and results may be omitted. */
   list(options: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]>;
-  /** Absent: whoever waits for something has to ask. */
+  /** Subscribes to notifications. If absent, callers must poll. */
   listen?(hear: (news: JournalNews) => void): void;
-  /** Since the last survey it tells of work too, so workers ask more seldom. Default false. */
+  /**
+   * True if the journal also sends work notifications since the last survey, so workers poll less often. Default false.
+   */
   readonly tellsOfWork?: boolean;
-  /** Those who listen want to hear of the end of these runs. Resolves with false if they have to ask. */
+  /** Requests a notification when each of these runs ends. Resolves with false if the caller must poll. */
   await?(runs: readonly string[]): Promise<boolean>;
-  /** Nobody here wants to hear of this run any more. */
+  /** Cancels the notification for this run. */
   stopAwaiting?(run: string): void;
-  /** The engine that got the journal closes it. */
+  /** Called by the engine that was given the journal. */
   close?(): Promise<void>;
 }

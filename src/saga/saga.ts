@@ -84,8 +84,8 @@ function listed<I>(doing: string, steps: readonly ListedStep<I>[]): SagaFunction
 }
 
 /**
- * Names of sagas, steps and branches. They stand in paths such as `all/tax/rate#2`, so `/` and `#` are refused, and in keys of HTTP
- * requests, so line ends are too.
+ * Validates the name of a saga, step or branch. `/` and `#` are rejected because names appear in paths such as
+ * `all/tax/rate#2`, and line breaks because they appear in the keys of HTTP requests.
  */
 export function checkName(doing: string, name: unknown, what = "a name"): asserts name is string {
   if (typeof name !== "string" || name === "") throw invalid(doing, `${what} must be a string that is not empty`);

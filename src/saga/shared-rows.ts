@@ -1,11 +1,13 @@
 /**
- * Small rows that the processes of a cluster share: the lines of locks and queues. Each journal keeps them in its own database.
- * Source  Papadimitriou 1979 (The Serializability of Concurrent Database Updates): transactions have the effect of some order, one after the other.
+ * Small rows shared by all processes of a cluster: the wait lists of locks and queues. Each journal stores them in its
+ * own database.
+ * Source  Papadimitriou 1979 (The Serializability of Concurrent Database Updates): transactions are equivalent to some
+ *         serial order.
  */
 import { isId } from "./stored-data.ts";
 
 export interface SharedRows {
-  /** Whether reads see what the transaction itself has written is not said. */
+  /** It is unspecified whether reads see the transaction's own writes. */
   get(key: string): Promise<string | undefined>;
   put(key: string, value: string): void;
   delete(key: string): void;
@@ -13,19 +15,19 @@ export interface SharedRows {
   scan(prefix: string, limit: number): Promise<readonly (readonly [key: string, value: string])[]>;
 }
 
-/** A serializable transaction. `work` may run several times, and what it throws rolls it back. */
+/** A serializable transaction. `work` may be retried, and throwing rolls it back. */
 export type Share = <T>(work: (rows: SharedRows) => Promise<T>) => Promise<T>;
 
 /**
- * A line of waiting runs, in order of arrival:
+ * A FIFO queue of waiting runs:
  *
- *     <line>/next              the last number that was given out
+ *     <line>/next              the last ticket number issued
  *     <line>/turn/<number>     a run
- *     <line>/place/<run>       its number
+ *     <line>/place/<run>       its ticket number
  */
 export async function enterLine(rows: SharedRows, line: string, run: string): Promise<string> {
   const place = await rows.get(`${line}/place/${run}`);
-  if (place !== undefined) return place; // asked again, after a crash
+  if (place !== undefined) return place; // a retry after a crash
   const next = String((await lastNumberOf(rows, line)) + 1).padStart(16, "0");
   rows.put(`${line}/next`, next);
   rows.put(`${line}/turn/${next}`, run);
@@ -46,7 +48,7 @@ async function lastNumberOf(rows: SharedRows, line: string): Promise<number> {
 /** A value that becomes a part of a key. A corrupt one becomes an id that no run, queue or turn has. */
 export const idIn = (value: string): string => (isId(value) ? value : "#");
 
-/** Before all that came by `enterLine`, whose numbers begin with 1. */
+/** Enqueues the run ahead of all those added by `enterLine`, whose numbers start at 1. */
 export async function enterLineFirst(rows: SharedRows, line: string, run: string): Promise<void> {
   await leaveLine(rows, line, run);
   const first = `${"0".repeat(16)}-${run}`;
@@ -57,7 +59,7 @@ export async function enterLineFirst(rows: SharedRows, line: string, run: string
 export async function leaveLine(rows: SharedRows, line: string, run: string): Promise<void> {
   const place = await rows.get(`${line}/place/${run}`);
   const head = await rows.scan(`${line}/turn/`, 2);
-  // By their values too: a turn whose place is missing or corrupt would block the line for ever.
+  // Match by value too: a turn whose `place` row is missing or corrupt would block the queue forever.
   const own = head.filter(([, other]) => idIn(other) === run).map(([key]) => key);
   for (const key of own) rows.delete(key);
   if (place !== undefined) {
@@ -67,7 +69,7 @@ export async function leaveLine(rows: SharedRows, line: string, run: string): Pr
   if (own.length === head.length && own.length < 2) rows.delete(`${line}/next`); // no row stays behind
 }
 
-/** The first runs of the line. */
+/** Returns the first runs in the queue. */
 export async function headOf(rows: SharedRows, line: string, count: number): Promise<readonly string[]> {
   return (await rows.scan(`${line}/turn/`, count)).map(([, run]) => idIn(run));
 }

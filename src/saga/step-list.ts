@@ -1,4 +1,7 @@
-/** A saga as a list of steps, for processes without decisions. It becomes an ordinary function, so its journal is the same. */
+/**
+ * A saga as a list of steps, for workflows without branching. It is converted to an ordinary function, so its journal
+ * is the same.
+ */
 import type { Attempt, SagaFunction, StepOptions } from "./context.ts";
 
 /** The results of the steps so far, by name. */

@@ -8,7 +8,7 @@ export type Check = (value: unknown) => boolean;
 /** A check for each property. Other properties are ignored. */
 export type Shape = Readonly<Record<string, Check>>;
 
-/** Of a run's id. Keys of the keyspace have at most 1,024 bytes. */
+/** The size limit of a run id. Keys in the keyspace have at most 1,024 bytes. */
 export const ID_BYTES_MAX = 600;
 
 export const isString = (value: unknown): value is string => typeof value === "string";

@@ -1,11 +1,11 @@
 /**
- * Writes the entries of all runs of this process, many runs in one transaction. While a write is under way the next batch gathers, so the
- * slower the database is, the larger the batches are.
- * Owns    the order of writes, and repeating them until the journal has answered.
+ * Batches the journal entries of all runs in this process into shared transactions. The next batch accumulates while a
+ * write is in flight, so a slower database gets larger batches.
+ * Owns    the order of writes, and retrying them until the journal responds.
  * Source  group commit: Gawlick & Kinkade 1985 (IMS/VS Fast Path).
  *
- * B1. Of one run, entries are written in their order, and a later one is never durable without the earlier ones.
- * B2. What one event has changed is written by one transaction.
+ * B1. The entries of a run are written in order, and a later one is never durable without the earlier ones.
+ * B2. All changes caused by one event are written in one transaction.
  */
 import { hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -15,7 +15,7 @@ import { hasEnded, isResting } from "../journals/journal-rules.ts";
 import type { LiveRun, RunChange } from "../run/live-run.ts";
 import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent, sizesOf } from "./engine-options.ts";
 
-/** Characters of one row, and of one write; a single change may be larger. */
+/** Size limits of one row and of one write, in characters. A single change may be larger. */
 const ROW_CHARS = 100_000;
 const WRITE_CHARS = 1_000_000;
 
@@ -33,15 +33,15 @@ interface Pending {
 }
 
 export interface BatchWriterHost {
-  /** Resolves when others would notice the death of the worker. Undefined: they do. */
+  /** Resolves when other workers would detect this worker's crash. Undefined if they already would. */
   awake(): Promise<void> | undefined;
-  /** Comes before each try to write these changes. Undefined: there is nothing to wait for. */
+  /** Called before each attempt to write these changes. Returns undefined if there is nothing to wait for. */
   announce(changes: readonly JournalChange[]): Promise<void> | undefined;
   /** The entries of the run up to this number are durable. */
   written(run: LiveRun, entries: number): void;
   /** Another run has this id. */
   refused(run: LiveRun): void;
-  /** The worker was ended: nothing of it is written any more. */
+  /** The worker was fenced: none of its writes are accepted any more. */
   fenced(): void;
   tell(event: SagaEvent): void;
 }
@@ -73,7 +73,7 @@ export class BatchWriter {
     return !this.#isWriting;
   }
 
-  /** Nothing is written after this. A write under way may still take effect. */
+  /** Stops writing. A write in flight may still take effect. */
   close(): void {
     this.#isClosed = true;
     this.#pending = [];
@@ -101,8 +101,8 @@ export class BatchWriter {
   }
 
   /**
-   * The runs that have just heard of their write go on in this turn, and what they do next belongs into the next write. Otherwise two halves of
-   * the runs would write in turns, and each would wait for the other.
+   * Runs whose write was just acknowledged continue in this event-loop iteration, and their next entries belong in the
+   * next write. Otherwise the runs would split into two groups that alternate and wait for each other.
    */
   async #turn(): Promise<void> {
     await new Promise<void>((resolve) => {
@@ -123,7 +123,7 @@ export class BatchWriter {
     return this.#pending.splice(0, count);
   }
 
-  /** Repeats the write until its outcome is known: doing it twice has the effect of doing it once (J3 of `journal.ts`). */
+  /** Retries the write until its outcome is known. Writes are idempotent (J3 of `journal.ts`). */
   async #write(changes: readonly JournalChange[]): Promise<ReadonlySet<string>> {
     for (let isRepeated = false; ; isRepeated = true) {
       try {
@@ -144,7 +144,7 @@ export class BatchWriter {
   }
 }
 
-/** What becomes one row. */
+/** The changes that form one row. */
 interface Group {
   readonly id: string;
   readonly from: number;
@@ -155,7 +155,7 @@ interface Group {
   status: RunChange["status"];
 }
 
-/** Neighbouring changes of a run become one row. */
+/** Merges adjacent changes of a run into one row. */
 function changesOf(batch: readonly Pending[], nowMs: number): readonly JournalChange[] {
   const ofRun = new Map<LiveRun, Group>();
   const groups: Group[] = [];

@@ -1,5 +1,5 @@
 /**
- * Runs that are steps of other runs. The id of a child is that of its parent and the path of its step, so any process finds it again.
+ * Child runs. A child's id consists of its parent's id and the path of its step, so any process can derive it.
  * Leaves  when a child is cancelled to `run-machine.ts` (S7).
  */
 import { utf8 } from "../../base/bytes.ts";
@@ -14,13 +14,13 @@ import { ID_BYTES_MAX } from "../stored-data.ts";
 import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent } from "./engine-options.ts";
 import { Run, type RunAccess } from "./run-handle.ts";
 
-/** Between two looks at a child that waits for a person. */
+/** The polling interval for a child that waits for an operator. */
 const PARKED_PAUSE_MS = 5_000;
 
 /** The input is wrong or too large, or another saga's run has the id. */
 const hopeless = ["REQUEST_INVALID", "REQUEST_TOO_LARGE", "CONFLICT"] as const satisfies readonly ErrorCode[];
 
-/** Whether a start that has failed so would fail again, whoever tries it. */
+/** Whether this start error is permanent: a retry would fail in any process. */
 export const isHopeless = (error: unknown): error is Error => hopeless.some((code) => hasCode(error, code));
 
 type Start = (saga: AnySaga, input: unknown, id: ChildId) => Promise<Run>;
@@ -41,7 +41,7 @@ export class Children {
   /** Starts the run unless it exists, and waits for its result. `signal` ends the wait, and not the run. */
   async child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
     const { length } = utf8(id.id);
-    // A write with a longer key would keep all runs of the process waiting.
+    // A write with a longer key would block all runs of the process.
     if (length > ID_BYTES_MAX) {
       const reason = `the names on the way to it have ${length} bytes, and at most ${ID_BYTES_MAX} are allowed`;
       throw new Mistake(`Cannot start the saga ${saga.name} as a child: ${reason}`);
@@ -55,14 +55,17 @@ export class Children {
       return await Promise.race([run.result(), stopped.promise]);
     } catch (error) {
       if (isHopeless(error)) throw new Mistake(error.message);
-      if (!hasCode(error, "SAGA_ABORTED")) throw error; // parked: tried again, which waits again
+      if (!hasCode(error, "SAGA_ABORTED")) throw error; // parked: the retry waits again
       throw new SagaAbort(`${saga.name}: ${String(error.details["reason"])}`);
     } finally {
       signal.removeEventListener("abort", stop);
     }
   }
 
-  /** Cancels the run, and resolves when it has ended; with undefined if there is none, or `isWanted` has become false. It never fails. */
+  /**
+   * Cancels the run and resolves when it has ended. Resolves with undefined if it does not exist or `isWanted` has
+   * become false. Never fails.
+   */
   async withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined> {
     const { clock } = this.#ports;
     for (let isTold = false; isWanted(); ) {

@@ -1,4 +1,4 @@
-/** How the entries and the inbox of a stored run become the input of a live one. */
+/** Converts the entries and inbox of a stored run into the input of a live run. */
 import { hasCode } from "../../base/errors.ts";
 import { decodeEntries, type Entry } from "../entry.ts";
 import type { ClaimedRun, InboxMessage } from "../journal.ts";
@@ -16,7 +16,7 @@ export function historyOf(claimed: ClaimedRun): { readonly entries: readonly Ent
   }
 }
 
-/** In the order in which they were sent. A cancelled run resumes, even if it was paused. */
+/** Delivers messages in send order. A cancelled run resumes, even if it was paused. */
 export function deliverAll(run: LiveRun, messages: readonly InboxMessage[]): void {
   const cancelled = messages.findLastIndex(({ type }) => type === "cancel");
   for (const [index, message] of messages.entries()) {

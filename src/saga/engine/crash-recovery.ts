@@ -1,6 +1,7 @@
 /**
  * Finds a run that crashes its process, and parks it without parking the runs that crashed with it.
- * Source  Dorfman 1943 (The Detection of Defective Members of Large Populations): group testing. The decision is ADR 67.
+ * Source  Dorfman 1943 (The Detection of Defective Members of Large Populations): group testing. The decision is ADR
+ *         67.
  *
  * The journal counts a crash for every run of a worker that another worker had to end. The count is cleared when the
  * run has survived: its replay and the attempts that followed it have ended. An attempt that times out has
@@ -13,8 +14,8 @@
  *     level 5     that time was too short, and other runs execute beside it; a crash leads to level 6
  *     level 6     it executes alone without a time limit; a crash parks it
  *
- * O6. From level 2 on, a crash raises the level only if the run was executing: the level is durable (`isolation`) before
- *     its function is called. So a run is parked only after a process has crashed while it executed alone.
+ * O6. From level 2 on, a crash raises the level only if the run was executing: the level is durable (`isolation`)
+ *     before its function is called. So a run is parked only after a process has crashed while it executed alone.
  */
 import { Deferred } from "../../base/deferred.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -28,14 +29,14 @@ import { RunRecord } from "../run/run-record.ts";
 const ALONE = 4;
 const OVERLAPPED = 5;
 const EXCLUSIVE = 6;
-/** Suspects that execute at a time, for the levels 2 to `ALONE`. */
+/** The maximum number of concurrent suspects, for levels 2 to `ALONE`. */
 const GROUP_SIZES = [256, 16, 1];
 /** How often a recovered run is checked. At level 1 most runs have ended by then, and need no write. */
 const CHECK_MS = 1_000;
 const SUSPECT_CHECK_MS = 100;
 /** How long the attempts of other runs wait for a suspect at the level `ALONE`, and it for them. */
 const HOLD_MS = 30_000;
-/** Steps that the note of a parked run names. */
+/** The maximum number of steps named in the note of a parked run. */
 const NAMED_MAX = 5;
 
 export interface RecoveryHost {
@@ -67,7 +68,7 @@ export class CrashRecovery {
     this.#host = host;
   }
 
-  /** Begins a run that was claimed: now, when it is its turn, or never. */
+  /** Starts a claimed run: immediately, when it is admitted, or never. */
   resume(run: LiveRun, { crashes = 0, isolation = 0 }: RunState, entries: readonly Entry[]): void {
     const level = isolation > 0 ? isolation + Math.min(crashes, 1) : Math.min(crashes, 2); // O6
     if (level <= 1) {
@@ -82,7 +83,7 @@ export class CrashRecovery {
     this.#admit();
   }
 
-  /** Resolves when the attempts of this run may begin. Undefined: they may now. */
+  /** Resolves when this run may start attempts. Undefined if it already may. */
   holdOf(run: string): Promise<void> | undefined {
     return this.#hold === undefined || this.#hold.except === run ? undefined : this.#hold.ended.promise;
   }
@@ -171,7 +172,7 @@ export class CrashRecovery {
   }
 }
 
-/** What a replay would attempt first, and the lowest `retry.maxAttempts` among those steps. */
+/** Returns the steps that a replay would attempt first, and their lowest `retry.maxAttempts`. */
 function inFlight(all: readonly Entry[]): { readonly steps: readonly string[]; readonly maxAttempts: number } {
   const { entries } = beginningOf(all, undefined);
   const record = new RunRecord();

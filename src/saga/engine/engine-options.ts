@@ -66,7 +66,10 @@ export interface Schedule {
 
 /** Sends a worker's heartbeats from another thread while they are overdue. */
 export interface StandbyHeartbeat {
-  /** The main thread has just sent a heartbeat, and may now be blocked for `blockMsMax`. Undefined: no worker needs heartbeats. */
+  /**
+   * The main thread has just sent a heartbeat, and may now be blocked for `blockMsMax`. Undefined: no worker needs
+   * heartbeats.
+   */
   cover(worker: string | undefined, blockMsMax: number): void;
   close(): Promise<void>;
 }
@@ -75,7 +78,7 @@ export interface EnginePorts {
   readonly journal: Journal;
   readonly clock: Clock;
   readonly random: Random;
-  /** Absent: a worker that died is found by its silence only. */
+  /** If absent, a dead worker is detected only by its missed heartbeats. */
   readonly processes?: Processes | undefined;
   /** The engine closes it. Absent: a step that blocks the event loop for longer than the lease loses its run. */
   readonly standby?: StandbyHeartbeat | undefined;
@@ -101,20 +104,20 @@ export interface EngineSettings {
   readonly queues?: Readonly<Record<string, QueueOptions>>;
   /** Cron schedules. Each occurrence starts one run, regardless of how many workers declare the schedule. */
   readonly schedules?: readonly Schedule[];
-  /** An attempt begins, or has ended and is not recorded yet. For tests, which let the process die there. */
+  /** Called when an attempt starts, and when it has ended but is not recorded yet. Tests inject crashes here. */
   readonly onAttempt?: (at: "begin" | "end") => void;
   /** Default `workerTimings`. */
   readonly timings?: WorkerTimings;
 }
 
-/** Timings of ownership. They must be the same in all processes: who waits less takes runs from the living. */
+/** Ownership timings. They must be equal in all processes: one with a shorter timeout takes runs from live workers. */
 export interface WorkerTimings {
-  /** A worker without a beat for so long has lost its runs. */
+  /** A worker that sends no heartbeat for this long loses its runs. */
   readonly leaseMs: number;
   readonly beatMs: number;
-  /** How often a worker looks for mail and for free runs. */
+  /** How often a worker polls for inbox messages and unowned runs. */
   readonly surveyMs: number;
-  /** How often old runs are deleted, about. */
+  /** The approximate interval at which old runs are deleted. */
   readonly forgetMs: number;
 }
 
@@ -125,9 +128,9 @@ export const workerTimings: WorkerTimings = {
   forgetMs: 60_000,
 };
 
-/** Results do not depend on these. Tests draw them, down to 1. */
+/** Results do not depend on these sizes. Tests randomize them, down to 1. */
 export interface BatchSizes {
-  /** Runs that are read together. */
+  /** Runs per read. */
   readonly page: number;
   /** Runs that a worker finds, claims or releases together. Their histories are bounded by `CLAIMED_CHARS_MAX`. */
   readonly moved: number;
@@ -140,5 +143,5 @@ export const sizesOf = ({ sizes = batchSizes }: EnginePorts): BatchSizes => size
 
 export const SHUTDOWN_TIMEOUT_MS = 10_000;
 export const KEEP_MS: number = 7 * 86_400_000;
-/** Pause after a failed call of the journal. */
+/** The delay after a failed journal call. */
 export const FAILURE_PAUSE_MS = 200;

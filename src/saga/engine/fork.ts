@@ -1,10 +1,10 @@
 /**
- * A new run that takes over the first part of another one's history, for example because the rest went wrong and the program was repaired.
- * Source  the rules of replay in `run/run-machine.ts`: what is in the journal is not done again.
+ * Forks a run: the new run copies a prefix of its history, for example to redo the rest after a bug fix.
+ * Source  the replay rules in `run/run-machine.ts`: operations in the journal are not executed again.
  *
- * F1. What was undone, or failed, is not taken over: it is done again.
- * F2. What is taken over belongs to the first run. The new one does not compensate it.
- * F3. Entries keep the numbers that a checkpoint among them counts on, because the numbers of a run have no gaps.
+ * F1. Compensated and failed steps are not copied: they are executed again.
+ * F2. Copied steps belong to the original run. The fork does not compensate them.
+ * F3. Entries keep the numbers that a copied checkpoint relies on, because a run's entry numbers have no gaps.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { decodeEntries, encodeEntry, joinEntries, type RecordedEntry } from "../entry.ts";
@@ -19,10 +19,10 @@ export interface ForkOptions {
   readonly id?: string;
 }
 
-/** Characters of one row of entries. */
+/** The size limit of one row of entries, in characters. */
 const ROW_CHARS = 100_000;
 
-/** `worker` is an id that nobody else has. Resolves when the new run is durable and free. */
+/** `worker` must be a unique id. Resolves when the new run is durable and unowned. */
 export async function forkRun(
   journal: Journal,
   from: string,
@@ -37,7 +37,7 @@ export async function forkRun(
   }
   const entries = taken((await journal.entries(from)).flatMap(decodeEntries), before);
   const { saga, version, input } = source;
-  // The same random numbers, and yet another seed than that of any other run: `write` takes a run with the same one for this one.
+  // The seed yields the same random numbers but must be unique: `write` treats runs with equal seeds as the same run.
   const seed = `${randomPartOf(source.seed)}${SEED_MARK}${worker}`;
   const header: RunHeader = { id, saga, version, input, seed, createdMs: nowMs };
   await journal.join(worker);

@@ -1,13 +1,17 @@
 /**
- * Semantic locks: for as long as an order is worked on, no other one changes the same customer. A lock is a line of runs, and the first one has it.
- * Source  Garcia-Molina 1983 (Using Semantic Knowledge for Transaction Processing). Deadlocks: Menasce & Muntz 1979, by a cycle in who waits for whom.
+ * Semantic locks: for example, while one order is processed, no other order changes the same customer. A lock is a FIFO
+ * queue of runs whose head holds it.
+ * Source  Garcia-Molina 1983 (Using Semantic Knowledge for Transaction Processing). Deadlock detection by cycles in the
+ *         wait-for graph: Menasce & Muntz 1979.
  *
- * K1. A lock belongs to a run, not to a process. So it survives a crash, and lasts until the run has ended, compensations included.
- * K2. A run that has ended holds nothing, also if its process died before it could say so: whoever waits looks at the run itself.
- * K3. Of runs that wait for each other in a circle, the one with the greatest id is aborted. All of them find the same one.
- * K4. A step that gives up waiting leaves the line only if no other step of its run, or of its children, wants the lock or has it.
+ * K1. A lock belongs to a run, not to a process. So it survives a crash, and is held until the run has ended,
+ *     compensations included.
+ * K2. An ended run holds no lock, even if its process died before releasing it: waiters check the status of the holder.
+ * K3. In a deadlock cycle, the run with the greatest id is aborted. All runs in the cycle choose the same victim.
+ * K4. A step that stops waiting leaves the queue only if no other step of its run, or of its children, requests or
+ *     holds the lock.
  *
- * Children share the locks of the run that began them, because otherwise it could wait for its own child.
+ * Children share the locks of the run that started them, because otherwise it could deadlock with its own child.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { Deferred } from "../../base/deferred.ts";
@@ -28,9 +32,9 @@ interface Waiting {
 
 /** The interval between polls of the lock queues in which runs of this process wait. */
 const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
-/** Runs that are checked for a deadlock at each look. */
+/** The number of runs checked for a deadlock in each poll. */
 const CHECKS = 16;
-/** Lines of one run, and runs in a circle, that are followed. */
+/** Limits of the deadlock search: lock queues per run, and runs per cycle. */
 const CIRCLE_MAX = 100;
 
 const lineOf = (name: string): string => `lock/${name}`;
@@ -73,7 +77,7 @@ export class Locks implements LockService {
     try {
       await waiting.entered.promise;
     } catch (error) {
-      // If another process goes on with the run, it keeps its place.
+      // If another process resumes the run, it keeps its position in the queue.
       if (error instanceof SagaAbort || error instanceof Cancelled) await this.#giveUp(owner, name, step);
       throw error;
     } finally {
@@ -83,7 +87,7 @@ export class Locks implements LockService {
   }
 
   release(run: string): void {
-    if (run.includes("/")) return; // its parent goes on
+    if (run.includes("/")) return; // its parent continues
     const release = async (): Promise<void> => {
       const rowsOf = (rows: SharedRows) => rows.scan(`owner/${run}/`, CIRCLE_MAX);
       for (;;) {
@@ -94,7 +98,8 @@ export class Locks implements LockService {
       this.#polls = 0;
       this.#look(0);
     };
-    release().catch((error: unknown) => this.#tell({ type: "journal-failed", operation: "release locks", error })); // K2
+    // K2
+    release().catch((error: unknown) => this.#tell({ type: "journal-failed", operation: "release locks", error }));
   }
 
   close(): void {
@@ -158,17 +163,17 @@ export class Locks implements LockService {
     }
   }
 
-  /** K3, for a few at a time. */
+  /** Breaks deadlocks (K3), checking a few waiters per call. */
   async #endCircles(waiting: readonly Waiting[]): Promise<void> {
     for (const one of waiting) {
       if (!this.#waiting.delete(one)) continue;
-      this.#waiting.add(one); // the next time it is the turn of others
+      this.#waiting.add(one); // the next call checks other waiters
       if (!(await this.#share((rows) => isVictim(rows, one.owner)))) continue;
       one.entered.reject(new SagaAbort(`deadlock with another run; the last lock requested was ${one.name}`));
     }
   }
 
-  /** Who has each lock. Runs that have ended are taken out of the line (K2). */
+  /** Returns the holder of each lock, and removes ended runs from the queues (K2). */
   async #heads(names: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const heads = new Map<string, string>();
     for (let open = names; open.length > 0; ) {
@@ -191,7 +196,7 @@ export class Locks implements LockService {
   }
 }
 
-/** Keys of the steps that want the lock or have it. */
+/** Returns the keys of the steps that request or hold the lock. */
 async function stepsOf(
   rows: SharedRows,
   owner: string,
@@ -211,7 +216,7 @@ async function isVictim(rows: SharedRows, owner: string): Promise<boolean> {
   return circle !== undefined && circle.every((other) => other <= owner);
 }
 
-/** The runs on the way from `run` back to `owner`, each of which waits for the next one. */
+/** Returns the wait-for path from `run` back to `owner`: each run waits for the next. */
 async function circleFrom(
   rows: SharedRows,
   run: string,
@@ -222,7 +227,7 @@ async function circleFrom(
   seen.add(run);
   for (const [key] of await rows.scan(`owner/${run}/`, CIRCLE_MAX)) {
     const [holder = run] = await headOf(rows, lineOf(key.slice(`owner/${run}/`.length)), 1);
-    if (holder === run) continue; // it has this one
+    if (holder === run) continue; // it holds this lock
     if (holder === owner) return [run];
     const rest = await circleFrom(rows, holder, owner, seen);
     if (rest !== undefined) return [run, ...rest];

@@ -22,7 +22,10 @@ const IDLE_HEARTBEAT_MS = 60_000;
 /** It can be long, because an idle worker owns only its own row. */
 const IDLE_TTL_MS = 5 * IDLE_HEARTBEAT_MS;
 
-/** An event loop that is blocked for longer than this, and than the `timeoutMs` of every step so far, is considered hung. */
+/**
+ * An event loop that is blocked for longer than this, and than the `timeoutMs` of every step so far, is considered
+ * hung.
+ */
 const BLOCK_MS_MAX = 600_000;
 
 export interface PresenceHost {

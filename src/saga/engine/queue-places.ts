@@ -1,17 +1,17 @@
 /**
- * The places of runs in queues, as rows that all processes share.
- * Leaves  who is let in, and when, to `queues.ts`.
+ * The slots of runs in queues, stored in shared rows.
+ * Leaves  which run is admitted, and when, to `queues.ts`.
  *
  *     queue/<name>/turn/<number>   waits, or waits again     `shared-rows.ts`
- *     active/<name>/<run>          has a place. Its value is another one each time
+ *     active/<name>/<run>          holds a slot. The value is different each time
  *     queued/<run>                 the name of its queue, until it has ended
  *
- * A run that rests loses its place when somebody notices, and one that is resumed needs a place. Both may happen at the same time, so the place has a
- * value of its own:
+ * A suspended run loses its slot when a process notices the suspension, and a resumed run needs a slot. The two can
+ * race, so each slot has a distinct value:
  *
- *     process 1    looks: run 7 is paused, its place has the value a
- *     a person     resumes run 7, which still has the place: the value is b now
- *     process 1    takes the place a away, finds b, and leaves it
+ *     process 1    reads: run 7 is paused, its slot has the value a
+ *     operator     resumes run 7, which still holds the slot: the value is now b
+ *     process 1    tries to release slot a, finds b, and leaves it
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Journal, Resumption } from "../journal.ts";
@@ -23,13 +23,13 @@ import { isId } from "../stored-data.ts";
 export const lineOf = (queue: string): string => `queue/${queue}`;
 export const placesOf = (queue: string): string => `active/${queue}/`;
 
-/** Undefined: it has none, or the row is corrupt. Then it resumes without a place. */
+/** Undefined if the run has no queue or the row is corrupt. It then resumes without a slot. */
 async function queueOf(rows: SharedRows, run: string): Promise<string | undefined> {
   const queue = await rows.get(`queued/${run}`);
   return isId(queue) && queue.length <= NAME_MAX ? queue : undefined;
 }
 
-/** Of a new run. It may be asked for again, after a crash. */
+/** Enqueues a new run. May be called again after a crash. */
 export async function enterQueue(rows: SharedRows, queue: string, run: string): Promise<void> {
   if ((await rows.get(placesOf(queue) + run)) !== undefined) return;
   rows.put(`queued/${run}`, queue);
@@ -41,13 +41,13 @@ export async function takePlace(rows: SharedRows, queue: string, run: string, va
   rows.put(placesOf(queue) + run, value);
 }
 
-/** `hasEnded`: it will never need a place again. */
+/** `hasEnded`: the run will never need a slot again. */
 export function losePlace(rows: SharedRows, queue: string, run: string, hasEnded: boolean): void {
   rows.delete(placesOf(queue) + run);
   if (hasEnded) rows.delete(`queued/${run}`);
 }
 
-/** A run that has got a place begins, or goes on. */
+/** Starts or resumes a run that was given a slot. */
 export const withPlace =
   (queue: string, run: string): Resumption =>
   async (rows, status) => {
@@ -55,7 +55,10 @@ export const withPlace =
     throw new AlthingError("CONFLICT", `Cannot begin the run ${run}: it has no place in the queue ${queue} any more`);
   };
 
-/** A person resumes a run. In a queue it goes on if it still has its place, and is the next one otherwise, because it came before all that wait. */
+/**
+ * An operator resumes a run. In a queue it continues if it still holds its slot. Otherwise it moves to the front,
+ * because it arrived before all waiting runs.
+ */
 export const byPerson =
   (run: string, value: string): Resumption =>
   async (rows, status) => {
@@ -70,7 +73,7 @@ export const byPerson =
     return queuedIn(queue);
   };
 
-/** A cancelled run that rests goes on, unless somebody else has resumed it. */
+/** Resumes a suspended run that was cancelled, unless it has already been resumed. */
 export async function resumeToUndo(journal: Journal, run: string): Promise<void> {
   try {
     await journal.resume(run, toBeUndone(run));
@@ -79,7 +82,9 @@ export async function resumeToUndo(journal: Journal, run: string): Promise<void>
   }
 }
 
-/** A cancelled run goes on without a place: it begins nothing new, and what it has done should not wait for others to be undone. */
+/**
+ * A cancelled run resumes without a slot: it starts nothing new, and its compensation should not wait for other runs.
+ */
 const toBeUndone =
   (run: string): Resumption =>
   async (rows) => {

@@ -1,16 +1,16 @@
 /**
- * Queues: runs that begin in order of arrival, so many at a time, and so many in a period, in all processes together.
- * Owns    who is next. Whoever serves a queue may let runs in; they agree by transactions on shared rows.
- * Leaves  the execution of a run that was let in to any worker.
- * Source  Lamport 1974 (A New Solution of Dijkstra's Concurrent Programming Problem): numbers decide who is next. The limit of a period is a sliding
- *         window, counted in buckets.
+ * Queues start runs in arrival order, under a concurrency limit and a rate limit that apply across all processes.
+ * Owns    admission. Any process that serves a queue may admit runs; they coordinate by transactions on shared rows.
+ * Leaves  the execution of an admitted run to any worker.
+ * Source  Lamport 1974 (A New Solution of Dijkstra's Concurrent Programming Problem): ticket numbers decide the order.
+ *         The rate limit is a sliding window, counted in buckets.
  *
- * U1. At most `concurrency` runs of a queue are under way. A run that is parked or paused gives its place to another one, and waits for a place when it is
- *     resumed. Only a run that is cancelled while it rests goes on without one.
- * U2. In no period of `rate.perMs` do more than `rate.count` runs begin.
- * U3. A run that has a place begins some day, whichever process dies: its place is taken away only after its end.
+ * U1. At most `concurrency` runs of a queue are active. A parked or paused run releases its slot, and waits for one
+ *     when it is resumed. Only a run that is cancelled while suspended continues without a slot.
+ * U2. At most `rate.count` runs start in any period of `rate.perMs`.
+ * U3. A run that holds a slot eventually starts, whichever process dies: the slot is released only after the run ends.
  *
- * The rows are those of `queue-places.ts`, and `rate/<name>`: how many were let in when.
+ * The rows are those of `queue-places.ts`, plus `rate/<name>`: admission counts over time.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
@@ -26,7 +26,9 @@ import { type EnginePorts, type QueueOptions, type SagaEvent, sizesOf } from "./
 import { enterQueue, lineOf, losePlace, placesOf, takePlace, withPlace } from "./queue-places.ts";
 
 const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
-/** Whoever starts a run takes its place first. If the run is not there after this time, its starter has died. */
+/**
+ * A run is enqueued before it is created. If it does not exist after this time, the process that started it has died.
+ */
 const MISSING_MS = 60_000;
 const BUCKETS = 100;
 
@@ -65,7 +67,7 @@ export class Queues {
     for (const queue of this.#served) queue.hurry();
   }
 
-  /** Begins a run that `create` makes, when it is its turn. */
+  /** Enqueues the run that `create` creates. It starts when it is admitted. */
   async enter(name: string, run: string, create: () => Promise<boolean>): Promise<boolean> {
     const [known] = await this.#ports.journal.look([run], true);
     if (known !== undefined && known.status !== "queued") return false;
@@ -74,12 +76,12 @@ export class Queues {
     const enter = (rows: SharedRows) => enterQueue(rows, name, run);
     await this.#share(enter);
     const isNew = await create();
-    if (clock.monotonicMs() - beganMs > MISSING_MS / 2) await this.#share(enter); // somebody may have given it up
+    if (clock.monotonicMs() - beganMs > MISSING_MS / 2) await this.#share(enter); // another process may have removed it
     this.changed();
     return isNew;
   }
 
-  /** A run has ended, or has come. */
+  /** Called when a run has ended or was enqueued. */
   changed(): void {
     for (const queue of this.#served) queue.hurry();
   }
@@ -89,7 +91,7 @@ export class Queues {
   }
 }
 
-/** A run that needs its place no more. */
+/** A run that no longer needs its slot. */
 interface Over {
   readonly run: string;
   readonly place: string;
@@ -103,7 +105,7 @@ class ServedQueue {
   readonly #name: string;
   readonly #options: QueueOptions;
   readonly #tell: (event: SagaEvent) => void;
-  /** Since when a run with a place is not there. */
+  /** When each run that holds a slot was first found missing. */
   readonly #missing = new Map<string, number>();
   #timer: Timer | undefined;
   /** Polls since the last change. */
@@ -162,7 +164,7 @@ class ServedQueue {
       for (const [index, { run, place }] of page.entries()) {
         const view = views[index];
         if (view?.status === "queued")
-          await this.#begin(run); // U3: whoever let it in has died before this
+          await this.#begin(run); // U3: the process that admitted it died before starting it
         else if (this.#isOver(run, view)) over.push({ run, place, hasEnded: !(view && isResting(view.status)) });
       }
     }
@@ -186,7 +188,8 @@ class ServedQueue {
     try {
       await this.#ports.journal.resume(run, withPlace(this.#name, run));
     } catch (error) {
-      if (!hasCode(error, "NOT_FOUND") && !hasCode(error, "CONFLICT")) throw error; // it comes soon, or has begun
+      // It will be created soon, or has started
+      if (!hasCode(error, "NOT_FOUND") && !hasCode(error, "CONFLICT")) throw error;
     }
   }
 
@@ -223,13 +226,13 @@ class ServedQueue {
   }
 }
 
-/** Rows that one look reads, for a queue without a limit. */
+/** Rows read per poll, for a queue without a limit. */
 const CONCURRENCY_MAX = 10_000;
 
 type Bucket = readonly [sinceMs: number, count: number];
 const isBuckets = arrayOf((bucket) => Array.isArray(bucket) && isNumber(bucket[0]) && isCount(bucket[1]));
 
-/** U2. A bucket counts until its last moment is a period ago. */
+/** U2. A bucket counts until its end is one period in the past. */
 class Window {
   readonly left: number;
   readonly #buckets: readonly Bucket[];

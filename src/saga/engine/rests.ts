@@ -1,16 +1,18 @@
 /**
- * Cancellations that come while a run is being paused or parked. Whoever cancels sees it running and leaves it to its owner, who takes no more messages.
- * Owns    the shared rows `rest/<worker>/<run>`: how many cancellations the run had heard of when it stopped.
+ * Handles cancellations that race with pausing or parking. The canceller sees a running run and leaves it to the owner,
+ * which no longer reads its messages.
+ * Owns    the shared rows `rest/<worker>/<run>`: how many cancellations the run had received when it stopped.
  *
- * O5. A run that rests goes on if its inbox has a cancellation that it has not heard of. The row is written before the run rests, and deleted after a look
- *     into its inbox: by its worker, or by whoever gives the runs of that worker free.
+ * O5. A suspended run resumes if its inbox has a cancellation that it has not received. The row is written before the
+ *     run is suspended, and deleted after its inbox has been checked: by its worker, or by the worker that releases
+ *     that worker's runs.
  */
 import { hasCode } from "../../base/errors.ts";
 import type { InboxMessage, Journal, JournalChange } from "../journal.ts";
 import { isResting } from "../journals/journal-rules.ts";
 import { resumeToUndo } from "./queue-places.ts";
 
-/** They stay in the inbox until the run is deleted. */
+/** Cancellations stay in the inbox until the run is deleted. */
 const cancellationsIn = (messages: readonly InboxMessage[]): number =>
   messages.filter(({ type }) => type === "cancel").length;
 
@@ -20,11 +22,11 @@ export class Rests {
   readonly #journal: Journal;
   readonly #worker: string;
   readonly #page: number;
-  /** Cancellations, of runs that have any. */
+  /** Cancellation counts, for runs that have any. */
   readonly #heard = new Map<string, number>();
-  /** Runs that have stopped, until their write is answered. */
+  /** Runs that have stopped, until their write is acknowledged. */
   readonly #stopped = new Set<string>();
-  /** Runs that rest, and whose inbox has to be looked at. */
+  /** Suspended runs whose inbox must be checked. */
   readonly #due = new Map<string, number>();
 
   constructor(journal: Journal, worker: string, page: number) {
@@ -37,7 +39,7 @@ export class Rests {
     return this.#due.size === 0;
   }
 
-  /** The run is about to get its whole inbox. */
+  /** Called before the run receives its whole inbox. */
   hears(run: string, messages: readonly InboxMessage[]): void {
     const count = cancellationsIn(messages);
     if (count > 0 && !this.#stopped.has(run)) this.#heard.set(run, count);
@@ -47,7 +49,7 @@ export class Rests {
     this.#stopped.add(run);
   }
 
-  /** Before these changes are written. Undefined: none of their runs is going to rest. */
+  /** Called before these changes are written. Returns undefined if they suspend no run. */
   announce(changes: readonly JournalChange[]): Promise<void> | undefined {
     const resting = changes.filter(({ status }) => status !== undefined && isResting(status.status));
     if (resting.length === 0) return undefined;
@@ -57,26 +59,26 @@ export class Rests {
     });
   }
 
-  /** The worker has let go of the run. */
+  /** The worker has released the run. */
   left(run: string, rests: boolean): void {
     if (rests) this.#due.set(run, this.#heard.get(run) ?? 0);
     this.#stopped.delete(run);
     this.#heard.delete(run);
   }
 
-  /** The worker does not claim the run meanwhile: a look into the inbox would take the mark from its new mail. */
+  /** The worker does not claim the run meanwhile: the inbox check would clear the marker of its new messages. */
   isDue(run: string): boolean {
     return this.#due.has(run);
   }
 
-  /** A page of its own runs: a program with a bug may park thousands. */
+  /** Checks one page of this worker's runs: a buggy program may park thousands. */
   async heedOwn(): Promise<void> {
     const page = [...this.#due].slice(0, this.#page);
     await this.#heed(this.#worker, page);
     for (const [run] of page) this.#due.delete(run);
   }
 
-  /** What a worker has left that was ended. */
+  /** Checks the rows that an ended worker left behind. */
   async heedAllOf(worker: string): Promise<void> {
     const prefix = rowsOf(worker);
     for (let isMore = true; isMore; ) {
@@ -94,7 +96,7 @@ export class Rests {
       try {
         if (cancellationsIn(await journal.inbox(worker, run)) > heard) await resumeToUndo(journal, run);
       } catch (error) {
-        if (!hasCode(error, "NOT_FOUND")) throw error; // it never began, or was deleted after its end
+        if (!hasCode(error, "NOT_FOUND")) throw error; // it never started, or was deleted after it ended
       }
     };
     await Promise.all(page.map(([run, heard]) => heed(run, heard)));

@@ -1,6 +1,7 @@
 /**
- * Whoever waits for the end of a run. Runs of this process tell it themselves. For all others together there is one read of the journal at a
- * time, however many callers wait. Each run is looked at less and less often, and hardly at all while the journal will tell of its end.
+ * Waits for runs to end. Local runs report their end directly. All other runs share one journal read at a time,
+ * regardless of the number of callers. Each run is polled with backoff, and only rarely if the journal will send a
+ * notification.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { Deferred } from "../../base/deferred.ts";
@@ -13,11 +14,14 @@ import { isFree, nameOf, whyUnserved } from "./unserved.ts";
 
 /** The interval between polls of one run. */
 const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000 };
-/** The journal will tell of its end, but news may be lost. */
+/** The polling interval when the journal sends notifications, which can be lost. */
 const LOOK_MS_WITH_NEWS = 10_000;
-/** A run has no owner for so long: perhaps its saga is registered nowhere. */
+/** If a run is unowned for this long, its saga may not be registered in any process. */
 const UNSERVED_MS = 5_000;
-/** So long a caller waits for a version that no process has: a deployment may stop the old processes before it starts the new ones. */
+/**
+ * How long a caller waits for an unregistered version: a deployment may stop the old processes before it starts the new
+ * ones.
+ */
 const DEPLOYMENT_MS = 60_000;
 
 export interface RunEnd extends StatusChange {
@@ -31,13 +35,13 @@ interface Awaited {
   dueMs: number;
   /** Polls since the last change. */
   polls: number;
-  /** The journal will tell of its end. */
+  /** The journal will send a notification when the run ends. */
   isAnnounced: boolean;
-  /** The journal has just told something, so it is looked at before anything else is done. */
+  /** A notification has just arrived, so the run is polled before anything else. */
   hasNews: boolean;
-  /** Since when nobody executes it. */
+  /** When the run was first seen without an owner. */
   freeSinceMs: number | undefined;
-  /** Since when no process has its version. */
+  /** When its version was first seen unregistered. */
   unservedSinceMs: number | undefined;
 }
 
@@ -45,10 +49,10 @@ export class Results {
   readonly #ports: EnginePorts;
   readonly #page: number;
   readonly #tell: (event: SagaEvent) => void;
-  /** Whether a run is executed here, so that nobody has to ask the journal. */
+  /** Whether a run executes in this process, so that the journal need not be polled. */
   readonly #isLocal: (run: string) => boolean;
   readonly #awaited = new Map<string, Awaited>();
-  /** Sagas with their versions of which it was told that no process executes them. */
+  /** Saga versions that were already reported as unserved. */
   readonly #unserved = new Set<string>();
   #timer: { readonly dueMs: number; readonly timer: Timer } | undefined;
   #isLooking = false;
@@ -62,8 +66,8 @@ export class Results {
   }
 
   /**
-   * Resolves when the run has ended or is parked. Fails with AlthingError NOT_FOUND if there is no such run. Whatever else fails is tried again: who
-   * waits for days can wait for an election.
+   * Resolves when the run has ended or is parked. Fails with AlthingError NOT_FOUND if there is no such run. All other
+   * errors are retried: a caller that waits for days can wait out an election.
    */
   async of(run: string): Promise<RunEnd> {
     let awaited = this.#awaited.get(run);
@@ -90,13 +94,13 @@ export class Results {
     if (news.type === "ended") {
       const awaited = this.#awaited.get(news.run);
       if (awaited === undefined) return;
-      awaited.isAnnounced = false; // news come once
+      awaited.isAnnounced = false; // notifications are one-shot
       awaited.hasNews = true;
       this.#lookSoon(awaited);
       return;
     }
     for (const awaited of this.#awaited.values()) {
-      awaited.isAnnounced = false; // the journal may have forgotten it
+      awaited.isAnnounced = false; // the journal may have dropped the watch
       this.#lookSoon(awaited);
     }
   }
@@ -138,7 +142,7 @@ export class Results {
     if (nextMs < Number.POSITIVE_INFINITY) this.#arm(nextMs);
   }
 
-  /** Runs that it is time to look at, a page at most. Their next time is set already. */
+  /** Returns at most one page of runs that are due for a poll. Their next poll is already scheduled. */
   #due(): readonly Awaited[] {
     const nowMs = this.#ports.clock.monotonicMs();
     const due: Awaited[] = [];
@@ -152,7 +156,7 @@ export class Results {
     return due;
   }
 
-  /** Long inputs are not read again and again, and a long result is read when it is there. */
+  /** Avoids rereading long inputs, and reads a long result only once it exists. */
   async #views(runs: readonly string[]): Promise<readonly (RunView | undefined)[]> {
     const { journal } = this.#ports;
     const views = await journal.look(runs, true);
@@ -168,7 +172,7 @@ export class Results {
     const unknown = due.filter(({ isAnnounced, hasNews }) => !isAnnounced && !hasNews);
     for (const awaited of due) awaited.hasNews = false;
     if (journal.await !== undefined && unknown.length > 0) {
-      // Before the look, else an end between the two would be missed.
+      // Subscribe before reading, or an end between the two would be missed.
       await this.#announce(unknown);
     }
     const views = await this.#views(due.map(({ run }) => run));
@@ -191,7 +195,7 @@ export class Results {
     }
   }
 
-  /** News may come before the answer, and then they count: the run is not watched any more. */
+  /** A notification may arrive before the response, and takes precedence: the run is no longer watched. */
   async #announce(runs: readonly Awaited[]): Promise<void> {
     let isAnnounced = false;
     for (const awaited of runs) awaited.isAnnounced = true;
@@ -210,7 +214,10 @@ export class Results {
     return false;
   }
 
-  /** Its caller would wait for ever and not know why. `note`: no process has its version. */
+  /**
+   * Handles an unowned run, whose caller would otherwise wait forever without knowing why. `note`: no process has its
+   * version.
+   */
   #leftAlone(awaited: Awaited, view: RunView, note: string | undefined): void {
     const { id: run, saga } = view;
     const name = nameOf(view);

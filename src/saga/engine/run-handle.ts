@@ -1,4 +1,4 @@
-/** A run as its starter sees it: its result, and what people may do to it. */
+/** The handle of a run: its result and the operator actions. */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
@@ -18,17 +18,17 @@ import { byPerson, resumeToUndo } from "./queue-places.ts";
 import type { RunEnd } from "./results.ts";
 import { asShown, isFree } from "./unserved.ts";
 
-/** What a handle needs of its engine. */
+/** The engine functions that a handle needs. */
 export interface RunAccess {
   readonly journal: Journal;
   readonly clock: Clock;
-  /** The run that the calling code is a step of. */
+  /** The run whose step is executing the calling code. */
   currentRun(): string | undefined;
   ended(run: string): Promise<RunEnd>;
-  /** Something is in the inbox of the run, or it is free. */
+  /** The run has a new inbox message, or is unowned. */
   changed(run: string): void;
   newId(): string;
-  /** Wall time, later with each call. */
+  /** Wall time, strictly increasing across calls. */
   sentMs(): number;
 }
 
@@ -43,14 +43,14 @@ const answerOptions = ["by", "note"] as const satisfies readonly (keyof Approval
 export class Run<O = unknown> {
   readonly id: string;
   readonly #access: RunAccess;
-  /** Of a run that this process executes: its end comes without a question to the journal. */
+  /** Set for a run that this process executes. It resolves without querying the journal. */
   readonly #end: Promise<RunEnd> | undefined;
 
   constructor(id: string, access: RunAccess, end?: Promise<RunEnd>) {
     this.id = id;
     this.#access = access;
     this.#end = end;
-    end?.catch(() => undefined); // whoever asks for the result hears of it
+    end?.catch(() => undefined); // callers of `result` receive the error
   }
 
   /**
@@ -81,7 +81,7 @@ export class Run<O = unknown> {
   async #ended(): Promise<RunEnd> {
     const first = await this.#end;
     if (first !== undefined && first.status !== "parked") return first;
-    return await this.#access.ended(this.id); // somebody may have resumed it
+    return await this.#access.ended(this.id); // it may have been resumed
   }
 
   /**
@@ -122,7 +122,7 @@ export class Run<O = unknown> {
     this.#access.changed(this.id);
   }
 
-  /** Suspends the run until `resume`. An interrupted attempt is then repeated. Fails like `signal`. */
+  /** Suspends the run until `resume`. An interrupted attempt is then retried. Fails like `signal`. */
   async pause(reason = "it was paused"): Promise<void> {
     const { status } = await this.#stored();
     if (status === "paused" || status === "parked") return; // else it would stop again when it is resumed

@@ -1,6 +1,6 @@
 /**
  * Starts runs, and executes them if this process has registered their sagas.
- * Owns    the present worker, and a new one after it was ended.
+ * Owns    the current worker, and its replacement after it was ended.
  * Leaves  ownership to `worker.ts`, waiting to `results.ts`.
  */
 
@@ -34,19 +34,21 @@ import { Schedules } from "./schedules.ts";
 import { asShown } from "./unserved.ts";
 import { Worker } from "./worker.ts";
 
-/** How long an engine that is opened waits for its journal. */
+/** How long an engine waits for its journal when it opens. */
 const JOIN_TIMEOUT_MS = 60_000;
-/** Inboxes are in the order of time, and the wall clock has whole milliseconds. */
+/** Inboxes are ordered by time, and the wall clock has only millisecond resolution. */
 const SENT_APART_MS = 2 ** -10;
 
 interface StartAs {
   readonly id: string;
-  /** It was made up at random for this run. */
+  /** The id was generated randomly for this run. */
   readonly isNewId?: boolean;
   readonly queue?: string | undefined;
   /** For a child run: the instance of its parent. */
   readonly instance?: string;
-  /** An existing run must have the same input. Not for children and schedules, whose input may change with a deployment. */
+  /**
+   * An existing run must have the same input. Not for children and schedules, whose input may change with a deployment.
+   */
   readonly comparesInput?: boolean;
 }
 
@@ -93,8 +95,8 @@ export class SagaEngine implements api.SagaEngine {
   }
 
   /**
-   * Resolves when this process may own runs. Fails with AlthingError REQUEST_INVALID or REQUEST_TOO_LARGE for a schedule that could start no run, and as
-   * the journal does if it is away for longer than a minute.
+   * Resolves when this process may own runs. Fails with AlthingError REQUEST_INVALID or REQUEST_TOO_LARGE for a
+   * schedule that could start no run, and with the journal's error if that is unavailable for more than a minute.
    */
   async open(): Promise<void> {
     const schedules = await this.#checkedSchedules();
@@ -137,7 +139,10 @@ export class SagaEngine implements api.SagaEngine {
     return await this.#start(saga, input, { id, isNewId: options.id === undefined, queue, comparesInput });
   }
 
-  /** It begins with the time, so the rows of new runs lie side by side: a database finds and stores those faster, and lists begin with the oldest run. */
+  /**
+   * Ids start with the time, so the rows of new runs are adjacent: a database reads and writes them faster, and
+   * listings start with the oldest run.
+   */
   #newRunId(): string {
     const { clock, random } = this.#ports;
     return Math.floor(clock.wallMs()).toString(16).padStart(11, "0") + hexOf(random.bytes(8));
@@ -215,12 +220,12 @@ export class SagaEngine implements api.SagaEngine {
     }
   }
 
-  /** Looks for signals and free runs now, and not at the next survey. */
+  /** Polls for signals and unowned runs now, instead of at the next survey. */
   wake(): void {
     this.#worker?.wake();
   }
 
-  /** As if the process died: nothing is told to the journal. For tests. */
+  /** Simulates a crash: nothing is written to the journal. For tests. */
   kill(): void {
     this.#stop();
     this.#results.close(closedError());
@@ -292,7 +297,7 @@ export class SagaEngine implements api.SagaEngine {
       return worker;
     } catch (error) {
       if (!hasCode(error, "SESSION_EXPIRED") || this.#isClosed) throw error;
-      return await this.#join(); // this process stood still meanwhile
+      return await this.#join(); // this process was stalled meanwhile
     }
   }
 

@@ -1,11 +1,12 @@
 /**
- * Starts runs by the calendar. Every process that has the schedule starts each of them, under an id that is made from its time, so there is one.
- * Source  the rules for ids in `saga-engine.ts`: starting twice under one id is starting once.
+ * Starts runs on cron schedules. Every process that has the schedule starts every occurrence, under an id derived from
+ * its time, so only one run results.
+ * Source  the rules for ids in `saga-engine.ts`: starts with the same id are idempotent.
  *
- * D1. Each time that is due gives one run, however many processes have the schedule.
- * D2. Times at which no process was there are made up for, if they are not longer ago than `catchupWindowMs`. Ended runs are kept for at least as long,
- *     because nobody knows of a deleted run that it has been (D1).
- * D3. A run that cannot be started, whoever tries it, is reported and left out. Only failures that pass are tried again.
+ * D1. Each occurrence yields one run, however many processes have the schedule.
+ * D2. Occurrences missed while no process was up are started late, if they are at most `catchupWindowMs` old. Ended
+ *     runs are retained at least that long, because a deleted run leaves no record that it existed (D1).
+ * D3. A run that no process could start is reported and skipped. Only transient failures are retried.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
@@ -22,7 +23,7 @@ import {
 } from "./engine-options.ts";
 
 const MISSED_MS = 60_000;
-/** Timers of hosts have a greatest length, and wall clocks are set. */
+/** Host timers have a maximum delay, and wall clocks can be adjusted. */
 const TIMER_MS_MAX = 3_600_000;
 
 type Start = (saga: AnySaga, input: unknown, options: StartRunOptions) => Promise<unknown>;
@@ -42,7 +43,7 @@ export class Schedules {
     this.#tell = tell;
   }
 
-  /** Fails with AlthingError REQUEST_INVALID for a wrong pattern, or if runs are not kept for long enough. */
+  /** Fails with AlthingError REQUEST_INVALID for an invalid pattern, or if the retention is too short. */
   check(schedules: readonly Schedule[], retentionMs: number): void {
     const ids = new Set<string>();
     for (const schedule of schedules) {
@@ -87,7 +88,7 @@ export class Schedules {
     this.#timers.set(schedule, timer);
   }
 
-  /** D1. It is tried until the journal has it. */
+  /** D1. Retries until the run is in the journal. */
   async #begin(schedule: Schedule, dueMs: number): Promise<void> {
     const { id, saga, input, queue } = schedule;
     const run = `${id}@${this.#calendar.textOf(dueMs)}`;

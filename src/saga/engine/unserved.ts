@@ -1,9 +1,10 @@
 /**
- * Runs whose saga, or whose version of it, no process has registered. They are parked until one has.
+ * Runs whose saga or version no process has registered. They are parked until one does.
  * Source  ADR 36.
  *
- * Y1. Nothing is written for that. In the journal such a run is free, and whoever looks at it compares that with what the workers have said when they joined. So
- *     the first worker that knows the version takes it, and no deployment can come between parking and resuming.
+ * Y1. This status is computed, not stored. In the journal the run is unowned, and readers compare its version with
+ *     those that the workers registered when they joined. So the first worker that has the version claims it, and no
+ *     deployment can race with parking and resuming.
  *
  *     process A has version 1, process B version 2      run 7, of version 1, is running in A
  *     A is stopped                                      parked: no process has registered version 1, only version 2
@@ -13,14 +14,14 @@ import type { Journal, RunView, Served } from "../journal.ts";
 import { isClaimable } from "../journals/journal-rules.ts";
 import type { SagaEvent } from "./engine-options.ts";
 
-/** Names of other sagas in a note. */
+/** The maximum number of other sagas named in a note. */
 const NAMED_MAX = 10;
 
 export const isFree = (run: RunView): boolean => isClaimable(run, "");
 
 export const nameOf = ({ saga, version }: Served): string => `${saga}, version ${version}`;
 
-/** The difference, and what to do. Undefined: a process has registered it, or nobody can tell. */
+/** Describes the mismatch and its fix. Undefined if a process has registered the version, or that is unknown. */
 export function whyUnserved(wanted: Served, deployed: readonly Served[] | undefined): string | undefined {
   if (deployed === undefined) return undefined;
   const versions = new Set(deployed.filter(({ saga }) => saga === wanted.saga).map(({ version }) => version));
@@ -33,7 +34,7 @@ export function whyUnserved(wanted: Served, deployed: readonly Served[] | undefi
   return `no process has registered ${nameOf(wanted)}${difference}; ${next}`;
 }
 
-/** Y1: the runs as people see them. */
+/** Y1: returns the runs with the status that users see. */
 export async function asShown(journal: Journal, runs: readonly RunView[]): Promise<readonly RunView[]> {
   if (!runs.some(isFree)) return runs;
   const deployed = await journal.deployed?.();
@@ -43,11 +44,14 @@ export async function asShown(journal: Journal, runs: readonly RunView[]): Promi
   });
 }
 
-/** Tells of versions that have runs and no process, once for each. Not before it has seen that twice, because a deployment may be under way. */
+/**
+ * Reports each version that has runs but no process, once. It must be seen twice first, because a deployment may be in
+ * progress.
+ */
 export class UnservedAlarm {
   readonly #journal: Journal;
   readonly #tell: (event: SagaEvent) => void;
-  /** How often in a row. */
+  /** The number of consecutive observations. */
   #seen: ReadonlyMap<string, number> = new Map();
 
   constructor(journal: Journal, tell: (event: SagaEvent) => void) {

@@ -1,18 +1,23 @@
 /**
- * This process as an owner of runs: it beats, executes its runs, takes over those of silent workers, and looks for new ones.
- * Leaves  the journal's rows to `journal.ts`, a run to `live-run.ts`, writing to `batch-writer.ts`, its beats to `presence.ts`.
- * Source  Gray & Cheriton 1989 (Leases), section 2: who holds a lease stops before it ends; who waits for its end begins after it.
+ * The worker owns this process's runs: it sends heartbeats, executes its runs, takes over those of expired workers, and
+ * polls for new ones.
+ * Leaves  the journal's rows to `journal.ts`, a run to `live-run.ts`, writing to `batch-writer.ts`, heartbeats to
+ *         `presence.ts`.
+ * Source  Gray & Cheriton 1989 (Leases), section 2: the holder stops before the lease expires; its successor starts
+ *         after that.
  *
  * O1. An attempt begins only while the worker's liveness session is valid. Other workers take over a run only after
  *     that session has expired, or when its process has certainly exited. So two processes never begin attempts of one
  *     run at the same time (liveness/holder-stops-first).
- * O2. A worker that was ended drops its runs and joins again under a new id.
- * O4. A worker claims no run that it still has in memory, and a run stays there until its last write is answered. So when the write that parked a run is
- *     repeated after somebody has resumed it, the journal finds that this worker is not the owner, and changes nothing.
- * O7. An orderly shutdown begins no attempt, and waits until those in flight have ended and are durable. So it repeats nothing.
+ * O2. A worker that was ended drops its runs and rejoins under a new id.
+ * O4. A worker claims no run that it still has in memory, and a run stays there until its last write is acknowledged.
+ *     So if the write that parked a run is retried after the run was resumed, the journal finds that this worker is not
+ *     the owner, and changes nothing.
+ * O7. A graceful shutdown starts no attempt, and waits until those in flight have ended and are durable. So it causes
+ *     no retries.
  *
  *     ms      0      500    1,000            3,400         4,000
- *     A       beat   beat   paused …         no attempt                it wakes up: its next write fails, and it begins anew
+ *     A       beat   beat   paused …         no attempt                wakes up: its next write fails; it rejoins
  *     B                     sees beat 2                    ends A, takes its runs
  */
 import { hexOf } from "../../base/bytes.ts";
@@ -49,17 +54,20 @@ import { UnservedAlarm } from "./unserved.ts";
 export interface WorkerHost {
   readonly services: RunServices;
   readonly children: Pick<RunHost, "child" | "withdraw">;
-  /** The run has ended, is parked, or was refused (`undefined`). */
+  /** The run has ended, is parked, or was rejected (`undefined`). */
   finished(run: string, last: StatusChange | undefined): void;
   /** The first write of a new run is durable. */
   begun(run: string): void;
-  /** Someone else owns the runs now. */
+  /** The runs now belong to other workers. */
   ended(): void;
 }
 
-/** A journal that tells of work is asked more seldom, by this factor. What is left to find is workers that fall silent. */
+/**
+ * A journal that sends work notifications is polled less often, by this factor. Polls then only need to detect expired
+ * workers.
+ */
 const SURVEYS_SAVED = 4;
-/** The same if there is no other worker that could, so only lost news are left to find. */
+/** The factor when there is no other worker that could expire, so polls only cover lost notifications. */
 const SURVEYS_SAVED_ALONE = 40;
 
 /** How often a shutdown checks whether the attempts and writes have ended. */
@@ -83,20 +91,20 @@ export class Worker implements RunHost {
   /** Runs whose header is being written. */
   readonly #new = new Set<LiveRun>();
   readonly #expiry: ExpiryTracker;
-  /** Ended workers whose runs are being given free. */
+  /** Ended workers whose runs are being released. */
   readonly #releasing = new Set<string>();
   readonly #presence: Presence;
   readonly #sizes: BatchSizes;
   readonly #timings: WorkerTimings;
-  /** Free runs that it has asked for, until they are here: a claim whose answer was lost is made again. */
+  /** Unowned runs with a pending claim. A claim whose response was lost is retried. */
   readonly #claiming = new Set<string>();
   #surveyTimer: Timer | undefined;
   #isSurveying = false;
-  /** Something has come up since the last survey began. */
+  /** An event has arrived since the last survey started. */
   #hasNews = false;
-  /** The last survey has left nothing to do and nobody to watch. */
+  /** The last survey found no remaining work and no other worker to monitor. */
   #isAlone = false;
-  /** Runs whose inbox has to be read, until it was. */
+  /** Runs whose inbox still has to be read. */
   readonly #mail = new Set<string>();
   readonly #rests: Rests;
   readonly #recovery: CrashRecovery;
@@ -105,7 +113,7 @@ export class Worker implements RunHost {
   #surveyedMs = 0;
   #isDraining = false;
   #isOver = false;
-  /** It has told that it is full. */
+  /** `worker-full` has been emitted. */
   #isFull = false;
 
   constructor(ports: EnginePorts, settings: EngineSettings, host: WorkerHost) {
@@ -154,13 +162,13 @@ export class Worker implements RunHost {
 
   async join(): Promise<void> {
     const beganMs = this.clock.monotonicMs();
-    await this.#ports.journal.join(this.id, this.#served); // others see the beat 0
+    await this.#ports.journal.join(this.id, this.#served); // other workers see heartbeat 0
     this.#presence.begin(beganMs);
     this.#forgetLater();
     this.wake(); // runs may be waiting
   }
 
-  /** Looks for mail and free runs now. */
+  /** Polls for inbox messages and unowned runs now. */
   wake(): void {
     this.#hasNews = true;
     if (this.#isOver || this.#isSurveying) return;
@@ -168,7 +176,7 @@ export class Worker implements RunHost {
     this.#surveyTimer = this.clock.timer(0, () => void this.#surveyAll());
   }
 
-  /** As if the process died. */
+  /** Simulates a crash. */
   kill(): void {
     this.#stop();
   }
@@ -183,7 +191,7 @@ export class Worker implements RunHost {
     }
   }
 
-  /** Its runs are free at once, and others go on with them. Attempts under way are aborted. */
+  /** Releases its runs immediately, so that other workers resume them. Aborts attempts in flight. */
   async close(): Promise<void> {
     if (this.#isOver) return;
     this.#stop();
@@ -193,12 +201,12 @@ export class Worker implements RunHost {
     for (let isForgotten = false; !isForgotten; ) isForgotten = await journal.release(this.id, this.#sizes.moved);
   }
 
-  /** Also if it is only about to: a second start of the run must not stand in the way of the run itself. */
+  /** Also true if it is about to own the run: a duplicate start must not block the run itself. */
   owns(run: string): boolean {
     return this.#runs.has(run) || this.#claiming.has(run);
   }
 
-  /** `isNewId`: the id was made up at random for this run. */
+  /** `isNewId`: the id was generated randomly for this run. */
   start(saga: AnySaga, header: RunHeader, isNewId: boolean): void {
     const { id, input, seed, createdMs } = header;
     const run = new LiveRun(this, { id, saga, input, seed, createdMs });
@@ -274,13 +282,14 @@ export class Worker implements RunHost {
     if (this.#new.delete(run)) this.#host.begun(run.run);
     run.tell({ type: "written", entries });
     if (!run.isReplaced || entries < run.recorded) return;
-    const trim = async (): Promise<void> => await this.#ports.journal.trim?.(run.run, entries - 1); // its last entry is the checkpoint
+    // Its last entry is the checkpoint
+    const trim = async (): Promise<void> => await this.#ports.journal.trim?.(run.run, entries - 1);
     void this.#guard("trim", trim);
   }
 
   #refused(run: LiveRun): void {
     run.drop();
-    this.#runs.get(run.run)?.drop(); // what goes on from its checkpoint
+    this.#runs.get(run.run)?.drop(); // the continuation from its checkpoint
     this.#new.delete(run);
     this.#rests.left(run.run, false);
     this.#runs.delete(run.run);
@@ -289,7 +298,7 @@ export class Worker implements RunHost {
 
   // Ownership
 
-  /** Surveys until nothing is left to do, and later again. */
+  /** Surveys until no work is left, then schedules the next survey. */
   async #surveyAll(): Promise<void> {
     this.#isSurveying = true;
     this.#hasNews = true;
@@ -320,30 +329,34 @@ export class Worker implements RunHost {
     else this.#settings.onEvent({ type: "journal-failed", operation, error });
   }
 
-  /** Resolves with whether there may be more to do at once. */
+  /** Resolves with whether more work may be available immediately. */
   async #survey(): Promise<boolean> {
     this.#isAlone = false;
     this.#tellWhenFull();
     const { journal } = this.#ports;
-    if (!this.#rests.isDone) await this.#rests.heedOwn(); // first, so that it finds what this resumes
+    if (!this.#rests.isDone) await this.#rests.heedOwn(); // first, so that the survey finds the runs that this resumes
     const served = this.hasRoom ? this.#served : [];
     const { workers, mail, free } = await journal.survey(this.id, served, this.#sizes.moved);
     if (this.#isOver) return false;
     for (const run of mail) this.#mail.add(run);
     await Promise.all([...this.#mail].slice(0, this.#sizes.page).map((run) => this.#fetchMail(run)));
-    // A run that is here and free at the same time was started a second time, which will be refused, or has just been parked (O4).
+    // A run that is both in memory and unowned was either started twice, which will be rejected, or has just been
+    // parked (O4).
     const others = free.filter((run) => !this.#runs.has(run) && !this.#rests.isDue(run));
     for (const run of others.slice(0, this.#settings.maxRuns - this.#runs.size)) this.#claiming.add(run);
     if (this.#claiming.size > 0) await this.#claim([...this.#claiming]);
     await this.#takeOver(workers);
-    // Nobody tells when there is room again, or when a run that is here and free has left.
+    // No notification is sent when capacity frees up, or when such a run leaves memory.
     const isDone = this.hasRoom && !this.#isFull && others.length === free.length;
     this.#isAlone = isDone && workers.every(({ id, beat, isEnded }) => id === this.id || (isAtRest(beat) && !isEnded));
     const hasMore = free.length >= this.#sizes.moved && others.length > 0;
     return hasMore || this.#mail.size > 0 || !this.#rests.isDone;
   }
 
-  /** Once, until a tenth of its room is free again: runs that wait for a month would keep others waiting, and nobody would know. */
+  /**
+   * Emits `worker-full` once, until a tenth of the capacity is free again. Otherwise runs that wait for a month would
+   * block others unnoticed.
+   */
   #tellWhenFull(): void {
     if (this.#isDraining) return;
     const { maxRuns, onEvent } = this.#settings;
@@ -360,7 +373,7 @@ export class Worker implements RunHost {
     deliverAll(run, messages);
   }
 
-  /** The journal gives as many histories at a time as fit into the memory. */
+  /** The journal returns only as many histories per call as fit in memory. */
   async #claim(free: readonly string[]): Promise<void> {
     await this.#presence.awake();
     for (let left = free; left.length > 0; ) {
@@ -375,7 +388,7 @@ export class Worker implements RunHost {
 
   #goOnWith(claimed: ClaimedRun): void {
     const saga = this.#settings.sagas.find(({ name, version }) => name === claimed.saga && version === claimed.version);
-    if (saga === undefined) return; // the survey asked for served sagas only
+    if (saga === undefined) return; // the survey requested served sagas only
     const { id, input, seed, createdMs, status, note, messages } = claimed;
     const { entries, corruption } = historyOf(claimed);
     const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries, status, note });
@@ -409,16 +422,16 @@ export class Worker implements RunHost {
     }
   }
 
-  /** Every page is free at once, and is claimed while the next one is released. */
+  /** Each released page can be claimed immediately, while the next one is being released. */
   async #release(worker: string): Promise<void> {
-    await this.#rests.heedAllOf(worker); // O5: before the worker is forgotten
+    await this.#rests.heedAllOf(worker); // O5: before the worker is deleted
     for (let isForgotten = false; !isForgotten && !this.#isOver; ) {
       isForgotten = await this.#ports.journal.release(worker, this.#sizes.moved);
       this.wake();
     }
   }
 
-  /** Deletes old runs, and looks for runs that no process can execute. Several workers seldom begin at the same time. */
+  /** Deletes old runs, and checks for runs that no process can execute. Workers rarely start this at the same time. */
   #forgetLater(): void {
     if (this.#isOver) return;
     const delayMs = this.#timings.forgetMs * (0.5 + this.random.unit());
@@ -451,7 +464,7 @@ export class Worker implements RunHost {
   }
 }
 
-/** The process is part of the id, so every journal tells it to those who survey. */
+/** The id includes the process, so every journal returns it in surveys. */
 const idOf = (random: string, process: string | undefined): string =>
   process === undefined ? random : `${random}@${process}`;
 const processOf = (id: string): string => id.slice(id.indexOf("@") + 1);

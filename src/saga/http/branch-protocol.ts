@@ -1,22 +1,22 @@
 /**
- * What a saga and a service say to each other over HTTP.
- * Source  IETF draft "The Idempotency-Key HTTP Header Field" (07). RFC 9110, section 10.2.3 (Retry-After). RFC 8470, section 5.2 (425).
- *         W3C Trace Context, section 3.2 (traceparent).
+ * The HTTP protocol between a saga and a participant service.
+ * Source  IETF draft "The Idempotency-Key HTTP Header Field" (07). RFC 9110, section 10.2.3 (Retry-After). RFC 8470,
+ *         section 5.2 (425). W3C Trace Context, section 3.2 (traceparent).
  *
  *     POST /charge HTTP/1.1
  *     Idempotency-Key: "o1/5f…c2/charge"   the same in each attempt; the compensation appends `/undo`
  *     Saga-Run: o1                     a later run may have the same id, but never the same keys
  *     Saga-Branch: charge              the step
  *     Saga-Op: action                  or compensate
- *     Saga-Timeout-Ms: 60000           after so long, nobody listens any more
+ *     Saga-Timeout-Ms: 60000           the caller stops waiting after this time
  *
- * | Answer | Meaning |
+ * | Response | Meaning |
  * |---|---|
  * | 2xx | done; the body is the result |
- * | 202 | accepted, not done. With `Location`: ask there. Otherwise: ask again |
- * | 409 | the business says no. The step fails with `SagaAbort` |
- * | 425, or 503 with `Retry-After` | not yet. Ask again after that time, however often |
- * | anything else, or nothing | nobody knows. Ask again, after longer and longer pauses |
+ * | 202 | accepted, not done. Poll `Location` if present, otherwise retry |
+ * | 409 | a business failure. The step fails with `SagaAbort` |
+ * | 425, or 503 with `Retry-After` | not ready. Retry after that delay, without a limit |
+ * | anything else, or none | outcome unknown. Retry with backoff |
  */
 import { utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
@@ -25,14 +25,14 @@ import type { OutboundAnswer } from "../../ports/outbound.ts";
 
 export type BranchOp = "action" | "compensate";
 
-/** Which step of which run a request is a part of. */
+/** Identifies the run and step that a request belongs to. */
 export interface Branch {
   readonly run: string;
   readonly branch: string;
   readonly op: BranchOp;
 }
 
-/** Pause before a participant is asked again that did not say how long. */
+/** The retry delay if the participant did not specify one. */
 const LATER_MS = 1_000;
 const LATER_MS_MAX = 86_400_000;
 const REASON_MAX = 500;
@@ -53,7 +53,7 @@ export function branchHeaders(
   };
 }
 
-/** Header fields have ASCII only; names of sagas and steps may be in any language. */
+/** Header fields are ASCII only, but saga and step names may be in any language. */
 export const headerText = (text: string): string =>
   text.replace(/[^\x20-\x7e]|["%\\]/gu, (character) => encodeURIComponent(character));
 
@@ -63,7 +63,7 @@ const hex = (text: string): string =>
 export type BranchAnswer =
   | { readonly type: "done"; readonly value: unknown }
   | { readonly type: "no"; readonly reason: string; readonly details: JsonCompatible | undefined }
-  /** `poll`: where the result will be. */
+  /** `poll`: the URL to poll for the result. */
   | { readonly type: "later"; readonly afterMs: number; readonly poll: string | undefined }
   | { readonly type: "unknown"; readonly reason: string };
 
@@ -86,7 +86,7 @@ export function readAnswer(answer: OutboundAnswer): BranchAnswer {
 
 const NO_JSON: unique symbol = Symbol("no JSON");
 
-/** JSON if the service says that it is; else text; undefined if there is none. */
+/** Returns parsed JSON if the service declares it, otherwise the text, or undefined if there is no body. */
 function valueOf({ headers, body }: OutboundAnswer): unknown {
   if (body === "") return undefined;
   if (!/^application\/(?:[\w.-]+\+)?json\b/i.test(headers["content-type"] ?? "")) return body;
@@ -97,7 +97,9 @@ function valueOf({ headers, body }: OutboundAnswer): unknown {
   }
 }
 
-/** `{ "reason": … }` or `{ "message": … }`, as `participant()` and many other services write it; else the text itself. */
+/**
+ * `{ "reason": … }` or `{ "message": … }`, as `participant()` and many other services write it; else the text itself.
+ */
 function reasonOf(value: unknown, otherwise: string): string {
   const named: unknown =
     typeof value === "object" && value !== null

@@ -1,9 +1,9 @@
 /**
- * Calls services over HTTP for the steps of sagas.
- * Owns    what an answer means for a step, and where a result that is not there yet will be.
- * Leaves  the connection and the check of addresses to `ports/outbound.ts`, pauses and repetitions to the run machine.
+ * Calls HTTP services for saga steps.
+ * Owns    what a response means for a step, and the URL to poll for a pending result.
+ * Leaves  connections and address checks to `ports/outbound.ts`, backoff and retries to the run machine.
  *
- * H3. A signature goes only to the origin whose secret it is made with; so does the question for a later result.
+ * H3. A signature is sent only to the origin whose secret produced it. Polls for a pending result go only there too.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -38,8 +38,8 @@ export class Participants {
   }
 
   /**
-   * The attempts of one step. They have a memory: after "accepted", the next one asks for the result. Another process does not know where that is,
-   * and sends the request again under the same key.
+   * Returns the attempt function of one step. It is stateful: after "accepted", the next attempt polls for the result.
+   * Another process does not know that URL, and resends the request with the same key.
    */
   attempts(branch: Branch, request: ServiceRequest): (attempt: Attempt) => Promise<unknown> {
     const url = parsed(request.url);
@@ -48,7 +48,7 @@ export class Participants {
       const isPoll = poll !== undefined;
       const answer = await this.#send(branch, attempt, isPoll ? asking(request, poll ?? "") : request);
       if (isPoll && (answer.status === 404 || answer.status === 410)) {
-        poll = undefined; // it is forgotten there: the request itself is repeated
+        poll = undefined; // the service has lost it: resend the original request
         throw new RetryLater("it does not know the request any more", 0);
       }
       const read = readAnswer(answer);
@@ -93,7 +93,7 @@ export class Participants {
         answerBytesMax: ANSWER_BYTES_MAX,
       });
     } catch (error) {
-      if (hasCode(error, "ACCESS_DENIED")) throw new Mistake(error.message); // only its settings can change that
+      if (hasCode(error, "ACCESS_DENIED")) throw new Mistake(error.message); // only a configuration change can fix that
       throw error;
     }
   }

@@ -1,10 +1,10 @@
 /**
- * Signatures of requests between a saga and a service, with a secret that both know.
+ * Signs requests between a saga and a service with a shared secret.
  * Source  RFC 9421 (HTTP Message Signatures), sections 2.5 and 3.3.3 (HMAC); RFC 9530 (Digest Fields), section 2.
  *
- * H1. The signature covers method, path, query, body, idempotency key, run, branch and operation. So a signed request for an action is
- *     no request for its compensation, and none for another path.
- * H2. Old signatures do not count: who has recorded a request cannot send it next year.
+ * H1. The signature covers method, path, query, body, idempotency key, run, branch and operation. So a signed action
+ *     request is not valid for its compensation or for another path.
+ * H2. Signatures expire, so a captured request cannot be replayed much later.
  */
 import { toBase64 } from "../../base/base64.ts";
 import { equalBytes, utf8 } from "../../base/bytes.ts";
@@ -12,19 +12,19 @@ import { hmacSha256, sha256 } from "../../base/sha256.ts";
 
 export interface SignedRequest {
   readonly method: string;
-  /** Path and query, as they stand in the first line of the request. */
+  /** Path and query, as in the request line. */
   readonly target: string;
-  /** With names in lower case. */
+  /** Header names are lowercase. */
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly body: Uint8Array;
 }
 
 const covered = ["content-digest", "idempotency-key", "saga-run", "saga-branch", "saga-op"] as const;
 const components = ["@method", "@path", "@query", ...covered].map((name) => `"${name}"`).join(" ");
-/** Clocks of two machines differ a little, and a request may wait in a queue. */
+/** Allows for clock skew, and for requests that wait in a queue. */
 const AGE_S_MAX = 300;
 
-/** The headers that a request gets on top of its own. */
+/** Returns the signature headers to add to a request. */
 export function signed(request: SignedRequest, secret: string, nowMs: number): Readonly<Record<string, string>> {
   const digest = digestOf(request.body);
   const parameters = parametersOf(Math.floor(nowMs / 1_000));
@@ -33,7 +33,7 @@ export function signed(request: SignedRequest, secret: string, nowMs: number): R
   return { "content-digest": digest, "signature-input": `saga=${parameters}`, signature: `saga=:${toBase64(mac)}:` };
 }
 
-/** undefined: the signature is right. Otherwise: what is wrong with it. */
+/** Returns why the signature is invalid, or undefined if it is valid. */
 export function signatureFault(request: SignedRequest, secret: string, nowMs: number): string | undefined {
   const { headers, body } = request;
   const input = headers["signature-input"];
@@ -45,7 +45,8 @@ export function signatureFault(request: SignedRequest, secret: string, nowMs: nu
   if (headers["content-digest"] !== digestOf(body)) return "its body is not the one that was signed"; // H1
   const right = `saga=:${toBase64(hmacSha256(utf8(secret), utf8(baseOf(request, parameters))))}:`;
   if (!isSame(right, mac)) return "its signature is wrong";
-  if (Math.abs(nowMs / 1_000 - Number(created)) > AGE_S_MAX) return "its signature is too old, or the clocks differ"; // H2
+  // H2
+  if (Math.abs(nowMs / 1_000 - Number(created)) > AGE_S_MAX) return "its signature is too old, or the clocks differ";
   return undefined;
 }
 
@@ -65,5 +66,5 @@ function baseOf({ method, target, headers }: SignedRequest, parameters: string):
   return lines.join("\n");
 }
 
-/** Takes as long whichever character is the first wrong one: hashes of both are compared. */
+/** A timing-safe comparison: it compares the hashes of both strings. */
 const isSame = (a: string, b: string): boolean => equalBytes(sha256(utf8(a)), sha256(utf8(b)));

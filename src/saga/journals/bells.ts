@@ -1,18 +1,18 @@
 /**
- * Rows that change when workers have something to do, so that they need not ask again and again.
+ * Notification rows ("bells") that change when workers have work, so that they need not poll constantly.
  * Source  one-time watches: Hunt et al. 2010 (ZooKeeper), section 2.1; `database/key-watch.ts`.
  *
- * W1. After `heed` has resolved with true, a worker that reads then hears of all work that comes later, unless the process that brings it dies between
- *     its commit and the bell. So whoever listens also asks, only seldom.
+ * W1. A worker that reads after `heed` has resolved with true is notified of all later work, unless the producing
+ *     process dies between its commit and the notification. So listeners also poll, at a low rate.
  *
- * A bell is rung after the commit, and by one transaction of this process at a time. Otherwise all starts of a process would wait for each other at
- * its row. Workers share sixteen bells, because a bell of their own would be left behind when they have ended.
+ * A bell is written after the commit, by one transaction per process at a time. Otherwise all starts in a process would
+ * contend for its row. Workers share sixteen bells, because per-worker rows would be left behind when workers end.
  */
 import type { Database } from "../../database/database.ts";
 import type { KeyWatch } from "../../database/key-watch.ts";
 import { key, lastOf, type Tx } from "./journal-rows.ts";
 
-/** For all workers: there are free runs, or another worker has to be watched. */
+/** The bell for all workers: there are unowned runs, or another worker must be monitored. */
 export const EVERYBODY = "";
 /** Ids of workers are hexadecimal numbers. */
 const bellOf = (worker: string): string => worker.slice(0, 1);
@@ -29,7 +29,7 @@ export class Bells {
     this.#db = db;
   }
 
-  /** `hear`: there may be work, or nobody can tell any more. */
+  /** `hear` is called when there may be work, or when notifications may have been lost. */
   listen(hear: () => void): void {
     this.#watch = this.#db.watch((news) => {
       if (news.type === "lost") this.#heeded.clear();
@@ -38,7 +38,7 @@ export class Bells {
     });
   }
 
-  /** W1. Resolves with false if the worker has to ask. */
+  /** W1. Resolves with false if the worker must poll. */
   async heed(worker: string): Promise<boolean> {
     const missing = [EVERYBODY, bellOf(worker)].filter((bell) => !this.#heeded.has(bell));
     if (missing.length === 0) return true;
@@ -52,7 +52,7 @@ export class Bells {
     this.#ringing ??= this.#ringAll();
   }
 
-  /** In the transaction that brings the work. Only for what happens seldom. */
+  /** Notifies within the transaction that creates the work. Only for rare events. */
   ringIn(tx: Tx, worker: string): void {
     tx.put(key("bell", bellOf(worker)), "");
   }
@@ -67,7 +67,7 @@ export class Bells {
       const bells = [...this.#rung];
       this.#rung.clear();
       const ring = (bell: string): Promise<void> => this.#db.put(key("bell", bell), "");
-      await Promise.all(bells.map(ring)).catch(() => undefined); // W1: whoever listens also asks
+      await Promise.all(bells.map(ring)).catch(() => undefined); // W1: listeners also poll
     }
     this.#ringing = undefined;
   }

@@ -1,28 +1,28 @@
 /**
- * The journal in Althing's keyspace: rows of a database, over a node in this process or over a client.
- * Source  the contract in `journal.ts`. It rests on serializable transactions: what a transaction has read is still true when it commits.
+ * The journal in Althing's keyspace, accessed through a node in this process or through a client.
+ * Source  the contract in `journal.ts`. It relies on serializable transactions: reads are still valid at commit.
  *
- * Rows, each below the same first part:
+ * Rows, all under one key prefix:
  *     run, id                      the header
  *     state, id                    status, result, owner (`run-rows.ts`)
  *     history, id, entry, number   entries that were written together; the number is that of the first
  *     at node, id, entry, number   the same in the home of an embedded node (`home.ts`)
  *     history, id, inbox, message  a signal that the program has not received yet
- *     history, id, mail, 0         it has had signals
+ *     history, id, mail, 0         marks a run that has had signals
  *     history, id, input, 0        a long input; history, id, data, 0: a long result (`journal-rows.ts`)
  *     owned, worker, …             the worker's runs (`run-lists.ts`)
  *     shared, key                  rows that processes share: locks and queues
- *     desk, beat, id               a number that changes
- *     desk, free, saga, version, id   runs that nobody owns
- *     desk, mail, worker, id       this run has something new in its inbox
- *     desk, worker, id             "live", "ended" or "crashed": the fence, which every write of the worker reads (J1)
- *     at node, "", worker, id      a copy of the fence, which writes in the home read instead. One transaction changes both
- *     worker, id                   its home, and the sagas that it has registered, while it lives
- *     bell, letter                 changes when workers have something to do (`bells.ts`)
- *     once, id, path               the result of a step that was committed together with data of the program
- *     ended, time, id              ended runs, which are deleted some day (`old-rows.ts`)
- * Two writers never meet on one row in normal operation: a worker writes its own runs, and beats in a row that only `end` and `survey` read.
- * What a survey looks at lies together.
+ *     desk, beat, id               the heartbeat counter
+ *     desk, free, saga, version, id   unowned runs
+ *     desk, mail, worker, id       this run has new inbox messages
+ *     desk, worker, id             "live", "ended" or "crashed": the fence, read by every write of the worker (J1)
+ *     at node, "", worker, id      a copy of the fence for writes in the home. One transaction changes both
+ *     worker, id                   the home and registered sagas of a live worker
+ *     bell, letter                 changes when workers have work (`bells.ts`)
+ *     once, id, path               the result of a step that was committed together with the program's data
+ *     ended, time, id              ended runs, which are eventually deleted (`old-rows.ts`)
+ * In normal operation no row has two writers: a worker writes its own runs, and its heartbeat row is read only by `end`
+ * and `survey`. The rows that a survey reads are adjacent.
  */
 import { hasCode } from "../../base/errors.ts";
 import { certain } from "../../database/certain.ts";
@@ -101,25 +101,27 @@ import {
 } from "./run-rows.ts";
 import { StateWatches } from "./state-watches.ts";
 
-/** All of them are looked at, because nobody else would end a silent one. */
+/** A survey reads all workers, because an expired one would otherwise never be ended. */
 const WORKERS_MAX = 100_000;
-/** Runs that change their owner in one transaction. More of them take longer than their timeout on a busy node, and are done again and again. */
+/**
+ * Runs that change owner in one transaction. Larger transactions time out on a busy node and are retried repeatedly.
+ */
 const MOVED_TOGETHER = 100;
-/** Such transactions at a time. Most of their time they wait for answers. */
+/** The number of such transactions in flight. They mostly wait for responses. */
 const MOVES = 4;
-/** The desk is read in one call, if it has fewer rows. */
+/** The `desk` prefix is read in one call if it has fewer rows than this. */
 const DESK_ROWS = 1_000;
-/** Characters of last entries that lie with the state, which lists read. */
+/** The size limit in characters for final entries stored in the state row, which listings read. */
 const LAST_CHARS_MAX = 1_000;
 const LIVE = "live";
 const ENDED = "ended";
 const CRASHED = "crashed";
 
-/** What the journal remembers of a worker that writes through it. */
+/** The journal's state for a worker that writes through it. */
 interface Writer {
-  /** J1, without a call for it. */
+  /** Enforces J1 without an extra round trip. */
   readonly fenced: GuardedWrites<string>;
-  /** The same in its home. */
+  /** Like `fenced`, for writes in the worker's home. */
   readonly atHome: GuardedWrites<string> | undefined;
   readonly owned: OwnedRuns;
 }
@@ -133,13 +135,13 @@ export class DatabaseJournal implements Journal {
   readonly payloadMax: number = PAYLOAD_CHARS_MAX;
   readonly #db: Database<string>;
   readonly #home: Home | undefined;
-  /** By worker: of an engine, and of each fork that it makes. */
+  /** By worker id: one for the engine, and one for each fork that it creates. */
   readonly #writers = new Map<string, Writer>();
   #states: StateWatches | undefined;
   readonly #bells: Bells;
-  /** Whether the last survey was told that its worker will hear of work. */
+  /** Whether the last survey subscribed its worker to work notifications. */
   #isHeeding = false;
-  /** The rows of the free runs that the last survey found. */
+  /** The rows of the unowned runs that the last survey found. */
   #free: ReadonlyMap<string, Served> = new Map();
   #report: (what: string) => void = () => undefined;
 
@@ -179,7 +181,8 @@ export class DatabaseJournal implements Journal {
     try {
       await this.#db.transaction(join);
     } catch (error) {
-      // J2: it is not repeated. Others may have ended the worker meanwhile, and would give its runs free while it lives again.
+      // J2: no retry. Other workers may have ended this one meanwhile, and would release its runs while it is live
+      // again.
       if (!hasCode(error, "OUTCOME_UNKNOWN") || (await this.#db.get(key("desk", "worker", worker))) !== LIVE)
         throw error;
     }
@@ -210,10 +213,11 @@ export class DatabaseJournal implements Journal {
   }
 
   async survey(worker: string, served: readonly Served[], limit: number): Promise<Survey> {
-    this.#isHeeding = await this.#bells.heed(worker); // before it reads
+    this.#isHeeding = await this.#bells.heed(worker); // subscribe before reading
     const desk = await scanned(this.#db, { prefix: key("desk"), limit: DESK_ROWS, pageRows: DESK_ROWS });
     const isAll = desk.length < DESK_ROWS;
-    // Otherwise each part is read by itself, all at the same time. They need not be of one moment: whoever acts on them checks them again.
+    // Otherwise the parts are read separately and concurrently. They need not be from one snapshot: every action
+    // revalidates them.
     const of = async (top: number, ...below: readonly (string | number)[]): ReturnType<typeof rowsOf> =>
       isAll ? rowsIn(desk, below).slice(0, top) : await rowsOf(this.#db, below, top);
     const [workers, beats, mail, ...free] = await Promise.all([
@@ -258,7 +262,7 @@ export class DatabaseJournal implements Journal {
       await Promise.all(movesOf(owned).map((rows) => this.#release(worker, rows, fence === CRASHED)));
       return false;
     }
-    const mail = await rowsOf(this.#db, ["desk", "mail", worker], limit); // whoever has the runs now reads their whole inboxes
+    const mail = await rowsOf(this.#db, ["desk", "mail", worker], limit); // the new owners read the whole inboxes
     await this.#db.transaction((tx) => {
       for (const [id] of mail) tx.delete(key("desk", "mail", worker, id));
       if (mail.length === limit) return;
@@ -286,7 +290,8 @@ export class DatabaseJournal implements Journal {
     await this.#db.transaction(async (tx) => {
       for (const run of await readRuns(tx, runs)) {
         if (isCorrupt(run)) this.#report(`the header or state of the run ${run?.header.id}; it is parked`);
-        if (run?.state.owner === worker) setFree(tx, run.header, released(run.state, hasCrashed)); // else another worker has released it
+        // Else another worker has released it
+        if (run?.state.owner === worker) setFree(tx, run.header, released(run.state, hasCrashed));
       }
       for (const [row] of owned) tx.delete(row);
     });
@@ -301,7 +306,8 @@ export class DatabaseJournal implements Journal {
     for (let at = 0; at < runs.length; at += MOVES * MOVED_TOGETHER) {
       const pages = pagesOf(runs.slice(at, at + MOVES * MOVED_TOGETHER), MOVED_TOGETHER);
       const claimed = (await Promise.all(pages.map((page) => this.#claim(worker, page)))).flat();
-      if (claimed.length > 0) return await readHistories(this.#db, claimed, charsMax); // the caller asks again for the others
+      // The caller calls again for the rest
+      if (claimed.length > 0) return await readHistories(this.#db, claimed, charsMax);
     }
     return [];
   }
@@ -344,7 +350,10 @@ export class DatabaseJournal implements Journal {
     return false;
   }
 
-  /** Runs that only get entries are written in the home, and the others beside their headers: two commits at the same time, each in one tablet. */
+  /**
+   * Runs that only append entries are written in the home, and the others next to their headers: two concurrent
+   * commits, each in one tablet.
+   */
   async write(worker: string, changes: readonly JournalChange[], isRepeated = false): Promise<readonly string[]> {
     if (isRepeated) await this.#renewFences(worker);
     const { atHome } = this.#writer(worker);
@@ -360,12 +369,15 @@ export class DatabaseJournal implements Journal {
     });
     const rest = changes.filter(({ id }) => others.has(id));
     const refused = rest.length === 0 ? Promise.resolve([]) : this.#write(worker, rest, isRepeated);
-    await Promise.allSettled([written, refused]); // a write is not repeated while a part of it is under way
+    await Promise.allSettled([written, refused]); // never retry a write while part of it is in flight
     await written;
     return await refused;
   }
 
-  /** J3: a node that hangs may still have an earlier try, and commit it after later writes. That one has read a fence, so it fails when the fence was written since. */
+  /**
+   * J3: a stalled node may still hold an earlier attempt and commit it after later writes. That attempt has read a
+   * fence, so rewriting the fence makes it fail.
+   */
   async #renewFences(worker: string): Promise<void> {
     await this.#writer(worker).fenced.write((tx) => {
       tx.put(key("desk", "worker", worker), LIVE);
@@ -392,7 +404,8 @@ export class DatabaseJournal implements Journal {
     };
     let refused: readonly string[] = [];
     if (changes.some(mayMeetOthers)) refused = await this.#db.transaction(checked);
-    else await fenced.write((tx) => writeAll(tx, changes, changes)); // it reads nothing: what a live worker owns, nobody else changes (J2)
+    // No reads: only a live worker changes what it owns (J2)
+    else await fenced.write((tx) => writeAll(tx, changes, changes));
     committed?.();
     return refused;
   }
@@ -448,7 +461,8 @@ export class DatabaseJournal implements Journal {
     return await this.#db.transaction(async (tx) => {
       tx.delete(key("desk", "mail", worker, run));
       const rows = await scanned(tx, { prefix: key("history", run, "inbox") });
-      for (const row of leftPieces(rows)) tx.delete(row); // of long signals that were received: a run may get one every day
+      // Left by long signals that were received: a run may get one every day
+      for (const row of leftPieces(rows)) tx.delete(row);
       return messagesOf(wholeRows(rows));
     });
   }
@@ -464,7 +478,7 @@ export class DatabaseJournal implements Journal {
       const before = await getText(tx, key("once", run, path));
       if (before !== undefined) return before === "" ? undefined : (parseStored(before, () => true) ?? null);
       const result = await work(tx.withValues(jsonValues, "programs"));
-      const text = result === undefined ? "" : jsonText(result as JsonCompatible); // what it is instead, it says
+      const text = result === undefined ? "" : jsonText(result as JsonCompatible); // `jsonText` checks it
       putText(tx, key("once", run, path), text);
       return result;
     });
@@ -519,7 +533,7 @@ export class DatabaseJournal implements Journal {
 
   async list({ from, limit }: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {
     const ids: string[] = [];
-    // The next id after `from` is the same text with a character of the least value behind it.
+    // The smallest id after `from` is `from` followed by NUL.
     const span =
       from === undefined ? { prefix: key("run") } : { from: key("run", `${from}\u0000`), to: key("run\u0000") };
     for await (const [found] of this.#db.scan({ ...span, limit })) ids.push(lastOf(found));
@@ -527,7 +541,7 @@ export class DatabaseJournal implements Journal {
   }
 }
 
-/** Rows of owned runs for `MOVES` transactions at most. */
+/** Groups the rows of owned runs into at most `MOVES` transactions. */
 function movesOf(owned: readonly Row[]): readonly (readonly Row[])[] {
   const moves: Row[][] = [];
   let room = 0;
@@ -544,7 +558,10 @@ function movesOf(owned: readonly Row[]): readonly (readonly Row[])[] {
   return moves;
 }
 
-/** `refused`: new runs whose id another one has. `done`: runs that the same write has let go before, so that somebody else may own them now (J3). */
+/**
+ * `refused`: new runs whose id is taken. `done`: runs that an earlier attempt of this write released, so another worker
+ * may own them now (J3).
+ */
 async function othersOf(
   tx: Tx,
   worker: string,
@@ -561,7 +578,7 @@ async function othersOf(
   checkLive(fence);
   const refused = headers.filter(({ id, seed }, index) => (runOf(id, texts[index])?.header.seed ?? seed) !== seed);
   const before = runsIn(left, texts.slice(headers.length));
-  // A run that is not there begins with this write, or has ended with the first one and was deleted since.
+  // A missing run is either created by this write, or was ended by the first attempt and has since been deleted.
   const done = left.filter((id, index) => {
     const owner = before[index]?.state.owner;
     return owner === undefined ? !headers.some((header) => header.id === id) : owner !== worker;
@@ -589,7 +606,7 @@ const homeFence = (node: number, worker: string): Parts => key(homePart(node), "
 const isJoined = objectOf({ home: optional(isCount), served: isServedList });
 const joinedOf = (text: string): Joined => parseStored<Joined>(text, isJoined) ?? { served: [] };
 
-/** A corrupt beat counts as 0, so that it is equal to itself and the silence of its worker is noticed. */
+/** A corrupt heartbeat counts as 0, so that it equals itself and its worker still expires. */
 const beatIn = (text = ""): number => (/^-?\d{1,10}$/.test(text) ? Number(text) : 0);
 
 const sharedRows = (tx: Tx): SharedRows => ({

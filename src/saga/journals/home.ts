@@ -1,13 +1,13 @@
 /**
- * The home of an embedded node: the keys under which its process writes the entries of runs, on a tablet that this node leads.
- * Owns    making that tablet, and naming the node as its leader.
- * Leaves  which entries go there to `database-journal.ts`; moving the leadership to the tablet's controller.
+ * The home of an embedded node: the key range where its process writes run entries, on a tablet that this node leads.
+ * Owns    creating that tablet, and designating the node as its leader.
+ * Leaves  which entries go there to `database-journal.ts`; leadership transfer to the tablet's controller.
  * Source  leaders near the writer: Corbett et al. 2012 (Spanner), section 2.2. The decision is ADR 36.
  *
- * V1. Where a tablet is and who leads it changes only how fast a write is. Homes are ordinary keys, which every process reads wherever they are.
- * V2. An operator's word counts more: a tablet that is pinned to other nodes stays, and a drained node gets none.
+ * V1. Tablet placement and leadership affect only write speed. Homes are ordinary keys, which every process can read.
+ * V2. Operator decisions take precedence: a tablet pinned to other nodes stays there, and a drained node gets none.
  *
- * Homes sort before all other rows of the journal, so they do not part those from the rows that `ctx.tx` writes:
+ * Homes sort before all other journal rows, so they do not separate those from the rows that `ctx.tx` writes:
  *
  *     … | at 0000000001 | at 0000000002 | at 0000000003 | bell, desk, history, run, state, …, ["orders", 17]
  *         node 1 leads    node 2 leads    node 3 leads
@@ -23,7 +23,7 @@ import { homePart, key } from "./journal-rows.ts";
 
 export interface Home {
   readonly node: number;
-  /** The node is to lead its tablet. Until then a write there would gain nothing. */
+  /** The node is the designated leader of its tablet. Until then, writing there has no benefit. */
   readonly isPlaced: boolean;
   close(): void;
 }
@@ -35,7 +35,7 @@ interface Tablet {
   readonly pinned: boolean;
 }
 
-/** What a home needs of `node.keyspace`. */
+/** The part of `node.keyspace` that a home uses. */
 export interface HomeKeyspace {
   nodes(): Promise<readonly { readonly node: NodeId; readonly zone: string; readonly drained: boolean }[]>;
   tablets(): Promise<readonly Tablet[]>;
@@ -45,7 +45,7 @@ export interface HomeKeyspace {
 
 /** A pinned tablet keeps its number of replicas when the cluster grows. So none is pinned before it has all. */
 const REPLICAS = 3;
-/** Nodes come, go and are drained. */
+/** Placement is rechecked because nodes join, leave and are drained. */
 const LOOK_MS = 300_000;
 /** The usual cause of a failure is that another node is splitting the same tablet. */
 const BACKOFF: Backoff = { initialDelayMs: 200, maxDelayMs: LOOK_MS };
@@ -64,7 +64,7 @@ export class NodeHome implements Home {
   #timer: Timer | undefined;
   #isClosed = false;
 
-  /** It begins at once, and nobody has to wait for it. */
+  /** Starts placement in the background. */
   constructor(node: NodeId, keyspace: HomeKeyspace, clock: Clock, failed: (error: unknown) => void) {
     this.node = node;
     this.#keyspace = keyspace;
@@ -96,7 +96,10 @@ export class NodeHome implements Home {
     this.#timer = this.#clock.timer(isDone ? LOOK_MS : backoffMs(BACKOFF, failures), () => void this.#keep(failures));
   }
 
-  /** One change after the other, each from what is true then. Resolves with whether this node is to lead all of its home; undefined: the keyspace is just being made. */
+  /**
+   * Applies one change at a time, each based on the current state. Resolves with whether this node is the designated
+   * leader of its whole home, or undefined if the keyspace is still being created.
+   */
   async #place(): Promise<boolean | undefined> {
     const keyspace = this.#keyspace;
     const home = homeRange(this.node);
@@ -110,7 +113,7 @@ export class NodeHome implements Home {
       if (next === undefined) return tablets.every(({ replicas }) => replicas[0] === this.node); // V2
       if (next.replicas.length < REPLICAS) return false;
       if (containsRange(home, next.range)) {
-        // If it has no replica yet, it takes that of a node in its zone.
+        // If this node has no replica yet, it replaces that of a node in its zone.
         const rank = (id: NodeId): number => Number(nodes.find(({ node }) => node === id)?.zone === self.zone);
         const others = next.replicas.filter((id) => id !== this.node).toSorted((a, b) => rank(a) - rank(b));
         await keyspace.move(next.tablet, [this.node, ...others.slice(0, REPLICAS - 1)]);

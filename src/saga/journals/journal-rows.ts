@@ -1,15 +1,16 @@
 /**
- * The rows of the journal in Althing's keyspace as texts and back. Their keys are in the header of `database-journal.ts`.
+ * Encodes and decodes the journal's rows in Althing's keyspace. The header of `database-journal.ts` lists their keys.
  *
- * A value of the database has at most 1 MiB, and an input or a result may be longer. Then its text lies in pieces behind its key, all written by one
- * transaction. For example a result of 700,000 characters:
+ * A database value is at most 1 MiB, but an input or result may be longer. It is then stored in chunks after its key,
+ * all written in one transaction. For example, a result of 700,000 characters:
  *
  *     history, r1, entry, 7       "\u0001 3"
  *     history, r1, entry, 7, 0    300,000 characters
  *     history, r1, entry, 7, 1    300,000 characters
  *     history, r1, entry, 7, 2    the rest
  *
- * Headers and states are read often, and most readers do not want the text. So a long one lies in a row of the run's history, and `ELSEWHERE` stands for it.
+ * Headers and states are read often, and most readers do not need the payload. So a long one is stored in a row of the
+ * run's history, with `ELSEWHERE` as its placeholder.
  */
 import type { Key } from "../../database/database-key.ts";
 import type { DatabaseTransaction, Reader, ScanOptions } from "../../database/database-transaction.ts";
@@ -23,9 +24,9 @@ const SPACE = "althing saga";
 const MARK = "\u0001";
 /** In UTF-8 a character has at most three bytes. */
 const PIECE_CHARS = 300_000;
-/** Of small rows: the most that come in one call. */
+/** The maximum number of small rows per call. */
 const PAGE_ROWS = 1_000;
-/** Parts of the key of a row in a run's history. Pieces have one more. */
+/** The number of key parts of a history row. Chunks have one more. */
 const HISTORY_DEPTH = 5;
 export const ELSEWHERE: string = MARK;
 
@@ -33,7 +34,7 @@ export type Tx = DatabaseTransaction<string>;
 export type Row = readonly [key: Key, value: string];
 export type Parts = readonly (string | number)[];
 
-/** JSON leaves out what is undefined. */
+/** JSON omits undefined properties. */
 export type Stored<T> = { readonly [K in keyof T]: undefined extends T[K] ? Exclude<T[K], undefined> | null : T[K] };
 
 /** Bytes that are not UTF-8 are read as a string that no row may contain, so they fail only their own row. */
@@ -50,13 +51,13 @@ export const rowValues: ValueCodec<string> = {
 
 export const key = (...parts: Parts): Parts => [SPACE, ...parts];
 
-/** It stands for `history` in the keys of entries that lie in the home of a node (`home.ts`). Homes sort by their nodes. */
+/** Replaces `history` in the keys of entries stored in a node's home (`home.ts`). Homes sort by node. */
 export const homePart = (node: number): string => `at ${String(node).padStart(10, "0")}`;
 
-/** Where entries of a run with these homes may be. */
+/** The key prefixes that may hold entries of a run with these homes. */
 export const entryParts = (homes: readonly number[]): readonly string[] => ["history", ...homes.map(homePart)];
 
-/** Of the first entry in a row of entries. */
+/** The number of the first entry in a row of entries. */
 export const numberOf = (at: Key): number => Number(nameOf(at));
 
 const isLong = (text: string | undefined): text is string => text !== undefined && text.length > PIECE_CHARS;
@@ -68,7 +69,7 @@ export function putText(tx: Tx, at: Parts, text: string): void {
   }
   let count = 0;
   for (let from = 0; from < text.length; count++) {
-    const isInPair = /[\ud800-\udbff]/.test(text[from + PIECE_CHARS - 1] ?? ""); // half of a pair is no text
+    const isInPair = /[\ud800-\udbff]/.test(text[from + PIECE_CHARS - 1] ?? ""); // do not split a surrogate pair
     const to = from + PIECE_CHARS - (isInPair ? 1 : 0);
     tx.put([...at, count], text.slice(from, to));
     from = to;
@@ -78,7 +79,7 @@ export function putText(tx: Tx, at: Parts, text: string): void {
 
 export const isInPieces = (text: string): boolean => text.startsWith(MARK);
 
-/** Of a text of `joinEntries`: each entry has two lines. */
+/** Counts the entries in a string from `joinEntries`. Each has two lines. */
 export function countEntries(text: string): number {
   let lines = 1;
   for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1)) lines++;
@@ -96,7 +97,7 @@ export async function getText(reader: Reader<string>, at: Parts): Promise<string
   return (await reader.getMany(Array.from({ length: count }, (_, piece) => [...at, piece]))).join("");
 }
 
-/** Rows of histories, in the order of their keys, with whole texts. Pieces whose first row was deleted are left out. */
+/** Reassembles chunked history rows, in key order. Skips chunks whose first row was deleted. */
 export function wholeRows(rows: readonly Row[]): readonly Row[] {
   const whole: [key: Key, value: string][] = [];
   let left = 0;
@@ -113,7 +114,7 @@ export function wholeRows(rows: readonly Row[]): readonly Row[] {
   return whole;
 }
 
-/** Pieces whose first row was deleted. */
+/** Returns the chunks whose first row was deleted. */
 export function leftPieces(rows: readonly Row[]): readonly Key[] {
   const left: Key[] = [];
   let first: unknown;
@@ -127,10 +128,10 @@ export function leftPieces(rows: readonly Row[]): readonly Key[] {
 /** The last part of the key of its first row. */
 const nameOf = (at: Key): unknown => (Array.isArray(at) ? at[HISTORY_DEPTH - 1] : undefined);
 
-/** Not a piece of another row. */
+/** Whether the row is not a chunk of another row. */
 export const isFirst = (at: Key): boolean => Array.isArray(at) && at.length === HISTORY_DEPTH;
 
-/** `rows`: whole rows of an inbox. */
+/** `rows`: reassembled inbox rows. */
 export function messagesOf(rows: readonly Row[]): readonly InboxMessage[] {
   return rows
     .filter(([row]) => isString(nameOf(row)))
@@ -154,7 +155,7 @@ export async function rowsOf(
   return rowsIn(rows, below);
 }
 
-/** The same from rows that were read already. */
+/** Like `rowsOf`, for rows that were already read. */
 export function rowsIn(rows: readonly Row[], below: Parts): readonly (readonly [string, string])[] {
   const prefix = key(...below);
   return rows

@@ -1,4 +1,4 @@
-/** What all journals have in common: who may own a run, and the errors. */
+/** Rules shared by all journals: run ownership and errors. */
 import { AlthingError } from "../../base/errors.ts";
 import type { InboxMessage, Resumption, RunHeader, RunState } from "../journal.ts";
 import type { RunStatus } from "../run/run-events.ts";
@@ -15,15 +15,15 @@ import {
 } from "../stored-data.ts";
 
 /**
- * Characters of an input, a result or a signal, as JSON. It is read at once by whoever takes the run over, and goes to the disks in one transaction, which
- * may have 16 MiB.
+ * The size limit of an input, result or signal, in characters of JSON. A worker that takes over the run reads it whole,
+ * and it is written in one transaction, which is limited to 16 MiB.
  */
 export const PAYLOAD_CHARS_MAX: number = 2_000_000;
 
-/** Longer inputs and results are left out where many runs are looked at, for their status: a hundred of them can be read at once. */
+/** Status reads of many runs omit longer inputs and results, so that a hundred runs fit in one read. */
 export const BRIEF_CHARS_MAX: number = 30_000;
 
-/** Characters of the histories that a worker reads at once when it takes runs over. One history may be longer. */
+/** The total size in characters of the histories that a worker reads per claim. A single history may be longer. */
 export const CLAIMED_CHARS_MAX: number = 16_000_000;
 
 /** The state of a new run. */
@@ -33,15 +33,15 @@ export const hasEnded = (status: RunStatus): boolean => status === "completed" |
 
 export const becomesFree: Resumption = () => Promise.resolve(begun);
 
-/** Nobody executes it before somebody resumes it. */
+/** Whether the run is suspended: it does not execute until it is resumed. */
 export const isResting = (status: RunStatus): boolean =>
   status === "parked" || status === "paused" || status === "queued";
 
-/** Of a run that nobody owns yet. */
+/** The state of a run that has no owner yet. */
 export const createdState = ({ queue }: RunHeader): RunState =>
   queue === undefined ? { ...begun, owner: "" } : { ...queuedIn(queue), owner: "" };
 
-/** Of a run that begins, or goes on, when it is its turn. */
+/** The state of a run that waits in a queue to start or resume. */
 export const queuedIn = (queue: string): Omit<RunState, "owner"> => ({
   status: "queued",
   data: undefined,
@@ -52,7 +52,7 @@ export const queuedIn = (queue: string): Omit<RunState, "owner"> => ({
 export const released = (state: RunState, hasCrashed: boolean): RunState =>
   hasCrashed ? { ...state, owner: "", crashes: (state.crashes ?? 0) + 1 } : { ...state, owner: "" };
 
-/** Free, or the worker's own already, because it repeats a claim whose answer was lost. */
+/** Whether the run is unowned, or already this worker's because it is retrying a claim whose response was lost. */
 export const isClaimable = ({ status, owner }: RunState, worker: string): boolean =>
   !hasEnded(status) && !isResting(status) && (owner === "" || owner === worker);
 
@@ -67,7 +67,7 @@ export const isStatus: Check = oneOf(
   "aborted",
 );
 
-/** How a run is shown whose header or state cannot be read. Its owner is unknown, so it cannot be resumed. */
+/** The state shown for a run whose header or state cannot be read. Its owner is unknown, so it cannot be resumed. */
 export const corruptState: RunState = {
   status: "parked",
   data: undefined,

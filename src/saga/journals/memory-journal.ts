@@ -53,7 +53,7 @@ export class MemoryJournal implements Journal {
   readonly #runs = new Map<string, StoredRun>();
   readonly #workers = new Map<string, StoredWorker>();
   #shared: ReadonlyMap<string, string> = new Map();
-  /** The last transaction on shared rows: one after the other. */
+  /** The last transaction on shared rows. They run serially. */
   #sharing: Promise<unknown> = Promise.resolve();
 
   constructor(payloadMax: number = PAYLOAD_CHARS_MAX) {
@@ -145,7 +145,7 @@ export class MemoryJournal implements Journal {
     if (header !== undefined && other === undefined) this.#add(header, { ...begun, owner: worker });
     const run = this.#runs.get(id);
     for (const message of received) run?.inbox.delete(message);
-    if (run === undefined || run.state.owner !== worker) return true; // repeated
+    if (run === undefined || run.state.owner !== worker) return true; // a retried write
     if (entries !== "") run.entries.set(from, entries);
     run.endedMs ??= endedMs;
     if (status !== undefined) run.state = { ...status, owner: releases ? "" : worker };
@@ -206,7 +206,7 @@ export class MemoryJournal implements Journal {
     await Promise.resolve();
     const { entries } = this.#run(run);
     const old = [...entries.keys()].filter((number) => number <= before).sort((a, b) => a - b);
-    for (const number of old.slice(0, -1)) entries.delete(number); // the last one may have the checkpoint
+    for (const number of old.slice(0, -1)) entries.delete(number); // the last one may contain the checkpoint
   }
 
   async forget(beforeMs: number, limit: number): Promise<boolean> {

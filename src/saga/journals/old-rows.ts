@@ -1,4 +1,7 @@
-/** Deletes what nobody needs any more from the journal in Althing's keyspace: entries before a checkpoint, and runs that ended long ago. */
+/**
+ * Garbage collection for the journal in Althing's keyspace: deletes entries before a checkpoint, and runs that ended
+ * long ago.
+ */
 import type { Database } from "../../database/database.ts";
 import type { Key } from "../../database/database-key.ts";
 import { entryParts, isFirst, key, lastOf, numberOf, pagesOf, type Row, scanned } from "./journal-rows.ts";
@@ -7,19 +10,22 @@ import { listedIn, putList } from "./run-lists.ts";
 import { isCorrupt, readRuns, rowsOfRuns } from "./run-rows.ts";
 
 const TRIM_ROWS = 1_000;
-/** Rows that are deleted at once, for each run of a page. A run of ten steps has about so many. */
+/** Rows deleted per batch, for each run of a page. A run of ten steps has about this many. */
 const FORGOTTEN_ROWS = 10;
 /** Histories of old runs that are read together. */
 const READ_TOGETHER = 16;
 
-/** As `Journal.trim`. The oldest entries go first, wherever they lie: a first row that stayed would look like a whole history. */
+/**
+ * Implements `Journal.trim`. Deletes the oldest entries first, in any home: a remaining first row would look like a
+ * complete history.
+ */
 export async function trimEntries(db: Database<string>, run: string, before: number): Promise<void> {
   const [{ homes = [] } = {}] = await readRuns(db, [run]);
   const oldest = (part: string): Promise<readonly Row[]> =>
     scanned(db, { from: key(part, run, "entry"), to: key(part, run, "entry", before + 1), limit: TRIM_ROWS });
   const found = (await Promise.all(entryParts(homes).map(oldest))).flat().map(([row]) => row);
   const rows = found.toSorted((a, b) => numberOf(a) - numberOf(b)).slice(0, TRIM_ROWS);
-  const old = rows.slice(0, Math.max(0, rows.findLastIndex(isFirst))); // the last one may have the checkpoint
+  const old = rows.slice(0, Math.max(0, rows.findLastIndex(isFirst))); // the last one may contain the checkpoint
   if (old.length === 0) return;
   await db.transaction((tx) => {
     for (const row of old) tx.delete(row);
@@ -27,7 +33,10 @@ export async function trimEntries(db: Database<string>, run: string, before: num
   if (rows.length === TRIM_ROWS) await trimEntries(db, run, before);
 }
 
-/** As `Journal.forget`: whole runs, as many as one transaction has room for. Of a run that is longer than that, a part goes each time. */
+/**
+ * Implements `Journal.forget`. Deletes as many whole runs as fit in one transaction. A larger run is deleted over
+ * several calls.
+ */
 export async function forgetRuns(
   db: Database<string>,
   beforeMs: number,
@@ -78,7 +87,7 @@ export async function forgetRuns(
 }
 
 interface Gone {
-  /** The row that says when it has ended. */
+  /** The row that records when the run ended. */
   readonly list: Row;
   readonly run: string;
   readonly rows: readonly Key[];

@@ -1,13 +1,15 @@
 /**
- * What the entries and signals of runs are, when a worker claims them from the keyspace.
- * Owns    how many histories are in memory at the same time. After a crash there may be thousands of short ones, or a few of many megabytes.
+ * Reads the entries and signals of the runs that a worker claims from the keyspace.
+ * Owns    how many histories are in memory together. After a crash there may be thousands of short ones, or a few of
+ *         many megabytes.
  *
- * The rows of short histories are read together, for many runs in one call: the number of a row is that of its first entry, so the first ones are
- * among the numbers 0 to 7. For example three steps, one after the other:
+ * Short histories of many runs are read in one call: a row has the number of its first entry, so the first rows are
+ * among the numbers 0 to 7. For example, three sequential steps:
  *
- *     0   step a                 1   done a, step b           3   done b, step c         5   there is none: this is all
+ *     0   step a          1   done a, step b          3   done b, step c          5   no row: the end
  *
- * Other histories are scanned, each by itself. Rows may lie in several homes (`home.ts`), and are put in order by their numbers.
+ * Other histories are scanned individually. Rows may be spread over several homes (`home.ts`), and are sorted by
+ * number.
  */
 import type { Database } from "../../database/database.ts";
 import type { Reader } from "../../database/database-transaction.ts";
@@ -32,7 +34,7 @@ const FIRST_ENTRIES = 8;
 /** Runs in one call: a node reads about 1,000 rows for it. */
 const READ_TOGETHER = 100;
 const SCANNED_TOGETHER = 64;
-/** So many runs say how long the histories of the others may be. */
+/** The size of the first group of runs, which is used to estimate the size of the other histories. */
 const FIRST_RUNS = 16;
 /** Rows of the first page of a scan. One may have 100,000 characters. */
 const PAGE_ROWS = 8;
@@ -43,12 +45,12 @@ export interface Unread {
   readonly homes: readonly number[];
 }
 
-/** Characters that may still be read. */
+/** The remaining read budget, in characters. */
 interface Room {
   left: number;
 }
 
-/** The histories of some of the runs, at least of one, and about as many as have `charsMax` characters together. */
+/** Reads the histories of at least one run, up to a total of about `charsMax` characters. */
 export async function readHistories(
   db: Database<string>,
   runs: readonly Unread[],
@@ -112,11 +114,11 @@ export async function readNewestEntries(
     const iterator = scan[Symbol.asyncIterator]();
     cursors.push({ iterator, next: await iterator.next(), rows: [] as Row[] });
   }
-  const numberIn = ({ value }: IteratorResult<Row>): number => numberOf((value as Row)[0]); // it is not done
+  const numberIn = ({ value }: IteratorResult<Row>): number => numberOf((value as Row)[0]); // the iterator is not done
   let open = cursors.filter(({ next }) => next.done !== true);
   for (let rows = 0, chars = 0; open.length > 0 && rows < limits.rows && chars < limits.chars; rows++) {
     const newest = open.reduce((a, b) => (numberIn(b.next) > numberIn(a.next) ? b : a));
-    const row = newest.next.value as Row; // it is not done
+    const row = newest.next.value as Row; // the iterator is not done
     newest.rows.push(row);
     chars += row[1].length;
     newest.next = await newest.iterator.next();
@@ -126,13 +128,13 @@ export async function readNewestEntries(
   return { entries: last === "" ? entries : [...entries, last], isTruncated: open.length > 0 };
 }
 
-/** A write that was repeated may have left the same row in two places. */
+/** A retried write may have stored the same row in two places. */
 function inOrder(rows: readonly Row[]): readonly string[] {
   const byNumber = new Map(rows.map(([row, text]) => [numberOf(row), text]));
   return [...byNumber].toSorted(([a], [b]) => a - b).map(([, text]) => text);
 }
 
-/** Small groups first. The others are as large as the room allows, if their histories are as long as those before. */
+/** Starts with a small group, and sizes later groups from the remaining budget and the mean history size so far. */
 async function inGroups<T>(
   runs: readonly Unread[],
   room: Room,
@@ -150,7 +152,7 @@ async function inGroups<T>(
   return found;
 }
 
-/** A run whose history is longer, or that has had signals, comes back as it is. */
+/** A run that has a longer history, or has had signals, is returned unread. */
 async function readShort(
   db: Database<string>,
   runs: readonly Unread[],
@@ -161,7 +163,8 @@ async function readShort(
     key("history", id, "mail", 0),
     ...numbers.flatMap((number) => entryParts(homes).map((part) => key(part, id, "entry", number))),
   ]);
-  const texts = await db.getMany(rows); // one snapshot: the last owner may still be deleting what came before a checkpoint
+  // One snapshot: the last owner may still be deleting the entries before a checkpoint
+  const texts = await db.getMany(rows);
   let at = 0;
   return runs.map((unread) => {
     const mail = texts[at++];
@@ -183,7 +186,7 @@ async function readShort(
   });
 }
 
-/** Nothing if there is no room for it. `isNeeded`: it is read, however long it is. */
+/** Returns nothing if the history exceeds the budget. `isNeeded`: read it regardless of its size. */
 async function readLong(
   db: Database<string>,
   { run, homes }: Unread,

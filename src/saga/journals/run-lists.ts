@@ -1,13 +1,13 @@
 /**
- * Rows that name many runs: those that a worker has begun together, and those that have ended together. A row costs the nodes the same whether it names one
- * run or a hundred.
- * Owns    which row names a run that a worker has begun.
+ * Index rows that list many runs: those that a worker started together, and those that ended together. A row costs the
+ * nodes the same whether it lists one run or a hundred.
+ * Owns    which row lists a run that a worker has started.
  * Source  group commit, for an index: Gawlick & Kinkade 1985 (IMS/VS Fast Path).
  *
- *     a write begins r1, r2 and r3      owned, worker, r1, seed     ["r1","r2","r3"]
- *     the next one ends r1 and r3       owned, worker, r1, seed     ["r2"]              ended, 1700, r1     ["r1","r3"]
+ *     a write starts r1, r2 and r3    owned, worker, r1, seed    ["r1","r2","r3"]
+ *     the next one ends r1 and r3     owned, worker, r1, seed    ["r2"]              ended, 1700, r1    ["r1","r3"]
  *
- * A row without a value names one run, by the last part of its key. Claims write such rows.
+ * A row without a value lists one run, in the last part of its key. Claims write such rows.
  */
 import type { Reader } from "../../database/database-transaction.ts";
 import type { JournalChange } from "../journal.ts";
@@ -30,7 +30,10 @@ export function listedIn([row, text]: Row): readonly string[] | undefined {
   return runs !== undefined && runs.length > 0 && runs.length <= LISTED_TOGETHER ? runs : undefined;
 }
 
-/** Reads all runs. It replaces a corrupt row that named some runs of this worker, which would otherwise never be released. */
+/**
+ * Scans all runs. This is the fallback for a corrupt row that listed runs of this worker, which would otherwise never
+ * be released.
+ */
 export async function findOwned(reader: Reader<string>, worker: string): Promise<readonly string[]> {
   const owned: string[] = [];
   for (let from = key("run"); ; ) {
@@ -61,7 +64,10 @@ interface OwnedRow {
   runs: readonly string[];
 }
 
-/** Of one worker, whose writes come one after the other. A row that names a run too many does no harm: whoever releases it looks at its owner. */
+/**
+ * The runs of one worker, whose writes are serial. A row that lists an extra run is harmless: releasing a run checks
+ * its owner.
+ */
 export class OwnedRuns {
   readonly #worker: string;
   readonly #rowOf = new Map<string, OwnedRow>();
@@ -70,7 +76,10 @@ export class OwnedRuns {
     this.#worker = worker;
   }
 
-  /** Writes what the changes do to the rows. Call what it returns when that is committed: a write that is repeated has to find all as it was. */
+  /**
+   * Applies the changes to the rows. Call the returned function after the commit: a retried write must see the original
+   * state.
+   */
   write(tx: Tx, changes: readonly JournalChange[]): () => void {
     const released = new Set(changes.filter(({ releases }) => releases).map(({ id }) => id));
     const headers = changes.flatMap(({ header }) => header ?? []);
@@ -87,7 +96,7 @@ export class OwnedRuns {
     }
     const staying = headers.filter(({ id }) => !released.has(id));
     for (const page of pagesOf(staying, LISTED_TOGETHER)) {
-      // With the seed, because the row may outlive its first run, whose id is free then.
+      // The key includes the seed, because the row may outlive its first run, whose id can then be reused.
       const row = key("owned", this.#worker, page[0]?.id ?? "", page[0]?.seed ?? "");
       const runs = page.map(({ id }) => id);
       next.set({ row, runs }, runs);

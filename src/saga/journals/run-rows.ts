@@ -1,8 +1,9 @@
 /**
  * The header and the state of a run in Althing's keyspace.
  *
- * What the nodes do for a short run grows with the number of its rows. So a run that a worker begins has no row for its state until that changes: it is
- * running, and its header names the owner. And the last entries of a run, which no worker will claim or trim, lie in the row of its last state.
+ * The cost of a short run grows with its number of rows. So a run that a worker starts has no state row until its state
+ * changes: it is implicitly running, and its header names the owner. The final entries of a run, which no worker will
+ * claim or trim, are stored in its final state row.
  */
 import type { Reader } from "../../database/database-transaction.ts";
 import type { JsonValue } from "../entry.ts";
@@ -22,11 +23,11 @@ import {
 import { ELSEWHERE, key, putText, type Stored, type Tx } from "./journal-rows.ts";
 import { BRIEF_CHARS_MAX, begun, corruptState, isStatus } from "./journal-rules.ts";
 
-/** What the row of a header says besides. */
+/** Additional fields of a header row. */
 interface Whereabouts {
   /** The worker that began the run. */
   readonly owner?: string;
-  /** The nodes of all workers that have owned it. Its entries may lie in their homes. */
+  /** The nodes of all workers that have owned the run. Its entries may be in their homes. */
   readonly homes?: readonly number[];
 }
 
@@ -34,7 +35,7 @@ export interface StoredRun {
   readonly header: RunHeader;
   readonly state: RunState;
   readonly homes: readonly number[];
-  /** The entries that were written with its end; "": they have a row of their own. */
+  /** The entries that were written when the run ended, or "" if they have their own row. */
   readonly last: string;
 }
 
@@ -68,7 +69,7 @@ function shortened(tx: Tx, id: string, part: string, text: JsonValue): string | 
   return ELSEWHERE;
 }
 
-/** Both rows of each run. */
+/** The header key and state key of each run. */
 export const rowsOfRuns = (ids: readonly string[]): ReturnType<typeof key>[] =>
   ids.flatMap((id) => [key("run", id), key("state", id)]);
 
@@ -78,7 +79,7 @@ export const runsIn = (
   texts: readonly (string | undefined)[],
 ): readonly (StoredRun | undefined)[] => ids.map((id, index) => runOf(id, texts[2 * index], texts[2 * index + 1]));
 
-/** In one call. */
+/** Reads the runs in one call. */
 export async function readRuns(
   reader: Reader<string>,
   ids: readonly string[],
@@ -111,7 +112,7 @@ const isState = objectOf({
 
 export const isCorrupt = (run: StoredRun | undefined): boolean => run?.state === corruptState;
 
-/** `stateText` undefined: the state that it began with. */
+/** If `stateText` is undefined, the run has its initial state. */
 export function runOf(id: string, headerText: string | undefined, stateText?: string): StoredRun | undefined {
   if (headerText === undefined) return undefined;
   const found = parseStored<Stored<RunHeader> & Whereabouts>(headerText, isHeader);

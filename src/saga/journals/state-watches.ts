@@ -1,6 +1,6 @@
 /**
- * Tells when the states of runs change, in Althing's keyspace.
- * Owns    which watch has which run. One watch has a thousand keys at most, so there are several.
+ * Watches the states of runs in Althing's keyspace for changes.
+ * Owns    the assignment of runs to watches. A watch has at most a thousand keys, so there are several.
  * Leaves  waiting to `database/key-watch.ts`, reading the run to `engine/results.ts`.
  */
 import type { Database } from "../../database/database.ts";
@@ -37,7 +37,7 @@ export class StateWatches {
     return true;
   }
 
-  /** The state of a run that had ended before it was watched never changes, and would take its room for ever. */
+  /** The state of a run that ended before it was watched never changes, so its key would occupy the watch forever. */
   remove(run: string): void {
     for (const { watch, runs } of this.#parts) if (runs.delete(run)) watch.remove(key("state", run));
   }

@@ -1,11 +1,12 @@
 /**
  * The barrier in MySQL and MariaDB, over the npm package `mysql2` (`mysql2/promise`).
- * Source  MySQL's reference manual, section 15.2.7 (INSERT IGNORE) and 17.7.5 (deadlocks roll the whole transaction back).
+ * Source  MySQL's reference manual, section 15.2.7 (INSERT IGNORE) and 17.7.5 (deadlocks roll the whole transaction
+ *         back).
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { type Barrier, type BarrierRows, barrierId, checkedTable, passBarrier } from "./barrier.ts";
 
-/** A connection of `mysql2/promise`, as far as the barrier uses it. */
+/** The part of a `mysql2/promise` connection that the barrier uses. */
 export interface MysqlConnection {
   query(text: string, values?: unknown): Promise<readonly [result: unknown, fields: unknown]>;
   release(): void;
@@ -45,7 +46,7 @@ export function mysqlBarrier<C extends MysqlConnection>(
       const connection = await pool.getConnection();
       try {
         await connection.query("start transaction");
-        const ids = [run, branch].map((id) => barrierId(id, false)); // also utf8mb4_bin ignores spaces at the end
+        const ids = [run, branch].map((id) => barrierId(id, false)); // even utf8mb4_bin ignores trailing spaces
         const passed = await passBarrier(rowsIn(connection, table, ids), op, () => work(connection));
         await connection.query("commit");
         connection.release();
@@ -65,7 +66,7 @@ function rowsIn(connection: MysqlConnection, table: string, ids: readonly string
   const one = "gid = ? and branch_id = ? and op = ? and barrier_id = '01'";
   const changed = async (text: string, values: readonly unknown[]): Promise<number> => {
     const [result] = await connection.query(text, values);
-    return (result as { readonly affectedRows: number }).affectedRows; // what mysql2 answers to a change
+    return (result as { readonly affectedRows: number }).affectedRows; // mysql2's result type for a write
   };
   return {
     insert: async (op, by) => {
@@ -80,7 +81,8 @@ function rowsIn(connection: MysqlConnection, table: string, ids: readonly string
     },
     find: async (op) => {
       const [rows] = await connection.query(`select reason as \`by\`, result from ${table} where ${one}`, [...ids, op]);
-      return (rows as readonly { readonly by: string; readonly result: string | null }[])[0]; // the columns of the line above
+      // The columns of the line above
+      return (rows as readonly { readonly by: string; readonly result: string | null }[])[0];
     },
     save: async (op, result) => {
       const text = `update ${table} set result = ?, update_time = now() where ${one}`;

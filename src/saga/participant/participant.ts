@@ -1,9 +1,9 @@
 /**
- * A service's answer to a request of a saga.
- * Source  the protocol of `http/branch-protocol.ts`, seen from the other side.
+ * Handles a saga's request in a participant service.
+ * Source  the server side of the protocol in `http/branch-protocol.ts`.
  *
- * A1. What is not signed with the service's secret reaches no handler.
- * A2. What went wrong inside stays inside: the answer names no table and no file.
+ * A1. A request that is not signed with the service's secret reaches no handler.
+ * A2. Internal errors are not exposed: the response names no table and no file.
  */
 import { fromUtf8 } from "../../base/bytes.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
@@ -61,7 +61,8 @@ export async function answerOf<C, B>(
   if (checked?.issues !== undefined) {
     return failed(400, `the body is wrong: ${checked.issues.map(({ message }) => message).join("; ")}`);
   }
-  const call: ServiceCall<B> = { ...sent, body: checked === undefined ? (sent.body as B) : checked.value }; // without a schema, B is unknown
+  // Without a schema, B is unknown
+  const call: ServiceCall<B> = { ...sent, body: checked === undefined ? (sent.body as B) : checked.value };
   const handler = handlers[call.op];
   if (handler === undefined) return failed(501, "this service cannot undo it");
   try {
@@ -90,7 +91,7 @@ function barrierBranchOf({ run, op, key }: ServiceCall): Branch {
   return { run, op, branch: ofAction.startsWith(`${run}/`) ? ofAction.slice(run.length + 1) : ofAction };
 }
 
-/** Text: what is wrong with the request. */
+/** Returns an error message if the request is invalid. */
 function callOf({ headers, body }: SignedRequest): ServiceCall | string {
   const run = decoded(headers["saga-run"]);
   const branch = decoded(headers["saga-branch"]);

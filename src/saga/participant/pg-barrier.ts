@@ -1,6 +1,7 @@
 /**
  * The barrier in PostgreSQL, over the npm package `pg`.
- * Source  PostgreSQL's documentation of INSERT: ON CONFLICT DO NOTHING waits for the transaction that writes the same key.
+ * Source  PostgreSQL's documentation of INSERT: ON CONFLICT DO NOTHING waits for the transaction that writes the same
+ *         key.
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { ClientOf, SqlClient, SqlPool } from "../context.ts";
@@ -51,7 +52,8 @@ function rowsIn(connection: SqlClient, table: string, ids: readonly string[]): B
     },
     find: async (op) => {
       const { rows } = await connection.query(`select reason as by, result from ${table} where ${one}`, [...ids, op]);
-      return rows[0] as { readonly by: string; readonly result: string | null } | undefined; // the columns of the line above
+      // The columns of the line above
+      return rows[0] as { readonly by: string; readonly result: string | null } | undefined;
     },
     save: async (op, result) => {
       const text = `update ${table} set result = $4, update_time = now() where ${one} returning 1`;

@@ -1,10 +1,10 @@
 /**
- * Runs a saga in a test: in virtual time, without a database, and with a process that dies where the test wants it to.
- * Owns    the points at which the process can die, and the passing of time.
+ * Runs a saga in a test: in virtual time, without a database, and with crashes injected where the test chooses.
+ * Owns    the crash points, and advancing time.
  * Leaves  everything else to the engine, which is the same as in production.
  *
- * R1. Each point is a moment in which a real process may die and something is lost: before an attempt begins, after its effect and before its
- *     record, and after a write whose answer never comes.
+ * R1. Each crash point is a moment at which a real process may die and lose something: before an attempt starts,
+ *     between its effect and its record, and after a write whose response never arrives.
  */
 
 import { AlthingError } from "../../base/errors.ts";
@@ -59,22 +59,22 @@ export interface Rehearsal<O> {
   readonly points: number;
 }
 
-/** What the host adds, because this folder has no timers. */
+/** Provided by the host, because this directory has no timers. */
 export interface RealTime {
   newDatabase(): api.Database;
-  /** Resolves when input, output and promises had their turn. */
+  /** Resolves after pending I/O and promise callbacks have had a chance to run. */
   turn(): Promise<void>;
   /** As `Clock.afterMicrotasks`. */
   readonly afterMicrotasks: (callback: () => void) => void;
   nowMs(): number;
 }
 
-/** Real time that an attempt may take before virtual time goes on without it. */
+/** The real time that an attempt may take before virtual time advances without it. */
 const PATIENCE_MS = 100;
-/** Turns without an event before time jumps. */
+/** Idle event-loop iterations before time jumps. */
 const TURNS = 3;
 const JUMPS_MAX = 1_000_000;
-/** Nobody else wants the runs, and signals wake the engine. So a month of sleep is one jump. */
+/** No other worker competes for the runs, and signals wake the engine. So a month of sleep is one jump. */
 const YEAR_MS = 366 * 86_400_000;
 const timings = { leaseMs: 4 * YEAR_MS, beatMs: YEAR_MS, surveyMs: YEAR_MS, forgetMs: YEAR_MS };
 
@@ -96,7 +96,7 @@ class Stage<I, O> {
   readonly #journal = new MemoryJournal();
   readonly #random = randomFrom(new Prng(1));
   readonly #db: Database;
-  /** Looks on and sends signals; it never dies. */
+  /** The engine that observes the run and sends signals. It never crashes. */
   readonly #audience: SagaEngine;
   #engine: SagaEngine | undefined;
   #points = 0;
@@ -149,7 +149,7 @@ class Stage<I, O> {
     );
   }
 
-  /** Attempts may do real work, such as a call over the network. Time stands still for them, but not for ever. */
+  /** Attempts may do real work, such as a network call. Virtual time stops for them, but not indefinitely. */
   async #settle(): Promise<void> {
     const untilMs = this.#real.nowMs() + PATIENCE_MS;
     for (let turns = 0; turns < TURNS; turns++) await this.#real.turn();
@@ -157,7 +157,7 @@ class Stage<I, O> {
     for (let turns = 0; turns < TURNS; turns++) await this.#real.turn();
   }
 
-  /** A new process. The one before is dead, and everybody knows it at once. */
+  /** Starts a new process. The previous one is dead, and that is known immediately. */
   #enter(): void {
     this.#attempts = 0;
     const worker = { id: "" };
@@ -212,7 +212,7 @@ class Stage<I, O> {
           const before = await own.get<{ readonly result?: JsonCompatible }>(key);
           if (before !== undefined) return before.result;
           const result = await work(tx);
-          own.put(key, result === undefined ? {} : { result: result as JsonCompatible }); // what it is instead, `put` says
+          own.put(key, result === undefined ? {} : { result: result as JsonCompatible }); // `put` checks it
           await this.#journal.write(id, []); // fails if this process has died meanwhile
           return result;
         }),
@@ -247,7 +247,7 @@ const answering = (services: RehearsalOptions<unknown>["services"]): Outbound =>
   },
 });
 
-/** The same journal with some methods of one's own. */
+/** Returns the journal with some methods overridden. */
 function replaced(journal: Journal, own: Partial<Journal>): Journal {
   return new Proxy(journal, {
     get: (target, name) => {

@@ -1,8 +1,9 @@
 /**
- * Replays exported journals with the program as it is now. Nothing is done: recorded results are given back, and no attempt begins.
- * Source  the replay of `run/run-machine.ts`; here it has no other purpose than to fail.
+ * Replays exported journals against the current program, without side effects: recorded results are returned, and no
+ * attempt starts.
+ * Source  the replay of `run/run-machine.ts`, used here only to detect divergence.
  *
- * R2. A program that asks for other steps than the journal has is found, before it meets the runs of production.
+ * R2. A program that requests other steps than the journal contains is detected before it reaches production runs.
  */
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
@@ -29,7 +30,7 @@ export interface ReplayedRun {
   readonly difference: string | undefined;
 }
 
-/** Turns in which the program may go on by itself. */
+/** Event-loop iterations in which the program may advance on its own. */
 const TURNS = 10;
 
 export async function replayRun(
@@ -55,7 +56,7 @@ export async function replayRun(
   return { ...found, difference: host.difference };
 }
 
-/** Time stands still, and nothing is written. */
+/** Time does not advance, and nothing is written. */
 class ReplayHost implements RunHost {
   readonly payloadMax = Number.POSITIVE_INFINITY;
   readonly services = {};
@@ -85,11 +86,11 @@ class ReplayHost implements RunHost {
   child = (): Promise<never> => this.mayBegin();
 
   attempting(): void {
-    // none begins
+    // no attempt starts
   }
 
   beginsAnew(_: LiveRun, next: LiveRun): void {
-    next.drop(); // the rest of its life is not in the journal yet
+    next.drop(); // its later history is not in the journal yet
   }
 
   finished(): void {

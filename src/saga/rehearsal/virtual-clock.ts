@@ -1,4 +1,4 @@
-/** Time for rehearsals: it stands still until nothing else is left to do, and then jumps to the next timer. */
+/** Virtual time for rehearsals: it is frozen until no work is left, and then jumps to the next timer. */
 import { Heap } from "../../base/heap.ts";
 import { SLICE_UNITS } from "../../base/slices.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
@@ -50,7 +50,7 @@ export class VirtualClock implements Clock {
     queueMicrotask(callback);
   }
 
-  /** Calls the next timer back; false: there is none. */
+  /** Fires the next timer. Returns false if there is none. */
   jump(): boolean {
     for (let next = this.#timers.pop(); next !== undefined; next = this.#timers.pop()) {
       if (next.isCancelled) continue;

@@ -1,4 +1,4 @@
-/** How an operation begins: with an entry, or not at all. */
+/** How an operation starts: with a journal entry, or not at all. */
 import type { Entry } from "../entry.ts";
 import { cancelled, type Outcome } from "./outcome.ts";
 import type { Call } from "./run-events.ts";
@@ -33,10 +33,12 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
   }
 }
 
-/** What `ctx.patched(id)` has answered. A program that does not ask for it any more is no other program. */
+/** The path that records the result of `ctx.patched(id)`. Removing that call does not count as divergence. */
 export const patchPath = (id: string): string => `#patched/${id}`;
 export const isPatch = (path: string): boolean => path.includes("#patched/");
 
-/** For an operation that may not begin any more. A time is harmless, and its caller cannot wait for an error. */
+/**
+ * The outcome of an operation that may no longer start. A timestamp is harmless, and its caller cannot await an error.
+ */
 export const outcomeWhenClosed = (path: string, call: Call): Outcome =>
   call.type === "value" ? { type: "done", data: call.data } : cancelled(path);

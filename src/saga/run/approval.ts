@@ -1,7 +1,10 @@
-/** The answer of a person, as `run.approve()` sends it. */
+/** An approver's decision, as `run.approve()` sends it. */
 import type { Approval } from "../context.ts";
 
-/** `undefined`: nobody answered in time. A plain `true` counts too, because somebody may type it into `althing saga signal`. */
+/**
+ * `undefined`: no decision arrived in time. A plain `true` is also accepted, because a user may pass it to `althing
+ * saga signal`.
+ */
 export function approvalOf(answer: unknown): Approval {
   if (answer === undefined) return { ok: false, timedOut: true, by: undefined, note: undefined };
   const given: object = typeof answer === "object" && answer !== null ? answer : { ok: answer };

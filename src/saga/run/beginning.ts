@@ -1,20 +1,21 @@
 /**
- * Where the replay of a run begins: after its last checkpoint, or at its first entry.
- * Source  Gray & Reuter 1992 (Transaction Processing), section 11.3: a restart reads the log from the last checkpoint on.
+ * Where the replay of a run starts: after its last checkpoint, or at its first entry.
+ * Source  Gray & Reuter 1992 (Transaction Processing), section 11.3: a restart reads the log from the last checkpoint
+ *         on.
  *
- * C1. Paths after a checkpoint begin with its number (`#41/charge`). So a step of the second month has another idempotency key than the same step of
- *     the first one.
- * C2. Signals that came before a checkpoint and were not received are received after it; those that were received are not received again.
+ * C1. Paths after a checkpoint start with its number (`#41/charge`). So the same step has different idempotency keys in
+ *     the first and the second month.
+ * C2. Signals still pending at a checkpoint are received after it. Those already received are not received again.
  */
 import type { Entry, JsonValue } from "../entry.ts";
 
 export interface Beginning {
   readonly entries: readonly Entry[];
-  /** How many entries come before them. */
+  /** The number of entries that precede them. */
   readonly before: number;
   readonly received: readonly string[];
   readonly input: JsonValue;
-  /** Of all paths: "", or it ends in `/`. */
+  /** The prefix of all paths: "", or a string that ends in `/`. */
   readonly prefix: string;
 }
 

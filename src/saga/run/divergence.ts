@@ -1,12 +1,12 @@
-/** Tells a developer what is wrong with a program, or in which way it differs from the one that wrote the journal. */
+/** Error messages that describe a faulty program, or how it diverges from the one that wrote the journal. */
 import type { Failure } from "../failure.ts";
 
 export const quote = (path: string): string => `"${path}"`;
 
 export interface Difference {
-  /** An operation of the journal that the program does not ask for. */
+  /** A recorded operation that the program does not request. */
   readonly missing: string;
-  /** What it asks for instead, if it does. */
+  /** The operation that it requests instead, if any. */
   readonly asked: string | undefined;
   readonly hasEnded: boolean;
   readonly isUnwinding: boolean;

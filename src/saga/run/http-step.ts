@@ -1,11 +1,11 @@
-/** `ctx.http`: how a step and its compensation become requests. What the answers mean: `http/branch-protocol.ts`. */
+/** `ctx.http`: turns a step and its compensation into requests. `http/branch-protocol.ts` defines the responses. */
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Attempt, HttpOptions, Undo } from "../context.ts";
 import type { BranchOp } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
 
 type Ask = (attempt: Attempt) => Promise<unknown>;
-/** Makes the attempts of one operation of a step. */
+/** Creates the attempt function for one operation of a step. */
 type ServiceOf = (branch: { readonly branch: string; readonly op: BranchOp }, request: ServiceRequest) => Ask;
 
 export interface HttpStep<T, I> {

@@ -1,4 +1,7 @@
-/** An AbortController that makes its signal only for whoever asks. A signal takes microseconds to make, and many steps never look at theirs. */
+/**
+ * An AbortController that creates its signal lazily. A signal takes microseconds to create, and many steps never use
+ * theirs.
+ */
 export class LazyAbort {
   #controller: AbortController | undefined;
 

@@ -1,9 +1,10 @@
 /**
- * A run in this process: the program with its promises, around the run machine.
- * Owns    attempts with their timeouts, timers, and the carrying out of effects in their order.
+ * A run in this process: drives the run machine and connects it to the program's promises.
+ * Owns    attempts and their timeouts, timers, and executing effects in order.
  * Leaves  every decision to `run-machine.ts`, the order of outcomes to `settlements.ts`, and durability to `RunHost`.
  *
- * L1. An entry becomes text before the program gets the answer that stands in it. So a program that changes an object changes no journal.
+ * L1. An entry is serialized before the program receives the result in it. So mutating that object cannot change the
+ *     journal.
  * L2. User code runs in a later microtask, never in the middle of an event.
  */
 import { assert } from "../../base/assert.ts";
@@ -31,10 +32,10 @@ import { RunMachine } from "./run-machine.ts";
 import type { RunServices } from "./run-services.ts";
 import { type Settle, Settlements } from "./settlements.ts";
 
-/** What one event adds to the journal. It is written together or not at all. */
+/** The journal changes caused by one event. They are written atomically. */
 export interface RunChange {
   readonly entries: readonly string[];
-  /** Ids of messages that leave the inbox. */
+  /** Ids of messages to remove from the inbox. */
   readonly received: readonly string[];
   readonly status?: StatusChange;
   /** Called when the change is durable. */
@@ -50,21 +51,23 @@ export interface ChildId {
 export interface RunHost {
   readonly clock: Clock;
   readonly random: Random;
-  /** Characters of one input or result. */
+  /** The size limit of an input or result, in characters. */
   readonly payloadMax: number;
   readonly services: RunServices;
-  /** Takes the change at once, and calls `written` when it is durable. */
+  /** Accepts the change synchronously, and calls `written` when it is durable. */
   append(run: LiveRun, change: RunChange): void;
   /** Resolves when this process certainly owns the run, and lets it begin an attempt. It may never resolve. */
   mayBegin(run: string): Promise<void>;
   once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown>;
-  /** Runs another saga under this id, or waits for it if it runs already. */
+  /** Runs another saga under this id, or waits for it if it is already running. */
   child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
-  /** Cancels that run, and resolves when it has ended; with undefined if there is none, or `isWanted` has become false. */
+  /**
+   * Cancels that run, and resolves when it has ended; with undefined if there is none, or `isWanted` has become false.
+   */
   withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined>;
-  /** An attempt begins, or has ended and is not recorded yet. */
+  /** Called when an attempt starts, and when it has ended but is not recorded yet. */
   attempting(at: "begin" | "end", timeoutMs: number): void;
-  /** `run` has made a checkpoint, and `next` goes on from it. */
+  /** `run` has written a checkpoint, and `next` continues from it. */
   beginsAnew(run: LiveRun, next: LiveRun): void;
   /** The run has ended or is parked, and that is durable. */
   finished(run: LiveRun, last: StatusChange): void;
@@ -76,7 +79,7 @@ export interface RunStart {
   readonly input: JsonValue;
   readonly seed: string;
   readonly createdMs: number;
-  /** Of the journal, when another process began the run. */
+  /** The journal entries, if another process started the run. */
   readonly entries?: readonly Entry[];
   readonly status?: RunStatus;
   readonly note?: string | undefined;
@@ -93,7 +96,7 @@ export interface Running {
   readonly controller: LazyAbort;
   /** It only waits for a child or a lock, and executes no code of the program. */
   readonly isWait: boolean;
-  /** Its timeout. Undefined: it has not begun. */
+  /** The timeout timer. Undefined until the attempt starts. */
   timer: Timer | undefined;
   /** Monotonic time until which its code is assumed to execute. A timeout does not stop that code. */
   activeUntilMs: number;
@@ -104,7 +107,10 @@ export const TIMED_OUT = "no response within";
 /** How long an attempt that has timed out and has not returned still counts as active. It may never return. */
 export const LINGER_MS = 60_000;
 
-/** A replay that asks for nothing for this long has met another program: soon if it waits for us, late if it may be busy. */
+/**
+ * A replay that makes no call for this long has diverged. The short limit applies if the program is waiting for the
+ * engine, the long one if it may be busy.
+ */
 const QUIET_MS = 1_000;
 const QUIET_MS_WHILE_BUSY = 15_000;
 
@@ -112,7 +118,7 @@ export class LiveRun implements ProgramHost {
   readonly run: string;
   readonly seed: string;
   readonly instance: string;
-  /** The program has come past its pivot. A replay begins before it again. */
+  /** The program has passed its pivot. A replay starts before it again. */
   hasPivoted = false;
   readonly #host: RunHost;
   readonly #start: RunStart;
@@ -130,7 +136,7 @@ export class LiveRun implements ProgramHost {
   #last: StatusChange;
   #isDropped = false;
   #hasLocks = false;
-  /** It ended with a checkpoint, and another object goes on with the run. */
+  /** It ended with a checkpoint, and another `LiveRun` continues the run. */
   isReplaced = false;
 
   constructor(host: RunHost, start: RunStart) {
@@ -151,7 +157,7 @@ export class LiveRun implements ProgramHost {
       random: () => host.random.unit(),
     });
     this.#settlements = new Settlements(host.clock, this.#machine.outcomes);
-    // It may end before the replay has come to its locks. Those of children are its own.
+    // The run may end before the replay reaches its locks. The locks of its children belong to it too.
     this.#hasLocks =
       before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? isLock(entry.path)));
     this.#last = { status: this.#machine.status, data: undefined, note: start.note };
@@ -165,7 +171,7 @@ export class LiveRun implements ProgramHost {
     return this.#start.saga;
   }
 
-  /** Entries so far, those that are not durable included. */
+  /** The number of entries so far, including those that are not durable. */
   get recorded(): number {
     return this.#recorded;
   }
@@ -182,7 +188,7 @@ export class LiveRun implements ProgramHost {
     return this.#machine.isReplaying;
   }
 
-  /** Undefined: it has ended or rests, or this process has let go of it. */
+  /** Undefined if the run has ended or is suspended, or this process has dropped it. */
   get status(): StatusChange | undefined {
     const { status } = this.#last;
     return this.#isDropped || hasEnded(status) || isResting(status) ? undefined : this.#last;
@@ -221,12 +227,12 @@ export class LiveRun implements ProgramHost {
       this.#timer(leftMs, () => this.tell({ type: "cancel", failure }));
     }
     const { attempts } = this.#host.services;
-    // Whoever starts a run may be a step of another one, or of this one before its checkpoint.
+    // The code that starts a run may itself be a step of another run, or of this one before its checkpoint.
     void (attempts === undefined ? this.#program() : attempts.within("", () => this.#program()));
     this.#watchReplay();
   }
 
-  /** Lets go of the run without a trace in the journal, because another process may own it. Its attempts are aborted. */
+  /** Drops the run without writing to the journal, because another process may own it. Aborts its attempts. */
   drop(): void {
     this.#isDropped = true;
     for (const timer of this.#timers) timer.cancel();
@@ -296,7 +302,7 @@ export class LiveRun implements ProgramHost {
     return Number(this.#value(path, String(Math.floor(this.#host.clock.wallMs()))));
   }
 
-  /** The recorded value, or this one, which is recorded. */
+  /** Returns the recorded value, or records and returns `otherwise`. */
   #value(path: string, otherwise: string): string {
     let data: JsonValue;
     const settle = (outcome: Outcome): void => {
@@ -307,7 +313,7 @@ export class LiveRun implements ProgramHost {
     return data ?? otherwise;
   }
 
-  /** False if the program had come further than this place before it was changed: then it goes its old way. */
+  /** Returns false if the run passed this point before the code was changed. It then follows the old code path. */
   patched(path: string): boolean {
     let isOn = this.#patches.get(path);
     isOn ??= this.#value(path, String(!this.#machine.isReplaying)) === "true";
@@ -318,7 +324,7 @@ export class LiveRun implements ProgramHost {
   async again(input: unknown): Promise<never> {
     this.tell({ type: "again", data: this.#json("the input after the checkpoint", input) });
     this.#watchReplay();
-    return await new Promise<never>(() => undefined); // the function begins anew elsewhere
+    return await new Promise<never>(() => undefined); // the function restarts in another `LiveRun`
   }
 
   service(branch: Omit<Branch, "run">, request: ServiceRequest): (attempt: Attempt) => Promise<unknown> {
@@ -470,7 +476,7 @@ export class LiveRun implements ProgramHost {
     this.tell({ type: "withdrawn", path, outcome });
   }
 
-  /** Its end is always told, also if it did not begin: the machine waits for it. */
+  /** Always reports the end of the attempt, even if it never started, because the machine waits for it. */
   async #attempt(
     path: string,
     key: string,
@@ -544,7 +550,7 @@ export class LiveRun implements ProgramHost {
     this.#timers.add(timer);
   }
 
-  /** Begins to wait anew with each call. */
+  /** Each call resets the timer. */
   #watchReplay(): void {
     this.#quiet?.cancel();
     this.#quiet = undefined;

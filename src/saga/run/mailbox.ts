@@ -1,19 +1,19 @@
 /**
- * Signals that have come and are not received yet, and the operations that wait for one.
+ * Pending signals, and the operations that wait for one.
  *
- * S8. One signal is received in a turn, the oldest one that the program waits for. Between two turns the program opens all branches of a race, or
- *     closes its losers.
+ * S8. One signal is received per turn: the oldest one that the program waits for. Between two turns the program starts
+ *     all branches of a race, or cancels its losers.
  *
- *     waiting here     remove, add
+ *     pending          remove, add
  *     program          race of "add" and "remove", in a loop
- *     without S8       both branches get their signal at once, "add" wins, and "remove" is lost with the loser
+ *     without S8       both branches get their signal together, "add" wins, and "remove" is lost with the loser
  */
 import type { Message } from "./run-events.ts";
 import type { Operation } from "./run-record.ts";
 
 export class Mailbox {
   readonly #messages: Message[] = [];
-  /** By the name of the signal, in the order in which they began. Those with an outcome leave when they are first. */
+  /** By signal name, in start order. Operations that have an outcome are removed when they reach the front. */
   readonly #listeners = new Map<string, Operation[]>();
   #hasAsked = false;
 

@@ -1,14 +1,14 @@
 /**
- * The `ctx` of a saga's function. It gives each operation a name that does not depend on time: the path of its scope, its own name, and how
- * many of that name came before in the same scope.
+ * The `ctx` of a saga function. It gives each operation a path that does not depend on timing: the path of its scope,
+ * its own name, and the number of earlier operations with that name in the scope.
  * Owns    paths, and the rules of `all`, `any`, `race`, `map` and `scope`.
  * Leaves  what an operation does to the run machine, behind `ProgramHost`.
  * Why     Engines that number steps by position lose runs whose parallel branches end in another order in the replay.
  *
  * P1. Two parallel branches never share a counter, so their paths are the same whichever is faster.
- * P2. Who wins a race is recorded, and a replay waits for the same branch.
- * P3. A replay begins each branch that the journal knows, because only that branch can compensate its steps. If the
- *     concurrency of a `map` was lowered, an item may fail before the replay has reached the items that were done.
+ * P2. The winner of a race is recorded, and a replay waits for the same branch.
+ * P3. A replay starts every branch that is in the journal, because only that branch can compensate its steps. If the
+ *     concurrency of a `map` was lowered, an item may fail before the replay has reached the completed items.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -49,7 +49,7 @@ import { retryOf } from "./retry-rule.ts";
 import type { Call, StepRole } from "./run-events.ts";
 import { clusterStep, poolStep, type Transaction, type TxHost } from "./tx-step.ts";
 
-/** What this process does in the attempts of a step. */
+/** The code that this process executes in the attempts of a step. */
 export interface StepWork {
   readonly action: (attempt: Attempt) => unknown;
   readonly compensate: ((attempt: Attempt, undo: Undo<unknown, unknown>) => unknown) | undefined;
@@ -59,23 +59,23 @@ export interface StepWork {
 }
 
 export interface ProgramHost extends TxHost {
-  /** Random text of this run: the source of its random numbers. */
+  /** The seed of this run's random numbers. */
   readonly seed: string;
   readonly hasPivoted: boolean;
-  /** Of all paths: "", or that of the last checkpoint. */
+  /** The prefix of all paths: "", or that of the last checkpoint. */
   readonly prefix: string;
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue>;
-  /** The time, or the recorded one. */
+  /** Returns the current time, or the recorded one. */
   now(path: string): number;
-  /** The result of another saga, which is started if it does not run yet. */
+  /** Returns the result of a child saga, and starts it if necessary. */
   child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
   chosen(path: string): string | undefined;
-  /** Names of branches whose recorded operations the replay has not asked for yet. */
+  /** Names of branches with recorded operations that the replay has not requested yet. */
   unreplayed(path: string): ReadonlySet<string>;
   patched(path: string): boolean;
-  /** Begins the function anew with another input. */
+  /** Restarts the function with a new input. */
   again(input: unknown): Promise<never>;
-  /** Attempts of a step that a service does over HTTP. */
+  /** Returns the attempt function of a step that calls an HTTP service. */
   service(branch: Omit<Branch, "run">, request: ServiceRequest): (attempt: Attempt) => Promise<unknown>;
   /** Resolves when the run has the lock. Fails with `SagaAbort` after `untilMs`. */
   lock(name: string, attempt: Attempt, untilMs: number | undefined): Promise<void>;
@@ -85,7 +85,7 @@ export interface ProgramHost extends TxHost {
 
 const ATTEMPT_TIMEOUT_MS = 60_000;
 const CONCURRENCY = 16;
-/** A thousand years: dates stay whole numbers. */
+/** A thousand years, so that timestamps stay integers. */
 const SLEEP_MS_MAX = 1_000 * 366 * 86_400_000;
 
 const stepOptions = ["retry", "timeoutMs", "compensate"] as const satisfies readonly (keyof StepOptions<
@@ -98,12 +98,12 @@ const isSqlDatabase = (value: unknown): value is SqlDatabase =>
     ? "transaction" in value
     : typeof value === "object" && value !== null && "connect" in value;
 
-/** Inside, a compensation also gets the path of its step. */
+/** Internally, a compensation also receives the path of its step. */
 interface PathOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
   readonly compensate?: ((attempt: Attempt, undo: Undo<T, I>, path: string) => unknown) | undefined;
 }
 
-/** Steps of `ctx.lock`. */
+/** The name prefix of `ctx.lock` steps. */
 const LOCK = "lock ";
 export const isLock = (path: string): boolean => path.startsWith(LOCK, path.lastIndexOf("/") + 1);
 
@@ -112,14 +112,14 @@ type Ended =
   | { readonly branch: string; readonly isOk: true; readonly value: unknown }
   | { readonly branch: string; readonly isOk: false; readonly error: unknown };
 
-/** One class plays all contexts; the types of `context.ts` decide what a program sees of it. */
+/** One class implements all contexts. The types in `context.ts` decide which methods a program sees. */
 export class Scope<I = unknown> implements SagaContext<I> {
   readonly #host: ProgramHost;
   /** "" for the whole run, else it ends in `/`. */
   readonly #prefix: string;
   readonly #counts = new Map<string, number>();
   readonly #busy = new Set<string>();
-  /** Of the pivot. */
+  /** The result of the pivot. */
   readonly output: unknown;
 
   constructor(host: ProgramHost, prefix = "", output?: unknown) {
@@ -274,7 +274,8 @@ export class Scope<I = unknown> implements SagaContext<I> {
     const all = async (): Promise<BranchResults<B>> => {
       const named = branchesOf("all", branches);
       const values = await this.#all("all", named, Number.POSITIVE_INFINITY);
-      return Object.fromEntries(named.map(([name]) => [name, values.get(name)])) as BranchResults<B>; // one for each branch
+      // One for each branch
+      return Object.fromEntries(named.map(([name]) => [name, values.get(name)])) as BranchResults<B>;
     };
     return this.#handled(all());
   }
@@ -331,7 +332,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       try {
         return await work(new Scope<I>(this.#host, `${path}/`));
       } catch (error) {
-        if (isBug(error)) throw error; // a person has to look, and then it goes on
+        if (isBug(error)) throw error; // an operator must intervene, and then the run resumes
         await this.#host.call(path, { type: "choice", branch: "", undoes: true });
         throw error;
       }
@@ -358,7 +359,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
         throw invalid(doing, "after the pivot a step is retried until it succeeds; remove retry.maxAttempts");
       }
       const call: Call = { type: "step", owes: compensate !== undefined, role, retry: retryOf(doing, options) };
-      // The journal gives back what the step returned, so the compensation's types are right.
+      // The journal returns the step's own result, so the compensation's types are correct.
       const work: StepWork = {
         action: (attempt) => action(attempt, path),
         compensate:
@@ -370,7 +371,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
     });
   }
 
-  /** P1: with two operations of one name at the same time, the order of their ends would decide about later names. */
+  /** P1: if two operations with the same name ran concurrently, their completion order would determine later names. */
   #alone<T>(doing: string, name: string, work: (path: string) => Promise<T>): Promise<T> {
     const alone = async (): Promise<T> => {
       checkName(doing, name);
@@ -414,7 +415,8 @@ export class Scope<I = unknown> implements SagaContext<I> {
   }
 
   /**
-   * Runs the branches until one of them decides, and returns it; undefined: none does. In a replay the recorded one decides (P2).
+   * Runs the branches until one is decisive and returns it, or undefined if none is. A replay uses the recorded one
+   * (P2).
    */
   #first(
     path: string,
@@ -449,7 +451,10 @@ export class Scope<I = unknown> implements SagaContext<I> {
     });
   }
 
-  /** A program may start something and not await it. A failure of it must not end the process: it is in the journal. */
+  /**
+   * A program may start an operation without awaiting it. Its failure is in the journal, and must not crash the
+   * process.
+   */
   #handled<T>(work: Promise<T>): Promise<T> {
     work.catch((error: unknown) => this.#host.rejected(error));
     return work;

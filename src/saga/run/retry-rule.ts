@@ -30,7 +30,8 @@ export function retryOf(doing: string, { retry = {} }: { readonly retry?: RetryO
   if (!(maxAttempts >= 1)) throw invalid("retry.maxAttempts must be a number from 1");
   if (!(initialDelayMs >= 0 && maxDelayMs >= 0))
     throw invalid("retry.initialDelayMs and retry.maxDelayMs must be at least 0");
-  return { maxAttempts, initialDelayMs, maxDelayMs: Math.min(maxDelayMs, Number.MAX_SAFE_INTEGER) }; // JSON has no infinity
+  // JSON has no infinity
+  return { maxAttempts, initialDelayMs, maxDelayMs: Math.min(maxDelayMs, Number.MAX_SAFE_INTEGER) };
 }
 
 /** A compensation is retried until it succeeds. */

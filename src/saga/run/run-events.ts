@@ -1,4 +1,4 @@
-/** What goes into the run machine and what comes out. Whoever drives it has the duties that stand at the effects. */
+/** The events and effects of the run machine. The comment on each effect states what the driver must do. */
 import type { Entry, JsonValue } from "../entry.ts";
 import type { Failure } from "../failure.ts";
 import type { Outcome } from "./outcome.ts";
@@ -20,7 +20,7 @@ export interface StatusChange {
   readonly status: RunStatus;
   /** The result, or the failure. */
   readonly data: JsonValue;
-  /** For people: why it is so. */
+  /** The reason for the status, for display. */
   readonly note: string | undefined;
   /** As in `RunState`. */
   readonly isolation?: number | undefined;
@@ -49,38 +49,41 @@ export interface Message {
 }
 
 export type RunEvent =
-  /** The program asks for an operation. Each path is asked for once. */
+  /** The program requests an operation. Each path is requested once. */
   | { readonly type: "call"; readonly path: string; readonly call: Call }
   /** An attempt of a step, or of its compensation, has ended. `notStarted`: it was stopped before it began. */
   | { readonly type: "succeeded"; readonly path: string; readonly data: JsonValue }
   | { readonly type: "threw"; readonly path: string; readonly failure: Failure; readonly notStarted?: boolean }
-  /** A child that nobody wants has ended. `outcome`: undefined if it had never begun. */
+  /** A cancelled child has ended. `outcome` is undefined if it never started. */
   | { readonly type: "withdrawn"; readonly path: string; readonly outcome: Outcome | undefined }
-  /** A timer, by its number. */
+  /** The timer with this number has fired. */
   | { readonly type: "due"; readonly path: string; readonly timer: number }
   | { readonly type: "message"; readonly message: Message }
-  /** The turn that the machine has asked for. */
+  /** The turn that the machine requested. */
   | { readonly type: "turn" }
-  /** Somebody wants the run undone. */
+  /** A request to cancel and compensate the run. */
   | { readonly type: "cancel"; readonly failure: Failure }
-  /** Somebody has decided that the compensation of this step is not needed. */
+  /** An operator has decided to skip the compensation of this step. */
   | { readonly type: "skip"; readonly path: string }
-  /** Somebody does not want to wait for the next attempts. `message` leaves the inbox, as it does after a pause. */
+  /** A request to retry now, without the backoff delay. `message` is removed from the inbox, as for a pause. */
   | { readonly type: "hurry"; readonly message: string }
   /** `corrupt`: the message cannot be read. It may have been a signal or a cancellation, so the run is parked. */
   | { readonly type: "pause" | "corrupt"; readonly message: string; readonly reason: string }
-  /** A pause that came before a cancellation: only its message leaves the inbox. */
+  /** A pause that preceded a cancellation. Its message is only removed from the inbox. */
   | { readonly type: "overruled"; readonly message: string }
-  /** The program has ended. `again`: with a checkpoint, from which it begins anew. */
+  /** The program has ended. `again`: with a checkpoint, from which it restarts. */
   | { readonly type: "returned" | "again"; readonly data: JsonValue }
   | { readonly type: "failed"; readonly failure: Failure }
-  /** The program is replayed, and has asked for nothing for a while. */
+  /** The program is being replayed and has made no call for a while. */
   | { readonly type: "quiet" }
   /** This many entries of the run are durable, those of the replay included. */
   | { readonly type: "written"; readonly entries: number };
 
 export type RunEffect =
-  /** Append to the journal, in this order, before the program goes on. `message` is taken out of the inbox in the same write. */
+  /**
+   * Append to the journal, in this order, before the program continues. Remove `message` from the inbox in the same
+   * write.
+   */
   | { readonly type: "write"; readonly entry: Entry; readonly message?: string }
   /** Write the status together with the entries before it. */
   | ({ readonly type: "status" } & StatusChange)
@@ -92,35 +95,35 @@ export type RunEffect =
       readonly data: JsonValue;
       readonly reason: string;
     }
-  /** Nobody wants the attempt's result any more. Its end must still be told. */
+  /** The attempt's result is no longer needed. Its end must still be reported. */
   | { readonly type: "stop"; readonly path: string }
-  /** Cancel the child of this step, and tell `withdrawn` when it has ended. */
+  /** Cancel the child of this step, and report `withdrawn` when it has ended. */
   | { readonly type: "withdraw"; readonly path: string }
   | { readonly type: "timer"; readonly path: string; readonly timer: number; readonly delayMs: number }
-  /** Tell `turn` when the program has done all that it can do without waiting. */
+  /** Report `turn` when the program can make no more progress without waiting. */
   | { readonly type: "turn" }
   /** The program's call gets its outcome. `reject`: the call was made in a cancelled branch, and has no entry. */
   | { readonly type: "settle" | "reject"; readonly path: string; readonly outcome: Outcome }
-  /** This message was received before: take it out of the inbox. */
+  /** This message is a duplicate: remove it from the inbox. */
   | { readonly type: "drop"; readonly message: string }
-  /** The program begins anew, in a machine of its own, with what has come and was not received yet. */
+  /** Restart the program in a new machine, with the messages that are still pending. */
   | {
       readonly type: "again";
       readonly checkpoint: Entry;
       readonly messages: readonly Message[];
       readonly cancelled: Failure | undefined;
     }
-  /** The last entry is durable, and nothing will come any more. */
+  /** The last entry is durable, and no more effects will follow. */
   | { readonly type: "finish" };
 
 export interface RunMachineOptions {
-  /** Of the journal, when another process began the run. */
+  /** The journal entries, if another process started the run. */
   readonly entries?: readonly Entry[];
   /** How many entries the run had up to its last checkpoint, and ids of signals that it had received. */
   readonly before?: number;
   readonly received?: readonly string[];
-  /** What the journal says of the run. */
+  /** The run's status in the journal. */
   readonly status?: RunStatus | undefined;
-  /** Uniform in [0, 1), for the pauses between attempts. */
+  /** Uniform in [0, 1), for retry jitter. */
   readonly random: () => number;
 }

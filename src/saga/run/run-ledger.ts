@@ -1,6 +1,6 @@
 /**
- * What the run machine has recorded, and what it wants done: entries and effects in one order.
- * Owns    the numbers of entries, which of them are durable, and whether the run is stuck.
+ * The run machine's output: its entries and effects, in a single order.
+ * Owns    entry numbers, which entries are durable, and whether the run is stuck.
  * Leaves  every decision to `run-machine.ts`.
  */
 import type { Entry } from "../entry.ts";
@@ -10,7 +10,7 @@ import { RecordedOutcomes } from "./recorded-outcomes.ts";
 import type { RunEffect, RunStatus } from "./run-events.ts";
 import { type Operation, RunRecord } from "./run-record.ts";
 
-/** After this many failed attempts of one step, or of its compensation, somebody should look. */
+/** After this many failed attempts of one step or compensation, the run needs an operator's attention. */
 const STUCK_AFTER = 10;
 
 export class RunLedger {
@@ -24,10 +24,10 @@ export class RunLedger {
   nowMs = 0;
   #timers = 0;
   #effects: RunEffect[] = [];
-  /** Paths of what has failed so often. */
+  /** Paths that have failed `STUCK_AFTER` times. */
   readonly #stuck = new Set<string>();
 
-  /** `status`: what the journal says of a run that another process has left. */
+  /** `status`: the stored status of a run that was taken over from another process. */
   constructor(entries: readonly Entry[], before: number, received: readonly string[], status: RunStatus | undefined) {
     this.record = new RunRecord(received);
     const outcomes = new RecordedOutcomes();
@@ -52,7 +52,7 @@ export class RunLedger {
     this.#effects.push(effect);
   }
 
-  /** `message`: it leaves the inbox with this entry. */
+  /** `message` is removed from the inbox together with this entry. */
   write(entry: Entry, message?: string): void {
     this.recorded++;
     this.#apply(entry);

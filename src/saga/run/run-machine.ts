@@ -1,24 +1,29 @@
 /**
- * One run of a saga, as a step machine: events go in, effects come out. It knows no promise, no clock and no database.
- * Owns    which operation may begin, what is compensated and in which order, and when the run ends.
- * Leaves  the program and its promises to `program.ts`, attempts and timers to `live-run.ts`, durability to the journal.
- * Source  Garcia-Molina & Salem 1987 (Sagas): T1 … Tj, Cj … C1. Mohan et al. 1992 (ARIES), section 5.1, for crashes while undoing.
+ * One run of a saga, as a step machine: events go in, effects come out. It uses no promises, clock or database.
+ * Owns    which operation may start, what is compensated and in which order, and when the run ends.
+ * Leaves  the program and its promises to `program.ts`, attempts and timers to `live-run.ts`, durability to the
+ *         journal.
+ * Source  Garcia-Molina & Salem 1987 (Sagas): T1 … Tj, Cj … C1. Mohan et al. 1992 (ARIES), section 5.1, for crashes
+ *         during undo.
  *
- * S1. An attempt begins only after the entry that announces it is durable. So whatever may have happened is in the journal.
- * S2. An operation that has an outcome is not done again: a replay gets the recorded outcome.
- * S3. Compensation begins when no attempt is running any more, and its decision is durable. From then on no step begins.
- * S4. Compensations run in reverse order of the steps' starts, one after the other, for each step that may have begun and for no other.
- *     Each is recorded before the next one begins.
- * S5. After the pivot nothing is compensated, and steps are repeated until they succeed. While the pivot may be happening, a failure or a wish
- *     to cancel waits for its outcome.
- * S6. New operations begin only when the replay has asked again for all recorded ones. If the program does not ask for them, it is another program:
- *     the run is parked, and nothing of it is done.
- * S7. A child that nobody wants any more is cancelled, and its step ends only when the child has ended. It does not matter which process started it.
+ * S1. An attempt starts only after the entry that announces it is durable. So anything that may have happened is in the
+ *     journal.
+ * S2. An operation that has an outcome is not executed again: a replay gets the recorded outcome.
+ * S3. Compensation starts when no attempt is running and the decision is durable. From then on no step starts.
+ * S4. Compensations run sequentially, in reverse order of the steps' starts, for exactly those steps that may have
+ *     started. Each is recorded before the next one starts.
+ * S5. After the pivot nothing is compensated, and steps are retried until they succeed. While the pivot may be
+ *     executing, a failure or cancellation waits for its outcome.
+ * S6. New operations start only after the replay has requested all recorded ones. If the program does not request them,
+ *     it has diverged: the run is parked, and none of the new operations is executed.
+ * S7. A child that is no longer needed is cancelled, and its step ends only when the child has ended, whichever process
+ *     started it.
  *
- * An example of S1 and S6: `reserve` is done, `charge` was announced, and the process dies. Another process replays the program:
- *     program asks for reserve     the journal has its result: the program goes on at once
- *     program asks for charge      announced, no outcome: it may have happened, so it is tried again under the same idempotency key
- * If the new program asks for `ship` instead of `charge`, the run is parked. Otherwise the customer might pay, and nobody would remember.
+ * An example of S1 and S6: `reserve` is done, `charge` was announced, and the process dies. Another process replays:
+ *     program requests reserve     the journal has its result: the program continues immediately
+ *     program requests charge      announced, no outcome: it may have happened, so retry with the same idempotency key
+ * If the new program requests `ship` instead of `charge`, the run is parked. Otherwise the customer might be charged
+ * without any record of it.
  */
 import { assert } from "../../base/assert.ts";
 import type { Failure } from "../failure.ts";
@@ -31,7 +36,10 @@ import type { Call, Message, RunEffect, RunEvent, RunMachineOptions, RunStatus }
 import { RunLedger } from "./run-ledger.ts";
 import type { Operation, RunRecord } from "./run-record.ts";
 
-/** Calls in a row that are answered with "cancelled". A loop that catches this error and asks again would never let its process do anything else. */
+/**
+ * The limit of consecutive calls that are rejected as cancelled. A loop that catches this error and retries would block
+ * the event loop forever.
+ */
 const REFUSALS_MAX = 1_000;
 /** A timer does not overtake a signal that arrived in time: it is checked again after this delay. */
 const SIGNAL_PAUSE_MS = 10;
@@ -44,13 +52,13 @@ export class RunMachine {
   readonly #ledger: RunLedger;
   readonly #record: RunRecord;
   readonly #random: () => number;
-  /** Recorded operations that the replay has not asked for yet. */
+  /** Recorded operations that the replay has not requested yet. */
   readonly #uncalled = new Set<string>();
   /** Calls that wait for the end of the replay (S6). */
   #held: { readonly path: string; readonly call: Call }[] = [];
   /** Steps that wait for the journal (S1). */
   #ready: Operation[] = [];
-  /** With an attempt under way, of the action or of the compensation. */
+  /** Operations with an attempt in flight, of the action or the compensation. */
   readonly #running = new Set<Operation>();
   /** Choices whose losers are not undone yet. */
   readonly #choices = new Set<Operation>();
@@ -61,7 +69,7 @@ export class RunMachine {
   #ending: Ending | undefined;
   #isParked = false;
   #hasFinished = false;
-  /** Since the last write. */
+  /** Calls rejected since the last write. */
   #refusals = 0;
   /** S4: the next compensation waits for the entries up to here. */
   #undoAfter: number;
@@ -82,7 +90,7 @@ export class RunMachine {
     return this.#ledger.status;
   }
 
-  /** Whether the program still has to ask for operations of the journal. */
+  /** Whether the program has yet to request some recorded operations. */
   get isReplaying(): boolean {
     return this.#uncalled.size > 0 && !this.#isOver;
   }
@@ -101,7 +109,7 @@ export class RunMachine {
     return this.#record;
   }
 
-  /** Names of the branches of `path` that have recorded operations which the replay has not asked for yet. */
+  /** Names of the branches of `path` with recorded operations that the replay has not requested yet. */
   unreplayed(path: string): ReadonlySet<string> {
     const below = [...this.#uncalled].filter((other) => other.startsWith(`${path}/`));
     return new Set(below.map((other) => other.slice(path.length + 1, other.indexOf("/", path.length + 1))));
@@ -114,7 +122,8 @@ export class RunMachine {
       this.#ledger.durable = event.entries;
       this.#refusals = 0;
     } else if (!this.#isOver) this.#take(event);
-    else if (event.type === "pause") this.#ledger.tell({ type: "drop", message: event.message }); // it would stop the run again when it is resumed
+    // It would stop the run again when it is resumed
+    else if (event.type === "pause") this.#ledger.tell({ type: "drop", message: event.message });
     this.#progress();
     return this.#ledger.takeEffects();
   }
@@ -209,12 +218,13 @@ export class RunMachine {
     else this.#ledger.settle(operation, operation.outcome);
   }
 
-  /** Goes on with an operation that has no outcome: a new one, or one that another process has left. */
+  /** Continues an operation that has no outcome: a new one, or one taken over from another process. */
   #resume(operation: Operation, call: Call): void {
     const leftMs = operation.dueMs === undefined ? undefined : Math.max(0, operation.dueMs - this.#ledger.nowMs);
     const expire = (forMs: number): void => {
       if (leftMs === 0 && operation.mayHaveBegun) this.#overdue.push(operation);
-      else this.#ledger.wait(operation, Math.min(leftMs ?? 0, forMs)); // a wall clock that was set back makes it no longer
+      // A wall clock that was set back does not extend the wait
+      else this.#ledger.wait(operation, Math.min(leftMs ?? 0, forMs));
     };
     switch (call.type) {
       case "step":
@@ -288,7 +298,7 @@ export class RunMachine {
   #actionFailed(operation: Operation, failure: Failure, retry: RetryRule): void {
     const { path } = operation;
     const { afterMs } = failure;
-    const number = operation.failures + (afterMs === undefined ? 1 : 0); // "not yet" is no failure
+    const number = operation.failures + (afterMs === undefined ? 1 : 0); // "not yet" does not count as a failure
     const isTooMany = afterMs === undefined && number >= retry.maxAttempts;
     const isLast = !this.#record.hasPivoted && (failure.type === "abort" || isTooMany); // S5
     if (failure.type === "bug") this.#park(`the step ${quote(path)}: ${failure.message}`);
@@ -327,7 +337,7 @@ export class RunMachine {
     this.#ledger.settle(operation, { type: "done", data: undefined });
   }
 
-  /** Pauses between attempts end now. Sleeps and signals go on to wait. */
+  /** Ends all retry delays now. Sleeps and signals keep waiting. */
   #hurry(message: string): void {
     for (const operation of [...this.#record.open, ...this.#record.owed]) {
       const { type, work, path } = operation;
@@ -357,7 +367,9 @@ export class RunMachine {
 
   // Cancelling and compensating
 
-  /** The program hears at once that the operation is cancelled. What an attempt under way has done is recorded when it ends. */
+  /**
+   * Notifies the program immediately that the operation is cancelled. An attempt in flight is recorded when it ends.
+   */
   #stop(operation: Operation): void {
     const { path } = operation;
     if (this.#running.has(operation)) this.#ledger.tell({ type: "stop", path });
@@ -365,7 +377,7 @@ export class RunMachine {
     this.#ledger.settle(operation, cancelled(path));
   }
 
-  /** No attempt is under way, and there will be none. A child counts as one until it has ended (S7). */
+  /** No attempt is in flight, and none will start. A child counts as an attempt until it has ended (S7). */
   #abandon(operation: Operation): void {
     operation.work = { type: "none" };
     if (operation.child && operation.mayHaveBegun) {
@@ -404,7 +416,7 @@ export class RunMachine {
   }
 
   #unwindRun(failure: Failure): void {
-    if (this.#running.size > 0) return; // S3, and S4: one after the other
+    if (this.#running.size > 0) return; // S3, and S4: sequentially
     const { owed } = this.#record;
     while (owed.at(-1)?.owes === false) owed.pop();
     const next = owed.at(-1);
@@ -416,19 +428,20 @@ export class RunMachine {
     this.#ledger.setStatus("aborted", JSON.stringify(failure), failure.message);
   }
 
-  /** The losers of a race, or the steps of a save-point. */
+  /** Compensates the losers of a race, or the steps of a savepoint. */
   #unwindChoice(choice: Operation): void {
     const { path, call } = choice;
     assert(call?.type === "choice", "a choice is called as one", { path });
     const isLoser = (operation: Operation): boolean =>
       operation.path.startsWith(`${path}/`) && !operation.path.startsWith(`${path}/${call.branch}/`);
     for (const operation of this.#running) if (isLoser(operation) && operation.outcome === undefined) return;
-    // Also what a race inside of a loser still has to undo. Else the saga would go on now, and a replay would have to wait for it.
+    // Includes what a race nested in a loser still has to undo. Otherwise the saga would continue now, but a replay
+    // would have to wait for it.
     const next = this.#record.owed.findLast(
       (one) => one.owes && isLoser(one) && this.#record.isUndoneWithin(one.path, path),
     );
     if (next !== undefined) {
-      if (![...this.#running].some(isLoser)) this.#undo(next, "another branch was chosen"); // S4: one after the other
+      if (![...this.#running].some(isLoser)) this.#undo(next, "another branch was chosen"); // S4: sequentially
       return;
     }
     this.#choices.delete(choice);
@@ -439,7 +452,7 @@ export class RunMachine {
   #undo(operation: Operation, reason: string): void {
     const { path, outcome, call } = operation;
     if (this.#isParked || operation.work.type !== "none" || this.#undoAfter > this.#ledger.durable) return;
-    if (call === undefined) return; // only the replay knows how to undo it: `#quiet` looks after that
+    if (call === undefined) return; // only the replay can supply its compensation: `#quiet` handles that
     if (call.type === "step" && !call.owes) return this.#park(whatCannotBeUndone(path));
     assert(outcome !== undefined, "S3: what is undone has ended", { path });
     operation.work = { type: "running" };
@@ -465,9 +478,10 @@ export class RunMachine {
 
   #skip(path: string): void {
     const operation = this.#record.operations.get(path);
-    if (operation?.owes !== true || !this.#record.isUndone(path)) return; // nobody wants it undone
+    if (operation?.owes !== true || !this.#record.isUndone(path)) return; // it is not being compensated
     operation.skipped = true;
-    if (this.#running.has(operation)) return this.#ledger.tell({ type: "stop", path }); // it is skipped when the attempt has ended
+    // It is skipped when the attempt has ended
+    if (this.#running.has(operation)) return this.#ledger.tell({ type: "stop", path });
     operation.work = { type: "none" };
     this.#ledger.write({ type: "undone", path, skipped: true });
     this.#undoAfter = this.#ledger.recorded;
@@ -507,7 +521,7 @@ export class RunMachine {
     for (const operation of overdue.sort((a, b) => (a.dueMs ?? 0) - (b.dueMs ?? 0))) this.#ledger.wait(operation, 0);
   }
 
-  /** Why the run is to be undone now; undefined: it is not. */
+  /** Why the run must be compensated now, or undefined. */
   #wish(): Failure | undefined {
     const { hasPivoted, open } = this.#record;
     const failure = this.#ending?.type === "failed" && this.#uncalled.size === 0 ? this.#ending.failure : undefined;
@@ -523,7 +537,7 @@ export class RunMachine {
   }
 
   #complete({ type, data }: Exclude<Ending, { readonly type: "failed" }>): void {
-    for (const operation of this.#record.open) if (operation.type === "step") return; // a step that nobody awaited
+    for (const operation of this.#record.open) if (operation.type === "step") return; // a step that was not awaited
     if (this.#choices.size > 0) return;
     for (const operation of this.#record.open) this.#stop(operation);
     if (type === "again") {
@@ -538,7 +552,7 @@ export class RunMachine {
     this.#ledger.setStatus("completed", data);
   }
 
-  /** The program asks for nothing any more, and the journal still has something: another program wrote it. */
+  /** The program makes no more calls, but recorded operations remain: a different program wrote the journal. */
   #quiet(): void {
     const isUnwinding = this.#record.unwinding !== undefined;
     const [missing] = isUnwinding
@@ -553,7 +567,7 @@ export class RunMachine {
     this.#rest("parked", note);
   }
 
-  /** Nothing happens any more until somebody resumes the run: then another process replays it. */
+  /** Suspends the run until it is resumed. Another process then replays it. */
   #rest(status: "parked" | "paused", note: string, message?: string): void {
     if (this.#isOver) return;
     this.#ledger.write({ type: "parked", reason: note }, message);

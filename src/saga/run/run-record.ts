@@ -1,5 +1,6 @@
 /**
- * What the journal of one run adds up to. Live entries and those of a replay go through the same `apply`, so both lead to the same state.
+ * The state derived from a run's journal. Live and replayed entries go through the same `apply`, so both yield the same
+ * state.
  * Source  Fowler 2005 (Event Sourcing).
  */
 import type { Entry } from "../entry.ts";
@@ -7,47 +8,47 @@ import type { Failure } from "../failure.ts";
 import { cancelled, type Outcome } from "./outcome.ts";
 import type { Call } from "./run-events.ts";
 
-/** What this process does for an operation at the moment. It is not in the journal. */
+/** This process's current activity for an operation. It is not in the journal. */
 export type Work =
   | { readonly type: "none" }
   /** An attempt begins when entries up to `after` are durable. */
   | { readonly type: "ready"; readonly after: number }
   | { readonly type: "running" }
-  /** For the timer with this number. */
+  /** Waiting for the timer with this number. */
   | { readonly type: "waiting"; readonly timer: number };
 
 export interface Operation {
   readonly path: string;
   readonly type: Call["type"];
   readonly pivot: boolean;
-  /** The step is another run. */
+  /** The step is a child run. */
   readonly child: boolean;
   /** A compensation is owed if the run, or its branch, is undone. */
   owes: boolean;
   /** Attempts that have failed. */
   failures: number;
-  /** When a sleep, the wait for a signal, or the pause before the next attempt ends. */
+  /** When a sleep, a wait for a signal, or a retry delay ends. */
   dueMs: number | undefined;
   outcome: Outcome | undefined;
   undoFailures: number;
-  /** The call of this process. Absent: a replay has not come to it yet. */
+  /** The call made in this process. Undefined until the replay reaches it. */
   call: Call | undefined;
   work: Work;
   /** An attempt may have begun, here or in another process. */
   mayHaveBegun: boolean;
   /** The program knows the outcome. */
   isSettled: boolean;
-  /** A person has said that it needs no compensation. */
+  /** An operator has decided to skip its compensation. */
   skipped: boolean;
 }
 
 export class RunRecord {
   readonly operations: Map<string, Operation> = new Map();
-  /** Without an outcome, in the order in which they began. */
+  /** Operations without an outcome, in start order. */
   readonly open: Set<Operation> = new Set();
   /** Steps with a compensation, in the order in which they began. Those at the end may be undone already. */
   readonly owed: Operation[] = [];
-  /** The branch that counts, by path of the choice. */
+  /** The winning branch, by path of the choice. */
   readonly #chosen = new Map<string, string>();
   /** Choices whose other branches are compensated. */
   readonly #undoing = new Set<string>();
@@ -102,12 +103,12 @@ export class RunRecord {
     return this.#isLoser(path, () => true);
   }
 
-  /** What was done there is compensated, with the whole run or with its branch. */
+  /** Whether the work at `path` is compensated, with the whole run or with its branch. */
   isUndone(path: string): boolean {
     return this.unwinding !== undefined || this.#isLoser(path, (choice) => this.#undoing.has(choice));
   }
 
-  /** The same because of the choice `outer`, which `path` is below, or of one between the two. */
+  /** Like `isUndone`, but only because of the enclosing choice `outer` or a choice between it and `path`. */
   isUndoneWithin(path: string, outer: string): boolean {
     return this.#isLoser(path, (choice) => choice.length >= outer.length && this.#undoing.has(choice));
   }
@@ -122,7 +123,7 @@ export class RunRecord {
     return false;
   }
 
-  /** Frees the memory of an operation that nobody will ask for: a long run must not get slower. */
+  /** Frees an operation that will not be requested again, so that a long run does not slow down. */
   forget(operation: Operation): void {
     if (!operation.owes) this.operations.delete(operation.path);
   }

@@ -1,4 +1,4 @@
-/** What the steps of runs can use besides the journal. Each of them may be absent: then a step that needs it says so. */
+/** Optional services that steps can use besides the journal. A step that needs a missing one reports an error. */
 import type { Participants } from "../http/participants.ts";
 
 export interface RunServices {

@@ -1,20 +1,22 @@
 /**
- * A step that is a transaction in a PostgreSQL database of the user's, wherever the journal is.
- * Source  Helland 2007 (Life beyond Distributed Transactions): who may be asked twice remembers what it has done, beside the data that it changed.
+ * A step that is a transaction in the user's PostgreSQL database, wherever the journal is stored.
+ * Source  Helland 2007 (Life beyond Distributed Transactions): a receiver of duplicate requests records what it has
+ *         done, together with the data that it changed.
  *
- * Q1. The transaction that does the work also writes a row with its result. So the row is there exactly if the work has happened, and who
- *     comes second gets the first result.
- * Q2. A compensation marks the same row, or makes it. So it undoes only what has happened, once, and work that arrives late does nothing.
+ * Q1. The transaction that does the work also writes a row with its result. So the row exists if and only if the work
+ *     has committed, and a second attempt gets the first result.
+ * Q2. A compensation marks the same row, or creates it. So it undoes only committed work, once, and work that arrives
+ *     late does nothing.
  *
- *     process 1     insert row … work … (stands still)                             commit fails: its connection was closed
- *     process 2                             insert waits for process 1 …           no row: it does the work
+ *     process 1     insert row … work … (stalls)                            commit fails: its connection was closed
+ *     process 2                          insert waits for process 1 …       no row: it does the work
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { SqlClient, SqlDatabase, SqlHandle } from "../context.ts";
 import type { JsonValue } from "../entry.ts";
 import { inTransaction } from "./sql-transaction.ts";
 
-/** The journal in PostgreSQL makes it too, and deletes its rows with their runs. */
+/** The PostgreSQL journal also creates this table, and deletes its rows together with their runs. */
 export const stepTable = `create table if not exists althing_saga.step (
   run text collate "C", instance text collate "C", path text collate "C", result text,
   is_undone boolean not null default false, at timestamptz not null default now(), primary key (run, instance, path)

@@ -29,7 +29,7 @@ export async function inTransaction<T>(
         () => {
           isBroken = false;
         },
-        () => undefined, // the pool throws the connection away
+        () => undefined, // the pool discards the connection
       );
     }
     throw error;

@@ -1,6 +1,6 @@
 /**
- * A real PostgreSQL for tests whose clock stands still: one statement after the other, in the order in which they were asked for, and no time
- * passes meanwhile. So a seed gives the same run again.
+ * A real PostgreSQL for tests in virtual time. Statements run serially in request order, and no time passes meanwhile,
+ * so a seed reproduces the same run.
  */
 import { Prng } from "../../base/prng.ts";
 import { PgLink } from "../../host/postgres/pg-link.ts";
@@ -11,7 +11,7 @@ import { notify } from "../journals/postgres/statements.ts";
 import { prepareTables } from "../journals/postgres/tables.ts";
 
 const tables = ["run", "entry", "inbox", "worker", "ended_worker", "awaited", "shared"];
-/** How often a statement is done twice, as after a broken connection. */
+/** The probability that a statement is executed twice, as after a broken connection. */
 const REPEATED = 0.05;
 
 let opened: Promise<PgLink> | undefined;
@@ -35,7 +35,7 @@ export class PostgresInVirtualTime {
     this.#last = opened.then((link) => link.script(tables.map((name) => `delete from althing_saga.${name}`).join(";")));
   }
 
-  /** Of one process. */
+  /** Creates the link of one process. */
   newLink(): PostgresLink {
     const heard = new Set<(payload: string | undefined) => void>();
     return {
@@ -52,7 +52,7 @@ export class PostgresInVirtualTime {
     };
   }
 
-  /** Resolves when no statement is under way, and none follows from the last one. */
+  /** Resolves when no statement is in flight and the last one has triggered no other. */
   async settled(): Promise<void> {
     for (let count = -1; count !== this.#count; ) {
       count = this.#count;

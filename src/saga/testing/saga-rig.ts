@@ -1,4 +1,7 @@
-/** Processes that execute sagas, on one journal and one clock. A process can die at any write, and at any call of a service. */
+/**
+ * Processes that execute sagas, on one journal and one clock. A process can die at any write, and at any call of a
+ * service.
+ */
 import { Prng } from "../../base/prng.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { cronCalendar } from "../../host/cron-calendar.ts";
@@ -25,7 +28,7 @@ import { PostgresInVirtualTime } from "./postgres-in-virtual-time.ts";
 
 export type JournalKind = "memory" | "database" | "postgres";
 const kinds: readonly JournalKind[] = ["memory", "database", "postgres"];
-/** Without a PostgreSQL server on this machine, what needs one is left out. */
+/** Kinds that need a PostgreSQL server are skipped if none is installed. */
 export const journalKinds: readonly JournalKind[] = kinds.filter(
   (kind) => kind !== "postgres" || postgresFolder !== undefined,
 );
@@ -34,7 +37,7 @@ export const journalKinds: readonly JournalKind[] = kinds.filter(
 export const clusterWithHomes = (): MemoryCluster =>
   new MemoryCluster([1, 2, 3].map((node) => String.fromCharCode(...homeRange(node).from)));
 
-/** 0: a client. A home is lost now and then, so that the entries of a run lie in all places. */
+/** Node 0 is a client. A home is occasionally lost, so that a run's entries are spread over all locations. */
 function homeOf(node: number): Home | undefined {
   if (node === 0) return undefined;
   let writes = 0;
@@ -49,7 +52,7 @@ function homeOf(node: number): Home | undefined {
 
 type Call = (name: keyof Journal, call: () => Promise<unknown>, given: readonly unknown[]) => Promise<unknown>;
 
-/** The same journal, whose asynchronous methods go through `around`. */
+/** Wraps a journal so that its asynchronous methods go through `around`. */
 export const intercepted =
   (around: Call) =>
   (journal: Journal): Journal =>
@@ -66,13 +69,13 @@ export const intercepted =
 export class SagaRig {
   readonly clock: ManualClock;
   readonly events: SagaEvent[] = [];
-  /** Of the engines that are made from now on. */
+  /** Applies to engines created from now on. */
   services: NonNullable<EnginePorts["services"]> = {};
-  /** Of the engines that are made from now on. Undefined: those of production. */
+  /** Applies to engines created from now on. Undefined: the production sizes. */
   sizes: BatchSizes | undefined;
-  /** Of the database journal. */
+  /** Backs the database journal. */
   readonly cluster: MemoryCluster | undefined;
-  /** Of the PostgreSQL journal. */
+  /** Backs the PostgreSQL journal. */
   readonly postgres: PostgresInVirtualTime | undefined;
   readonly #prng: Prng;
   readonly openJournal: () => Journal;
@@ -107,7 +110,9 @@ export class SagaRig {
     };
   }
 
-  /** A process of its own, which has registered these sagas. `wrap` may plant faults between it and the journal. */
+  /**
+   * A separate simulated process that has registered these sagas. `wrap` may inject faults between it and the journal.
+   */
   async engine(
     sagas: readonly AnySaga[],
     settings: Partial<EngineSettings> = {},
@@ -118,7 +123,7 @@ export class SagaRig {
     return engine;
   }
 
-  /** The same without opening it, and with a clock that may stand still. */
+  /** Like `engine`, but not opened, and with a clock that can be stalled. */
   newEngine(
     sagas: readonly AnySaga[],
     clock: Clock,

@@ -1,5 +1,6 @@
 /**
- * New runs of programs that do not execute them. While a statement is under way the next runs gather, so a thousand starts need a few commits.
+ * Batches the starts of runs by programs that do not execute them. New runs accumulate while a statement is in flight,
+ * so a thousand starts need only a few commits.
  * Source  group commit: Gawlick & Kinkade 1985 (IMS/VS Fast Path).
  */
 import { Deferred } from "../../../base/deferred.ts";
@@ -9,7 +10,7 @@ import { createdState } from "../journal-rules.ts";
 import * as sql from "./statements.ts";
 
 const TOGETHER_MAX = 1_000;
-/** Characters of inputs in one statement; a single one may be larger. */
+/** The total input size of one statement, in characters. A single input may be larger. */
 const CHARS_MAX = 1_000_000;
 
 interface Start {
@@ -51,7 +52,7 @@ export class GatheredStarts {
     this.#isWriting = false;
   }
 
-  /** Two runs of one id go into two statements: the second one is refused then. */
+  /** Two runs with the same id go into separate statements, so that the second is rejected. */
   #take(): readonly Start[] {
     const taken = new Map<string, Start>();
     const left: Start[] = [];

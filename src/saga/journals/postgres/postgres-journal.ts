@@ -1,9 +1,9 @@
 /**
  * The journal in a PostgreSQL database, in the schema `althing_saga`.
- * Source  the contract in `journal.ts`. How the statements keep it: `statements.ts`.
+ * Source  the contract in `journal.ts`. `statements.ts` explains how the statements fulfill it.
  *
- * Notifications are hints. They are sent after the commit, because a transaction that notifies makes all others that do wait until it is on
- * the disk; and one that is lost costs time only.
+ * Notifications are hints. They are sent after the commit, because a notifying transaction blocks all other notifying
+ * transactions until it is on disk. A lost notification only adds latency.
  */
 import type { PostgresLink, SqlRow } from "../../../ports/postgres.ts";
 import type {
@@ -46,7 +46,7 @@ import * as sql from "./statements.ts";
 const CHANNEL = "althing_saga";
 const WORK = "work";
 const ENDED = "ended ";
-/** Something has ended: look at everything. */
+/** An unspecified run has ended: poll all of them. */
 const GAP = "gap";
 /** A notification has at most 8,000 bytes. */
 const NEWS_CHARS_MAX = 1_000;
@@ -59,7 +59,7 @@ export class PostgresJournal implements Journal {
   readonly #news = new Set<string>();
   #isTelling = false;
 
-  /** `prepareTables` has made its tables. The journal closes the link. */
+  /** Requires the tables from `prepareTables`. The journal closes the link. */
   constructor(link: PostgresLink) {
     this.#link = link;
     this.#starts = new GatheredStarts(link);
@@ -248,7 +248,7 @@ export class PostgresJournal implements Journal {
       const [view] = await this.look([run], true);
       if (view === undefined) throw unknownRunError(run);
       const { status } = view;
-      // Its first answer was lost, or somebody else has just resumed the run, which is as good.
+      // The first response was lost, or another caller has just resumed the run, which is equivalent.
       if (tried !== undefined && status !== tried.before && (!isResting(status) || status === tried.after.status))
         return;
       checkResumable(run, view);
@@ -268,7 +268,7 @@ export class PostgresJournal implements Journal {
     return (await this.#link.query(sql.list, [from, limit])).map(viewOf);
   }
 
-  /** What is told in one turn travels together. */
+  /** Batches the notifications of one event-loop iteration. */
   #tell(news: string): void {
     this.#news.add(news);
     if (this.#isTelling) return;
@@ -280,7 +280,8 @@ export class PostgresJournal implements Journal {
     while (this.#news.size > 0) {
       const news = [...this.#news];
       this.#news.clear();
-      await this.#link.query(sql.notify, [news]).catch(() => undefined); // whoever waits asks by itself, only later
+      // Waiters also poll, so they only find out later
+      await this.#link.query(sql.notify, [news]).catch(() => undefined);
     }
     this.#isTelling = false;
   }
@@ -303,14 +304,15 @@ interface StateRow {
   readonly seed?: string;
 }
 
-/** One for each run that is new or changes its state: a statement cannot change a row twice. */
+/** Returns one row for each run that is new or changes state: a statement cannot update a row twice. */
 function statesOf(worker: string, changes: readonly JournalChange[]): readonly StateRow[] {
   const rows = new Map<string, StateRow>();
   for (const { id, header, status, endedMs, releases } of changes) {
     if (header === undefined && status === undefined) continue;
     const { status: now, data, note } = status ?? begun;
     const first = rows.get(id) ?? (header === undefined ? {} : startedOf(header));
-    // PostgreSQL's text cannot hold the character 0, or half of a surrogate pair. Notes are for people, everything else is JSON, which escapes both.
+    // PostgreSQL's `text` cannot hold NUL or a lone surrogate. Notes are only for display; everything else is JSON,
+    // which escapes both.
     const text = note?.replaceAll("\0", "\ufffd").toWellFormed();
     rows.set(id, {
       ...first,

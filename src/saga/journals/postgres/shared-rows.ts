@@ -1,9 +1,9 @@
 /**
- * Rows that all processes share, in PostgreSQL. What a transaction has read is read again when it commits, and must be the same.
+ * Shared rows in PostgreSQL. At commit, a transaction's reads are validated: they must be unchanged.
  * Source  Kung & Robinson 1981 (On Optimistic Methods for Concurrency Control), section 3: validation.
  *
- * A commit whose answer is lost may be done twice. The second time its own writes have changed what it had read, so the work begins anew, and finds
- * itself done.
+ * A commit whose response is lost may be executed twice. The second time, its own writes fail the validation, so the
+ * work is retried and finds that it is already done.
  */
 import { assert } from "../../../base/assert.ts";
 import { AlthingError } from "../../../base/errors.ts";
@@ -11,7 +11,7 @@ import type { PostgresLink, SqlRow } from "../../../ports/postgres.ts";
 import type { SharedRows } from "../../shared-rows.ts";
 import * as sql from "./statements.ts";
 
-/** Rows from `from` to `to`, which is not included, as one text: keys and values in turn, a line each. */
+/** The rows from `from` to `to` (exclusive) as one string: alternating keys and values, one per line. */
 interface Read {
   readonly from: string;
   readonly to: string;
@@ -21,10 +21,13 @@ interface Read {
 
 const ATTEMPTS_MAX = 100;
 
-/** Checks the reads and does the writes, both as JSON. The column `is_committed` says whether the reads were still true. */
+/**
+ * Validates the reads and applies the writes, both given as JSON. The column `is_committed` says whether the reads were
+ * still valid.
+ */
 export type Commit<T> = (result: T, reads: string, writes: string) => Promise<readonly SqlRow[]>;
 
-/** `commit`: what else is to be changed together with the rows. */
+/** `commit`: applies other changes atomically with the rows. */
 export async function share<T>(
   link: PostgresLink,
   work: (rows: SharedRows) => Promise<T>,

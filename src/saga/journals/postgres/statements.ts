@@ -1,15 +1,17 @@
 /**
- * What the journal says to PostgreSQL. Each text is one transaction at the isolation level READ COMMITTED, so it rests on row locks:
+ * The journal's SQL statements. Each is one transaction at READ COMMITTED, so they rely on row locks:
  *
- * - A row in `worker` says that the worker lives. Whatever a worker writes holds the lock KEY SHARE on its row, and `end` deletes the row. So the
- *   one waits for the other: either the write is there before the worker has ended, or it finds no row and writes nothing (J1). Beats change the
- *   row without disturbing writes, because an UPDATE of a column without an index goes together with KEY SHARE.
- * - A signal holds the lock SHARE on its run, and whoever claims or ends the run updates that row. So a signal is there before the claim reads the
- *   inbox, or it is marked for the new owner.
- * - `fence` is read by everything that changes something, so it is evaluated first, and once.
+ * - A row in `worker` means that the worker is live. Every write of a worker holds a KEY SHARE lock on that row, and
+ *   `end` deletes it. So they serialize: either the write commits before the worker ends, or it finds no row and writes
+ *   nothing (J1). Heartbeats update the row without blocking writes, because an UPDATE of an unindexed column is
+ *   compatible with KEY SHARE.
+ * - A signal holds a SHARE lock on its run's row, which claiming or ending the run updates. So a signal either commits
+ *   before the claim reads the inbox, or is marked for the new owner.
+ * - `fence` is read by everything that modifies data, so it is evaluated first, and once.
  *
- * T2. No statement reads a whole table that grows. A plan is made once, often while the tables are empty, and then a join with a list begins with the
- *     table. So rows are found by `= any(array(…))`, which uses the index also then.
+ * T2. No statement scans a whole table that grows. A statement is planned once, often while the tables are empty, and a
+ *     join with a list then starts from the table. So rows are selected with `= any(array(…))`, which uses the index
+ *     even then.
  */
 import type { SqlStatement } from "../../../ports/postgres.ts";
 import { BRIEF_CHARS_MAX } from "../journal-rules.ts";
@@ -18,7 +20,7 @@ const statement = (name: string, text: string): SqlStatement => ({ name: `althin
 
 const fence = `fence as materialized (select 1 from althing_saga.worker where id = $1 for key share)`;
 const view = `id, saga, version, input, seed, created_ms, status, data, note, owner`;
-/** Without long texts, which PostgreSQL keeps elsewhere: it knows their length without reading them. */
+/** Omits long values. PostgreSQL stores them out of line, and knows their length without reading them. */
 const briefView = ["input", "data"].reduce(
   (columns, name) =>
     columns.replace(` ${name},`, ` case when octet_length(${name}) <= ${BRIEF_CHARS_MAX} then ${name} end as ${name},`),
@@ -26,7 +28,10 @@ const briefView = ["input", "data"].reduce(
 );
 const open = `status in ('running', 'compensating', 'stuck')`;
 
-/** J2: a repetition does not revive a worker that was ended meanwhile, and returns a row then. One that is forgotten already has never had a run. */
+/**
+ * J2: a retry does not revive a worker that was ended meanwhile; it returns a row instead. A worker that is already
+ * deleted never had a run.
+ */
 export const join: SqlStatement = statement(
   "join",
   `with ended as (select id from althing_saga.ended_worker where id = $1), joined as (
@@ -49,7 +54,7 @@ export const beat: SqlStatement = statement(
   `update althing_saga.worker set beat = $2 where id = $1 returning 1`,
 );
 
-/** $2: the beat that the caller has seen; null: whatever it is. */
+/** $2: the heartbeat that the caller has seen, or null for any. */
 export const end: SqlStatement = statement(
   "end",
   `with gone as (
@@ -75,8 +80,9 @@ union all (
 );
 
 /**
- * After a crash several workers do this at the same time. Whoever waits for the other's rows looks at `owner` again, because a run may have been
- * claimed meanwhile. The worker is forgotten by the number of runs that were its own, not by that of the rows that were left to change.
+ * After a crash, several workers run this concurrently. One that waited for another's row locks rechecks `owner`,
+ * because a run may have been claimed meanwhile. Whether the worker is deleted depends on the number of runs that it
+ * owned, not on the number of rows left to update.
  */
 export const release: SqlStatement = statement(
   "release",
@@ -93,7 +99,10 @@ select (select count(*) from page)::integer as released,
   exists (select from althing_saga.worker where id = $1) as lives`,
 );
 
-/** `chars`: of what a worker needs to go on with the run, about. PostgreSQL knows the length of a long text without reading it. */
+/**
+ * `chars`: the approximate size of what a worker needs to resume the run. PostgreSQL knows the length of a long value
+ * without reading it.
+ */
 export const claim: SqlStatement = statement(
   "claim",
   `with ${fence}, claimed as (
@@ -124,7 +133,7 @@ const entryColumns = `run text, number integer, entries text, is_new boolean`;
 const headerColumns = `saga text, version integer, input text, seed text, created_ms double precision`;
 const stateColumns = `id text, status text, data text, note text, owner text, ended_ms double precision, isolation integer`;
 
-/** Most writes: steps begin and end. */
+/** The common case: steps start and end. */
 export const writeEntries: SqlStatement = statement(
   "write-entries",
   `with ${fence}, added as (
@@ -136,8 +145,9 @@ select 'fence' as what, '' as id from fence`,
 );
 
 /**
- * $2: new runs, $3: changed runs by id, $4: entries, $5: ids of received messages by run, $6: runs that are let go.
- * J3: what a repeated write finds of the first one, it leaves as it is. Another run under the same id has another seed.
+ * $2: new runs, $3: changed runs by id, $4: entries, $5: ids of received messages by run, $6: released runs.
+ * J3: a retried write leaves the results of the first attempt unchanged. Another run with the same id has a different
+ * seed.
  */
 export const write: SqlStatement = statement(
   "write",
@@ -205,7 +215,7 @@ export const list: SqlStatement = statement(
   `select ${briefView}, crashes, isolation from althing_saga.run where id > $1 order by id limit $2`,
 );
 
-/** $2: the status that the run still has, $3 and $4: the new one, $5 and $6: as in `share`. Both change, or neither does. */
+/** $2: the expected current status, $3 and $4: the new one, $5 and $6: as in `share`. Both change, or neither does. */
 export const resume: SqlStatement = statement(
   "resume",
   `with target as materialized (select id from althing_saga.run where id = $1 and status = $2 for update
@@ -234,7 +244,7 @@ export const forget: SqlStatement = statement(
 select count(*)::integer as count from runs`,
 );
 
-/** The row with the number `$2` is a checkpoint, and the text that has it begins with that number or before it. */
+/** Entry number `$2` is a checkpoint. The row that contains it starts at or before that number. */
 export const trim: SqlStatement = statement(
   "trim",
   `delete from althing_saga.entry where run = $1

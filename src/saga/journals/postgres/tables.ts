@@ -1,8 +1,8 @@
 /**
- * The tables of the journal in PostgreSQL, and how they came to be.
+ * The journal's tables in PostgreSQL, and their migrations.
  *
- * T1. Versions of Althing can run side by side: a process uses tables that a newer one has changed, as long as the newer one says that its change
- *     does no harm to that process.
+ * T1. Versions of Althing can run side by side: a process uses tables that a newer version has migrated, as long as the
+ *     migration is declared compatible with that process.
  */
 import { AlthingError } from "../../../base/errors.ts";
 import type { PostgresLink, SqlStatement } from "../../../ports/postgres.ts";
@@ -10,7 +10,7 @@ import { stepTable } from "../../run/sql-step.ts";
 
 interface Migration {
   readonly number: number;
-  /** Processes that know the tables from this number on can go on to use them. */
+  /** Processes that know this migration number or a later one can continue to use the tables. */
   readonly oldestReader: number;
   readonly text: string;
 }
@@ -18,7 +18,7 @@ interface Migration {
 /** An arbitrary number that only transactions on shared rows lock. */
 const SHARED_LOCK = 7_400_015;
 
-/** Append only: what was released once is in somebody's database. */
+/** Append only: a released migration has already been applied to users' databases. */
 const migrations: readonly Migration[] = [
   {
     number: 1,
@@ -58,7 +58,8 @@ ${stepTable};
   {
     number: 2,
     oldestReader: 1,
-    // A function's statements see what was committed before each of them, so after the lock nothing that was read can change.
+    // A function's statements see what was committed before each of them, so after the lock nothing that was read can
+    // change.
     text: `
 create table althing_saga.shared (key text collate "C" primary key, value text not null);
 create function althing_saga.shared_rows(first text, beyond text, top integer) returns text language sql as $sql$
@@ -103,7 +104,7 @@ end
 $sql$;
 `,
   },
-  // Null: an earlier version has joined, which does not say what it has registered.
+  // Null: the worker runs an earlier version, which does not record its registered sagas.
   { number: 4, oldestReader: 1, text: "alter table althing_saga.worker add column served text;" },
   {
     number: 5,
@@ -133,7 +134,10 @@ const encoding: SqlStatement = { name: "althing-encoding", text: `select current
 /** In another encoding, one character of one run would fail the write of all runs of a process. */
 const encodings: ReadonlySet<unknown> = new Set(["UTF8", "SQL_ASCII"]);
 
-/** Fails with AlthingError DATA_NEWER, CONFIG_INVALID for a database that cannot hold all characters, and as `PostgresLink` does. */
+/**
+ * Fails with AlthingError DATA_NEWER, CONFIG_INVALID for a database that cannot hold all characters, and as
+ * `PostgresLink` does.
+ */
 export async function prepareTables(link: PostgresLink): Promise<void> {
   const [row] = await link.query(encoding, []);
   if (!encodings.has(row?.["name"])) {
@@ -164,7 +168,7 @@ async function newest(link: PostgresLink): Promise<Omit<Migration, "text">> {
   }
 }
 
-/** One transaction. Several processes may start at the same time: the first one does the work. */
+/** One transaction. If several processes start concurrently, the first one migrates. */
 function scriptFrom(): string {
   const steps = migrations.map(
     ({ number, oldestReader, text }) => `

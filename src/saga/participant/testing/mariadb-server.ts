@@ -1,4 +1,4 @@
-/** A MariaDB server of the tests' own: on a free port, with its data in a temporary folder. */
+/** A private MariaDB server for tests, on a free port and with a temporary data directory. */
 import { spawn } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
@@ -10,7 +10,7 @@ import { until } from "../../../../test/e2e/lib/until.ts";
 
 const program = "/usr/sbin/mariadbd";
 
-/** Without a server on this machine, what needs one is left out. */
+/** Tests that need a server are skipped if none is installed. */
 export const hasMariadb: boolean = existsSync(program);
 
 export interface MariadbServer {
@@ -21,7 +21,7 @@ export interface MariadbServer {
 export async function startMariadb(): Promise<MariadbServer> {
   const [port = 0] = await freePorts(1);
   const folder = mkdtempSync(join(tmpdir(), "althing-mariadb-"));
-  // Without tables of users nothing has to be installed, and everybody on this machine may connect.
+  // Without grant tables no setup is needed, and any local user may connect.
   const settings = ["--no-defaults", "--skip-grant-tables", `--user=${userInfo().username}`, `--datadir=${folder}`];
   const listen = [`--port=${port}`, "--bind-address=127.0.0.1", `--socket=${join(folder, "s")}`];
   const child = spawn(program, [...settings, ...listen, "--innodb-flush-log-at-trx-commit=0"], { stdio: "ignore" });
