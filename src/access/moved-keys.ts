@@ -1,7 +1,7 @@
 /**
- * Access keys that come to another cluster, with a backup or with the folder of a last survivor. The new cluster has another
- * secret, so their secrets are encrypted again. Who does not have the old cluster's secret cannot do that: the keys stay in the
- * list, and do not work (B1 of `secret-box.ts`).
+ * Migrates access keys to another cluster, with a backup or with the data directory of a last survivor. The new cluster
+ * has a different secret, so the keys' secrets are re-encrypted. That requires the old cluster's secret. Without it the
+ * keys stay listed but do not work (B1 of `secret-box.ts`).
  */
 import type { Directory, DirectoryUpdate } from "../coordination/directory.ts";
 import type { Kernels } from "../ports/kernels.ts";
@@ -11,11 +11,11 @@ import { ACCESS_KEY_PREFIX, decodeKey, encodeKey } from "./user-rows.ts";
 
 export interface MovedKeys {
   readonly changes: DirectoryUpdate["changes"];
-  /** How many keys do not work any more. */
+  /** The number of keys that no longer work. */
   readonly lost: number;
 }
 
-/** `from`: the secret of the old cluster, if it is known. `to`: that of the new one. */
+/** `from`: the old cluster's secret, if known. `to`: the new cluster's secret. */
 export function movedKeys(
   directory: Pick<Directory, "list">,
   { from, to }: { readonly from: Uint8Array | undefined; readonly to: Uint8Array },

@@ -1,6 +1,6 @@
 /**
- * Giving and taking rights. A user has at most one right for each bucket and prefix, so a list of permissions can be read by
- * people, and what was given can be taken again.
+ * Grants and revokes permissions. A user has at most one entry per bucket and prefix, so the list stays readable and
+ * every grant can be revoked.
  */
 import { actions, type Right } from "./users.ts";
 
@@ -10,7 +10,7 @@ export function withRight(rights: readonly Right[], given: Right): readonly Righ
   return [...rights.filter((right) => !isSamePlace(right, given)), both].sort(byPlace);
 }
 
-/** Undefined: none of these actions was given for exactly this bucket and prefix, so there is nothing to take. */
+/** Undefined: none of these actions was granted for exactly this bucket and prefix, so there is nothing to revoke. */
 export function withoutRight(rights: readonly Right[], taken: Right): readonly Right[] | undefined {
   const before = rights.find((right) => isSamePlace(right, taken));
   if (before?.actions.some((one) => taken.actions.includes(one)) !== true) return undefined;
@@ -22,5 +22,5 @@ const isSamePlace = (a: Right, b: Right): boolean => a.bucket === b.bucket && a.
 
 function byPlace(a: Right, b: Right): number {
   if (a.bucket !== b.bucket) return a.bucket < b.bucket ? -1 : 1;
-  return a.prefix < b.prefix ? -1 : 1; // no two rights have the same place
+  return a.prefix < b.prefix ? -1 : 1; // no two entries have the same bucket and prefix
 }

@@ -1,7 +1,7 @@
 /**
- * What the cluster keeps of a password: enough to check it, and too little to log in with.
- * Source  RFC 5802, section 3 (SCRAM), and RFC 7677 (with SHA-256). The text is that of PostgreSQL's `pg_authid`, so
- *         it can be taken over from there, and SQL clients can log in with it:
+ * The stored form of a password: sufficient to verify it, but not to log in.
+ * Source  RFC 5802, section 3 (SCRAM), and RFC 7677 (with SHA-256). The format is that of PostgreSQL's `pg_authid`, so
+ *         verifiers can be imported from there, and SQL clients can authenticate against them:
  *
  *     SCRAM-SHA-256$<rounds>:<salt>$<stored key>:<server key>        salt and keys in base64
  */
@@ -10,7 +10,7 @@ import { utf8 } from "../base/bytes.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { saslPrep } from "./saslprep.ts";
 
-/** As in PostgreSQL. Clients have to compute as many, and refuse to wait long. */
+/** As in PostgreSQL. Clients must compute the same number of rounds, and will not wait long. */
 export const SCRAM_ROUNDS = 4_096;
 export const SCRAM_SALT_BYTES = 16;
 

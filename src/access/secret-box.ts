@@ -1,10 +1,11 @@
 /**
- * Encrypts the secrets of access keys. A server must know such a secret to check a signature, so it cannot keep a hash.
- * Source  RFC 8439 (ChaCha20-Poly1305); the cluster's secret: `group/peers/cluster-key.ts`.
+ * Encrypts the secrets of access keys. The server needs the secret itself to verify a signature, so it cannot store a
+ * hash.
+ * Source  RFC 8439 (ChaCha20-Poly1305); the cluster secret: `group/peers/cluster-key.ts`.
  *
- * B1. A stored secret can be read only with the cluster's secret, which is in no log, no snapshot and no backup.
- * B2. A stored secret counts only for the key and the user that it was stored for. Somebody who can write records, but does
- *     not know the cluster's secret, cannot give the secret of one user to another.
+ * B1. A stored secret can be decrypted only with the cluster secret, which is in no log, snapshot or backup.
+ * B2. A stored secret is valid only for the key and user that it was stored for. An attacker who can write records, but
+ *     does not know the cluster secret, cannot assign one user's secret to another.
  */
 import { concatBytes, fromUtf8, utf8 } from "../base/bytes.ts";
 import type { Kernels } from "../ports/kernels.ts";
@@ -13,7 +14,7 @@ import type { Random } from "../ports/random.ts";
 const NONCE_BYTES = 12;
 const PURPOSE = utf8("althing access keys");
 
-/** For what a secret is stored. */
+/** The access key and user that a secret is bound to. */
 export interface SecretOwner {
   readonly id: string;
   readonly user: string;
@@ -25,7 +26,8 @@ export class SecretBox {
 
   constructor(kernels: Kernels, clusterSecret: Uint8Array) {
     this.#kernels = kernels;
-    this.#key = kernels.hmacSha256(clusterSecret, PURPOSE); // the cluster's secret itself is for proofs between nodes
+    // The cluster secret itself is for authentication between nodes
+    this.#key = kernels.hmacSha256(clusterSecret, PURPOSE);
   }
 
   seal(secret: string, owner: SecretOwner, random: Random): Uint8Array {
@@ -36,7 +38,7 @@ export class SecretBox {
     ]);
   }
 
-  /** Undefined: it was stored with the secret of another cluster, for another owner, or it is damaged. */
+  /** Undefined: the secret was encrypted with another cluster's secret or for another owner, or is corrupt. */
   open(sealed: Uint8Array, owner: SecretOwner): string | undefined {
     const nonce = sealed.subarray(0, NONCE_BYTES);
     if (nonce.length < NONCE_BYTES) return undefined;

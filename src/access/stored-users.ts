@@ -1,19 +1,18 @@
 /**
- * The users of a cluster, in the directory of the meta group.
- * Owns    which changes are allowed together, and reading entries once.
+ * The users of a cluster, stored in the directory of the meta group.
+ * Owns    which changes are allowed together, and the cache of decoded entries.
  * Leaves  the encoding to `user-rows.ts`, passwords to `scram-verifier.ts`, secrets to `secret-box.ts`.
  *
- * U1. An access key belongs to a user that exists, and the user's record lists it: one update changes both records. So a user
- *     who is removed takes all keys along, also one that another node makes at the same moment.
- * U2. What a request asks for is read from the directory each time. A node that has applied a change never answers from
- *     before it.
- * U3. A node says that there are no users only when it has once seen all changes that were made before its start. A node
- *     that is still behind would otherwise serve everybody on its machine.
+ * U1. An access key belongs to an existing user, and the user's record lists it: one update changes both records. So
+ *     removing a user removes all of the user's keys, including one that another node creates concurrently.
+ * U2. Every lookup reads the directory. A node that has applied a change never responds from an earlier state.
+ * U3. A node reports that there are no users only after it has seen all changes made before its start. Otherwise a
+ *     lagging node would serve every client on its machine.
  *
- * Example for U1: node 1 removes anna, while node 2 makes a key for her.
+ * Example for U1: node 1 removes anna, while node 2 creates a key for her.
  *   1. Both have read version 7 of her record.
  *   2. The removal comes first in the log. It deletes the record and the keys that version 7 lists.
- *   3. The update of node 2 expects version 7 and changes nothing. Node 2 reads again, and answers NOT_FOUND.
+ *   3. The update of node 2 expects version 7 and changes nothing. Node 2 reads again, and returns NOT_FOUND.
  */
 import { AlthingError, hasCode } from "../base/errors.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
@@ -45,7 +44,7 @@ export interface StoredUsersOptions {
   readonly clusterSecret: () => Uint8Array | undefined;
 }
 
-/** More than a person can cause; a loop without an end would hide a bug. */
+/** More conflicts than a person can cause; an unbounded loop would hide a bug. */
 const TRIES_MAX = 20;
 const LIST_LIMIT = 1_000;
 const RETRY_MS = 500;
@@ -54,14 +53,14 @@ const SECRET_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0
 
 export class StoredUsers implements Users {
   readonly #options: StoredUsersOptions;
-  /** By entry, because an entry never changes (D3 of `directory-state.ts`): a change makes another one (U2). */
+  /** Keyed by entry, because entries are immutable (D3 of `directory-state.ts`): a change creates a new one (U2). */
   readonly #users = new WeakMap<DirectoryEntry, UserRecord>();
   readonly #keys = new WeakMap<DirectoryEntry, { readonly key: AccessKey | undefined }>();
   readonly #closing = new AbortController();
   #box: SecretBox | undefined;
   /** U3. */
   #isCurrent = false;
-  /** Whether there are no users in the directory's version `version`. */
+  /** Caches whether there are no users at directory version `version`. */
   #empty = { version: -1, isEmpty: false };
 
   constructor(options: StoredUsersOptions) {
@@ -73,7 +72,7 @@ export class StoredUsers implements Users {
     this.#closing.abort(new Error("closing"));
   }
 
-  // Questions
+  // Queries
 
   user(name: string): User | undefined {
     const record = this.#record(name);
@@ -88,7 +87,7 @@ export class StoredUsers implements Users {
     const known = this.#keys.get(entry);
     if (known !== undefined) return known.key;
     const box = this.#secretBox();
-    if (box === undefined) return undefined; // asks again next time
+    if (box === undefined) return undefined; // not cached, so the next call retries
     const { user, sealed } = decodeKey(entry.bytes);
     const secret = box.open(sealed, { id, user });
     const key = secret === undefined ? undefined : { id, secret, user };
@@ -172,7 +171,8 @@ export class StoredUsers implements Users {
     await this.#update(doing, () => {
       const { keys } = this.#demand(name, doing);
       const { expect, changes } = this.#replace(name, undefined);
-      return { expect, changes: [...changes, ...keys.map((id) => ({ name: accessKeyRow(id), bytes: undefined }))] }; // U1
+      // U1
+      return { expect, changes: [...changes, ...keys.map((id) => ({ name: accessKeyRow(id), bytes: undefined }))] };
     });
   }
 
@@ -211,7 +211,7 @@ export class StoredUsers implements Users {
       const before = directory.get(name);
       const isOwn = record.keys.includes(id);
       if (before !== undefined && !(isOwn && this.accessKey(id) === undefined))
-        // one that does not work is replaced
+        // an unusable key is replaced
         throw new AlthingError("ALREADY_EXISTS", `Cannot ${doing}: there is an access key ${id}`);
       if (!isOwn && record.keys.length >= KEYS_OF_USER_MAX) {
         const why = `a user has at most ${KEYS_OF_USER_MAX}, so remove one first`;
@@ -243,17 +243,17 @@ export class StoredUsers implements Users {
     });
   }
 
-  /** Tries again while others change the same records. `plan` throws if the change is not possible. */
+  /** Retries on concurrent changes to the same records. `plan` throws if the change is not possible. */
   async #update(doing: string, plan: () => DirectoryUpdate): Promise<void> {
     const { directory } = this.#options;
-    await directory.refresh(); // this node may not have heard yet of a user that another one has just made
+    await directory.refresh(); // this node may not have seen a user just created on another node
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       if (await directory.update(plan())) return;
     }
     throw new AlthingError("CONFLICT", `Cannot ${doing}: others keep changing it; nothing was changed, try again`);
   }
 
-  /** An update that happens only if the user's record is still the one that this node knows. */
+  /** A conditional update: it applies only if the user's record still has the version that this node has read. */
   #replace(name: string, record: Omit<UserRecord, "name"> | undefined): DirectoryUpdate {
     const row = userRow(name);
     return {

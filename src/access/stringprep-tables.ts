@@ -2,12 +2,12 @@
  * The tables of code points that SASLprep needs.
  * Source  RFC 3454, appendices A to D, which follow Unicode 3.2.
  *
- * A table is a list of ranges in ascending order. A range is written as the distance of its first code point from the last one of the range before
- * it, and, after a dot, the distance from its first to its last one; both in base 36.
+ * A table is a list of ranges in ascending order. A range is encoded as the distance of its first code point from the
+ * end of the previous range and, after a dot, the distance from its first to its last code point, both in base 36.
  */
 
 export class CodePointTable {
-  /** The first code point of each range, and the one after its last, in turn. */
+  /** Alternately the start (inclusive) and the end (exclusive) of each range. */
   readonly #bounds: readonly number[];
 
   constructor(bounds: readonly number[]) {
@@ -23,7 +23,7 @@ export class CodePointTable {
         from = middle + 1; // in range, because `from <= middle < to`
       else to = middle;
     }
-    return from % 2 === 1; // after a first code point, and not after the last one
+    return from % 2 === 1; // an odd position is inside a range
   }
 }
 
@@ -38,7 +38,7 @@ function tableOf(text: string): CodePointTable {
   return new CodePointTable(bounds);
 }
 
-/** C.1.2: other spaces than that of ASCII. */
+/** C.1.2: non-ASCII spaces. */
 export const spaces: CodePointTable = tableOf("4g 4bk 1vk.b 10 1c 335");
 
 /** B.1: characters that SASLprep removes. */

@@ -1,7 +1,7 @@
 /**
- * Users and access keys as entries of the directory: `user/NAME` and `access-key/ID`. A user takes some 300 bytes, so
- * the directory has room for more than a hundred thousand.
- * Owns    the encoding, and what names, keys and rights may look like.
+ * Users and access keys as directory entries: `user/NAME` and `access-key/ID`. A user takes about 300 bytes, so the
+ * directory can hold more than a hundred thousand.
+ * Owns    the encoding, and the validation of names, keys and permissions.
  */
 import { ByteReader, BytesError, ByteWriter, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -15,9 +15,9 @@ export const accessKeyRow = (id: string): string => `${ACCESS_KEY_PREFIX}${id}`;
 /** One update of the directory must hold a user and all their keys. */
 export const KEYS_OF_USER_MAX = 100;
 export const RIGHTS_OF_USER_MAX = 100;
-/** As in PostgreSQL, which cuts longer names off. */
+/** As in PostgreSQL, which truncates longer names. */
 export const USER_NAME_MAX = 63;
-/** The longest key of an object in S3. */
+/** The maximum length of an S3 object key. */
 const PREFIX_BYTES_MAX = 1_024;
 const PASSWORD_MAX = 256;
 
@@ -77,7 +77,7 @@ export function decodeKey(bytes: Uint8Array): KeyRecord {
   return { user: input.text(), sealed: input.raw(input.remaining) };
 }
 
-/** Fails with REQUEST_INVALID, also below. */
+/** Fails with REQUEST_INVALID, as do the checks below. */
 export function checkUser({ name, rights }: Pick<User, "name" | "rights">): void {
   if (!isUserName(name)) {
     const must = `a name has 1 to ${USER_NAME_MAX} letters, digits and _ . @ -, and begins with a letter, a digit or _`;

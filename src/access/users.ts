@@ -1,8 +1,8 @@
 /**
- * The contract of the users of a cluster, for all protocols: who somebody is, and what they may do.
+ * The interface to a cluster's users, for all protocols: authentication and authorization.
  *
- * Users and their keys are in the directory of the meta group, so every node has them in memory, and a request asks
- * without waiting. `stored-users.ts` implements it.
+ * Users and their keys are in the directory of the meta group, so every node has them in memory and lookups are
+ * synchronous. `stored-users.ts` implements it.
  */
 
 export type Action =
@@ -10,72 +10,75 @@ export type Action =
   | "read"
   | "write"
   | "delete"
-  /** Seeing the names. */
+  /** Listing object names. */
   | "list"
   /** Creating, deleting and configuring buckets. */
   | "manage";
 
-/** All of them. The position of an action is its bit in a stored right, so a new one is added at the end. */
+/** All actions. An action's position is its bit in a stored permission, so append new ones at the end. */
 export const actions: readonly Action[] = ["read", "write", "delete", "list", "manage"];
 
 export interface Right {
   readonly actions: readonly Action[];
-  /** A bucket's name; `*` is any. */
+  /** A bucket name; `*` matches any. */
   readonly bucket: string;
-  /** Only keys that begin with it. Empty: all. */
+  /** Restricts the permission to keys with this prefix. Empty: all keys. */
   readonly prefix: string;
 }
 
 export interface User {
   readonly name: string;
-  /** May do everything, also manage users. */
+  /** Has all permissions, including user management. */
   readonly isAdmin: boolean;
   readonly rights: readonly Right[];
 }
 
 export interface AccessKey {
   readonly id: string;
-  /** What S3 clients sign with. */
+  /** The secret with which S3 clients sign requests. */
   readonly secret: string;
   readonly user: string;
 }
 
 export interface Users {
-  /** Undefined: there is no such user, as far as this node has heard. */
+  /** Undefined: there is no such user in this node's state, which may be stale. */
   user(name: string): User | undefined;
-  /** Undefined: there is no such key, or its secret cannot be read with the secret of this cluster. */
+  /** Undefined: there is no such key, or its secret cannot be decrypted with this cluster's secret. */
   accessKey(id: string): AccessKey | undefined;
-  /** Sorted by name. Begins after the name `after`; `limit` is 1000 unless told. */
+  /** Sorted by name. Starts after the name `after`; `limit` defaults to 1000. */
   list(page?: { readonly after?: string | undefined; readonly limit?: number | undefined }): readonly User[];
   accessKeys(user: string): readonly Pick<AccessKey, "id" | "user">[];
-  /** For SCRAM-SHA-256, as PostgreSQL writes it. Undefined: the user has no password. */
+  /** The SCRAM-SHA-256 verifier, in PostgreSQL's format. Undefined: the user has no password. */
   passwordVerifier(user: string): string | undefined;
   /**
-   * True as long as there are no users. Then nobody has to say who they are, and only clients on this machine may be
-   * served. False while this node cannot know it.
+   * True while there are no users. Then no authentication is required, and only clients on this machine may be served.
+   * False while this node cannot know.
    */
   readonly isEmpty: boolean;
-  /** False until this node has heard of every change that was made before its start. */
+  /** False until this node has seen every change made before its start. */
   readonly isCurrent: boolean;
-  /** Resolves when this node has heard of every change that was made before. Fails with the errors of `Directory.refresh`. */
+  /** Resolves when this node has seen every earlier change. Fails with the errors of `Directory.refresh`. */
   refresh(): Promise<void>;
 
   /**
-   * Fails with ALREADY_EXISTS, REQUEST_INVALID, CONFLICT, and the errors of `Directory.update`. So do the methods below, or
-   * with NOT_FOUND. When they resolve, this node has the change; the others get it a moment later.
+   * Fails with ALREADY_EXISTS, REQUEST_INVALID, CONFLICT, and the errors of `Directory.update`. The methods below can
+   * also fail with NOT_FOUND. When they resolve, this node has applied the change; other nodes follow shortly.
    */
   create(user: User & { readonly password?: string | undefined }): Promise<void>;
-  /** Their keys stop working too. */
+  /** Also invalidates the user's access keys. */
   remove(name: string): Promise<void>;
-  /** `change` may run several times, when others change the same user meanwhile. */
+  /** `change` is retried if the user is modified concurrently. */
   change(name: string, change: (user: User) => Omit<User, "name">): Promise<void>;
   setPassword(name: string, password: string): Promise<void>;
-  /** Makes a key with a random id and secret, or with the given ones. */
+  /** Creates a key with the given id and secret, or with random ones. */
   createKey(user: string, key?: { readonly id: string; readonly secret: string }): Promise<AccessKey>;
   removeKey(id: string): Promise<void>;
 }
 
-/** Whether a user may do this to a key of a bucket, by the user's rights alone. A bucket's policy may say more (`protocols/s3`). */
+/**
+ * Whether the user's own permissions allow the action on a key of a bucket. The bucket policy may also apply
+ * (`protocols/s3`).
+ */
 export function hasRight(user: User, action: Action, bucket: string, key: string): boolean {
   if (user.isAdmin) return true;
   return user.rights.some(
@@ -87,8 +90,9 @@ export function hasRight(user: User, action: Action, bucket: string, key: string
 }
 
 /**
- * Then SQL wants a password of everybody, because a name without one would be a way around the others. This node catches up first, or it could let
- * somebody in without a password, or refuse a new one. Fails as `refresh` does.
+ * Whether any user has a password. If so, SQL requires one from every client, because a user without one would be a
+ * bypass. This node catches up first, or it could admit a client without a password, or reject a new password. Fails as
+ * `refresh` does.
  */
 export async function hasPasswords(users: Users | undefined): Promise<boolean> {
   if (users === undefined || users.isEmpty) return false;

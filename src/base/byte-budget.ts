@@ -1,6 +1,6 @@
 /**
- * A shared limit on bytes in memory. Budgets nest: what a connection uses also counts in the budget of the whole
- * server. So one connection reaches its own limit before it can use up the memory of all others.
+ * A shared limit on bytes in memory. Budgets nest: a connection's usage also counts against the server's budget. So one
+ * connection reaches its own limit before it can exhaust the memory of all others.
  */
 import { assert } from "./assert.ts";
 
@@ -27,8 +27,8 @@ export class ByteBudget {
   }
 
   /**
-   * Charges `bytes` that are in memory already, even over the limit. Then `isSpent` is true, and new requests are
-   * refused.
+   * Charges `bytes` that are already in memory, even above the limit. Then `isSpent` is true, and new requests are
+   * rejected.
    */
   charge(bytes: number): void {
     this.#parent?.charge(bytes);

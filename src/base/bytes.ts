@@ -1,7 +1,7 @@
 /**
- * Reads and writes binary records: little-endian integers of fixed size, LEB128 varints up to 2^53, and bytes with a
- * length before them. The reader never reads past its end: it throws `BytesError`, which each decoder of outside input
- * turns into the error of its protocol.
+ * Reads and writes binary records: fixed-size little-endian integers, LEB128 varints up to 2^53, and length-prefixed
+ * bytes. The reader never reads past the end: it throws `BytesError`, which each decoder of external input converts to
+ * the error of its protocol.
  */
 import { assert } from "./assert.ts";
 
@@ -19,7 +19,7 @@ const encoder = new TextEncoder();
 /** By default a decoder drops U+FEFF at the start, but in a key or a value it is data. */
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Up to this length a loop is five times faster than the encoder, which makes a buffer outside of the heap. */
+/** Up to this length a loop is five times faster than the encoder, which allocates an off-heap buffer. */
 const SHORT_TEXT = 64;
 
 export function utf8(text: string): Uint8Array {
@@ -37,9 +37,7 @@ export function fromUtf8(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
-/**
- * Compares two byte strings as memcmp does: by unsigned bytes, and the shorter one first if the other begins with it.
- */
+/** Compares two byte strings as memcmp does: by unsigned bytes, with a prefix sorting first. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = a.length < b.length ? a.length : b.length;
   for (let i = 0; i < length; i++) {
@@ -101,7 +99,7 @@ export class ByteWriter {
   #bytes: Uint8Array;
   #length = 0;
 
-  /** Begins with so many bytes of its own, or in the given memory (`slab.ts`). */
+  /** Takes an initial capacity in bytes, or the memory to write into (`slab.ts`). */
   constructor(capacity: number | Uint8Array = 256) {
     this.#bytes = typeof capacity === "number" ? new Uint8Array(capacity) : capacity;
   }
@@ -187,7 +185,10 @@ export class ByteWriter {
     return this.bytes(utf8(text));
   }
 
-  /** Text without a length. It is encoded in place, because a buffer for each text costs more than the text. */
+  /**
+   * Writes a string without a length. Encodes in place, because allocating a buffer per string costs more than
+   * encoding.
+   */
   rawText(text: string): this {
     const { length } = text;
     this.#room(3 * length);
@@ -220,14 +221,14 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** Copies what was written, without making a view of it. */
+  /** Copies the written bytes without creating a view. */
   copyTo(target: Uint8Array, at: number): void {
     const bytes = this.#bytes;
     if (this.#length > COPIED_BY_LOOP_MAX) target.set(bytes.subarray(0, this.#length), at);
     else for (let i = 0; i < this.#length; i++) target[at + i] = bytes[i] as number; // within the capacity
   }
 
-  /** Begins again in the same memory, which what `finish` returned is a part of. */
+  /** Resets the writer. It reuses its memory, which earlier results of `finish` share. */
   clear(): this {
     this.#length = 0;
     return this;
@@ -242,7 +243,7 @@ export class ByteWriter {
   }
 }
 
-/** Without a DataView: creating one for each short message costs more than everything that is written through it. */
+/** Avoids DataView: creating one for each short message costs more than all writes through it. */
 function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value;
   bytes[at + 1] = value >>> 8;
@@ -336,7 +337,7 @@ export class ByteReader {
     return decoder.decode(this.bytes());
   }
 
-  /** Throws unless everything was read: more bytes mean another format. */
+  /** Throws unless all input was read: trailing bytes indicate a different format. */
   end(): void {
     if (this.remaining !== 0) throw new BytesError(`${this.remaining} trailing bytes`);
   }

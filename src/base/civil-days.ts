@@ -1,5 +1,5 @@
 /**
- * The Gregorian calendar as arithmetic, also for years before it existed (1 BC is year 0).
+ * Arithmetic on the proleptic Gregorian calendar (1 BC is year 0).
  * Source  Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", days_from_civil and civil_from_days.
  */
 

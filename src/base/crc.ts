@@ -1,12 +1,14 @@
 /**
- * CRCs without native code, and the CRC of two parts that were summed apart. Eight bytes at once ("slicing-by-8", Kounavis & Berry 2005).
- * Speed: about 300 MB/s for 32 bits, 200 for 64. A build in WebAssembly has three times as much; MD5, which S3 needs as well, has 400.
+ * CRCs without native code, and the combination of the CRCs of separate parts. Processes eight bytes per step
+ * ("slicing-by-8", Kounavis & Berry 2005).
+ * Throughput: about 300 MB/s for 32 bits, 200 for 64. A WebAssembly build is three times as fast; MD5, which S3 also
+ * needs, reaches 400.
  *
  * The polynomials are written in reflected order: the highest bit is the coefficient of x^0.
  */
 import { assert } from "./assert.ts";
 
-/** Continued from `seed`, which is the CRC of the bytes before: `crc(b, crc(a))` is the CRC of a followed by b. */
+/** Continues from `seed`, the CRC of the preceding bytes: `crc(b, crc(a))` is the CRC of a followed by b. */
 export type Crc32 = (bytes: Uint8Array, seed?: number) => number;
 
 /** IEEE 802.3, the CRC of zlib. */
@@ -47,7 +49,9 @@ export function crc32With(polynomial: number): Crc32 {
   };
 }
 
-/** Table k, entry b: the CRC of byte b followed by k zero bytes. All are in one array, with the entry at k * 256 + b. */
+/**
+ * Table k, entry b: the CRC of byte b followed by k zero bytes. All are in one array, with the entry at k * 256 + b.
+ */
 function table32(polynomial: number): Uint32Array {
   const out = new Uint32Array(SLICES * 256);
   for (let byte = 0; byte < 256; byte++) {
@@ -64,7 +68,9 @@ function table32(polynomial: number): Uint32Array {
 
 let tables64: { readonly low: Int32Array; readonly high: Int32Array } | undefined;
 
-/** The same tables as `table32` has, in two halves, because a bigint for each byte would take a hundred times as long. */
+/**
+ * Tables like those of `table32`, split into 32-bit halves, because a bigint per byte would be a hundred times slower.
+ */
 function table64(): { readonly low: Int32Array; readonly high: Int32Array } {
   if (tables64 !== undefined) return tables64;
   const low = new Int32Array(SLICES * 256);
@@ -138,7 +144,7 @@ export function crc64nvme(bytes: Uint8Array, seed = 0n): bigint {
   return (BigInt(~h >>> 0) << 32n) | BigInt(~l >>> 0);
 }
 
-// ---------------------------------------------------------------- the CRC of a whole from those of its parts
+// ---------------------------------------------------------------- combining the CRCs of parts
 
 export type CrcName = "crc32" | "crc32c" | "crc64nvme";
 
@@ -156,13 +162,17 @@ const ONE: Halves = [0x8000_0000, 0];
 const BYTE: Halves = [0x0080_0000, 0];
 
 /**
- * Joins the CRCs of consecutive parts, so that a large object need not be read again. A CRC is the remainder of a division of polynomials:
- * zero bytes behind a part multiply its remainder with x^8 each, and adding the next part is XOR.
+ * Combines the CRCs of consecutive parts, so that a large object need not be read again. A CRC is the remainder of a
+ * polynomial division: each zero byte appended to a part multiplies its remainder by x^8, and adding the next part is
+ * XOR.
  */
 export class CrcJoiner {
   readonly #polynomial: Halves;
   readonly #isWide: boolean;
-  /** x^(8 · length) by length: the parts of an upload mostly have one size, and the power takes forty times as long as using it. */
+  /**
+   * Caches x^(8 · length) by length: most parts of an upload have the same size, and computing the power takes forty
+   * times as long as using it.
+   */
   readonly #powers = new Map<number, Halves>();
   #crc: Halves = [0, 0];
 
@@ -183,7 +193,7 @@ export class CrcJoiner {
     this.#crc = [high ^ nextHigh, low ^ nextLow];
   }
 
-  /** Of two parts with CRCs of 32 bits. Forgets what was added before. */
+  /** Combines two 32-bit CRCs. Discards the parts added before. */
   join(first: number, second: number, secondBytes: number): number {
     this.#crc = [first, 0];
     this.add(BigInt(second), secondBytes);
@@ -206,7 +216,9 @@ export class CrcJoiner {
     return result;
   }
 
-  /** Without bigints: completing an upload of 10,000 parts would take half a second with them, and takes milliseconds so. */
+  /**
+   * Avoids bigints: with them, completing an upload of 10,000 parts would take half a second instead of milliseconds.
+   */
   #multiply([factorHigh, factorLow]: Halves, [startHigh, startLow]: Halves): Halves {
     const [polynomialHigh, polynomialLow] = this.#polynomial;
     const isWide = this.#isWide;

@@ -1,4 +1,4 @@
-/** A promise that is settled from outside. If nobody awaits it yet, a rejection is not reported as unhandled. */
+/** A promise that is settled externally. A rejection before any `await` is not reported as unhandled. */
 export class Deferred<T> {
   readonly promise: Promise<T>;
   resolve!: (value: T) => void;

@@ -1,8 +1,8 @@
 /**
- * All operating errors. There is a new code only if a caller would act differently. `docs/reference/errors.md` is
- * generated from this table. `retry` says whether the same call may be sent again:
- * - `safe`: yes. Nothing was done, or doing it twice has the effect of doing it once;
- * - `unsafe`: it may have been done already;
+ * All operating errors. A new code is added only if a caller would handle it differently. `docs/reference/errors.md` is
+ * generated from this table. `retry` says whether the same call may be retried:
+ * - `safe`: yes. The call had no effect, or it is idempotent;
+ * - `unsafe`: it may already have taken effect;
  * - `never`: it would fail again.
  * Messages read `Cannot <do what>: <why>`, without a period.
  */

@@ -1,7 +1,7 @@
 /**
- * Global functions and classes that every JavaScript host has. The folders from `base` to `node` compile with `types:
- * []`, so that they cannot use anything of Node.js or the DOM. This file declares the few globals that are the same
- * everywhere and need neither clock nor input and output.
+ * Global functions and classes that every JavaScript host has. The directories from `base` to `node` compile with
+ * `types: []`, so they cannot use Node.js or DOM APIs. This file declares the few globals that are the same everywhere
+ * and need neither a clock nor I/O.
  */
 
 interface AbortSignal {
@@ -39,7 +39,7 @@ declare class URL {
 
 declare function queueMicrotask(callback: () => void): void;
 
-/** The part of the Streams Standard that files need. Every host can also go through one with `for await`. */
+/** The part of the Streams Standard that files need. Every host also supports iteration with `for await`. */
 interface ReadableStream<R> extends AsyncIterable<R> {
   cancel(reason?: unknown): Promise<void>;
 }

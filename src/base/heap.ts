@@ -1,6 +1,6 @@
 /**
- * A binary min-heap. `push` and `pop` take O(log n), `peek` takes O(1). Equal items come out in any order: if that
- * matters, let `before` decide.
+ * A binary min-heap. `push` and `pop` take O(log n), `peek` takes O(1). Equal items are returned in any order: if that
+ * matters, break ties in `before`.
  */
 export class Heap<T> {
   readonly #items: T[] = [];

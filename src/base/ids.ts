@@ -1,7 +1,7 @@
 /**
- * Branded identifiers. Numbers with different meanings cannot be confused: a `term(7)` in the place of a `LogIndex`
- * does not compile. Each constructor checks its value, so damaged data that got past a checksum is found here. All ids
- * are safe integers; `bigint` is only used where a protocol has 64-bit ids.
+ * Branded identifiers. Numbers with different meanings cannot be confused: a `term(7)` in place of a `LogIndex` does
+ * not compile. Each constructor validates its value, which catches corrupt data that passed a checksum. All ids are
+ * safe integers; `bigint` is used only where a protocol has 64-bit ids.
  */
 import { assert } from "./assert.ts";
 
@@ -17,8 +17,8 @@ export type Term = Brand<"Term">;
 /** A position in a group's log, from 1. 0 is the position before the first entry. */
 export type LogIndex = Brand<"LogIndex">;
 /**
- * The random id of a data directory. If a node returns under its old id after its disk was wiped, it has another one. 48
- * bits.
+ * The random 48-bit id of a data directory. A node that returns under its old id after its disk was wiped has a new
+ * incarnation.
  */
 export type Incarnation = Brand<"Incarnation">;
 /**
@@ -32,15 +32,15 @@ function checked(value: number, least: number, what: string): number {
   return value;
 }
 
-// Ids are made only here.
+// Ids are constructed only here.
 export const nodeId = (value: number): NodeId => checked(value, 1, "node id") as NodeId;
 export const groupId = (value: number): GroupId => checked(value, 1, "group id") as GroupId;
 export const term = (value: number): Term => checked(value, 0, "term") as Term;
 export const logIndex = (value: number): LogIndex => checked(value, 0, "log index") as LogIndex;
 export const incarnation = (value: number): Incarnation => checked(value, 1, "incarnation") as Incarnation;
 /**
- * Whether a data directory replaces one that was lost: then its number is odd. The node may have made promises that such a
- * folder does not know of. So the folder does not count before a configuration names it.
+ * Whether a data directory replaces a lost one, which an odd incarnation indicates. The node may have made promises
+ * that the new directory has no record of, so it does not count until a configuration names it.
  */
 export const isReplacement = (folder: number): boolean => folder % 2 === 1;
 export const sessionId = (value: number): SessionId => checked(value, 0, "session id") as SessionId;

@@ -1,6 +1,6 @@
 /**
- * A pseudo-random generator with a seed: xoshiro128** (Blackman & Vigna 2018), seeded by splitmix32. Not for secrets. A
- * seed must give the same numbers on every host and in every version, because the seeds of failed test runs are kept.
+ * A seeded pseudo-random generator: xoshiro128** (Blackman & Vigna 2018), seeded by splitmix32. Not for secrets. A seed
+ * must produce the same numbers on every host and in every version, because the seeds of failed test runs are retained.
  */
 export class Prng {
   #a: number;

@@ -4,7 +4,7 @@
  */
 import { BytesError, EMPTY_BYTES } from "./bytes.ts";
 
-/** The greatest depth of nested messages and groups. protobuf's own implementations stop at 100. */
+/** The maximum depth of nested messages and groups. protobuf's own implementations stop at 100. */
 export const NESTING_MAX = 100;
 
 export const VARINT = 0;
@@ -27,10 +27,10 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 export class BackWriter {
   #bytes: Uint8Array = new Uint8Array(SLAB_BYTES);
   #at = SLAB_BYTES;
-  /** The end of the present message. */
+  /** The end of the current message. */
   #end = SLAB_BYTES;
 
-  /** The number of bytes of the present message. */
+  /** The size of the current message in bytes. */
   get length(): number {
     return this.#end - this.#at;
   }
@@ -77,7 +77,7 @@ export class BackWriter {
 
   /** Any 64-bit integer, modulo 2^64. */
   varint64(value: bigint): void {
-    // As two numbers of 32 bits: arithmetic with bigint for each byte would take ten times as long.
+    // Uses two 32-bit numbers: bigint arithmetic for each byte would be ten times slower.
     let low = Number(BigInt.asUintN(32, value));
     let high = Number(BigInt.asUintN(32, value >> 32n));
     if (high === 0) return this.varint32(low);
@@ -94,7 +94,7 @@ export class BackWriter {
     bytes[at] = low;
   }
 
-  /** Returns the bytes of the present message. The next one begins in front of it. */
+  /** Returns the bytes of the current message. The next one is written in front of it. */
   cut(headroom: number): Uint8Array {
     if (headroom > 0) {
       this.#room(headroom);
@@ -107,7 +107,7 @@ export class BackWriter {
     return cut;
   }
 
-  /** Drops the present message: after an error in the middle. */
+  /** Discards the current message after an encoding error. */
   reset(): void {
     this.#at = this.#end;
   }
@@ -128,7 +128,7 @@ export class BackWriter {
 export class WireReader {
   readonly #bytes: Uint8Array;
   #at: number;
-  /** The present depth of nested messages and groups. */
+  /** The current depth of nested messages and groups. */
   depth = 0;
 
   constructor(bytes: Uint8Array) {

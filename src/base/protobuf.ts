@@ -3,16 +3,16 @@
  * and, with `Infer`, the type. Source: the public encoding guide (protobuf.dev/programming-guides/encoding).
  *
  * - A scalar with its default value is not written. An absent field is read as its default.
- * - Unknown fields are skipped, groups included. If a singular scalar comes several times, the last one counts. Nested
- *   messages that come several times are merged.
+ * - Unknown fields are skipped, groups included. If a singular scalar occurs several times, the last one wins. Nested
+ *   messages that occur several times are merged.
  * - Repeated scalars are read packed and unpacked, and written packed.
- * - Bytes are views of the input: copy what must outlive it.
+ * - Bytes are views of the input: copy those that must outlive it.
  * - `BytesError` is thrown for a known field with a wrong wire type, a field number 0, a length past the end, and
  *   nesting deeper than `NESTING_MAX`.
  *
  * Messages are written from back to front, so that the length of a nested message is known when it has to be written.
- * Results are parts of larger buffers, so that a small message needs no buffer of its own. A result that is kept for
- * long keeps its whole buffer in memory.
+ * Results are slices of larger buffers, so that a small message needs no allocation of its own. A long-lived result
+ * retains its whole buffer.
  *
  * Not implemented, because no protocol here uses them: floats, fixed-width integers, zigzag integers, maps, extensions.
  */
@@ -45,15 +45,15 @@ export interface FieldInfo {
   readonly protoName: string | undefined;
   readonly kind: ScalarKind | "enum" | "message" | "oneof";
   readonly repeated: boolean;
-  /** Of an enum: its names and numbers. */
+  /** For an enum: its names and numbers. */
   readonly values?: Readonly<Record<string, number>>;
-  /** Of a message. */
+  /** For a nested message: its schema. */
   readonly message?: () => Message<unknown, never>;
-  /** Of a oneof: its members by name. */
+  /** For a oneof: its members by name. */
   readonly members?: Readonly<Record<string, FieldInfo>>;
 }
 
-/** Reads and writes one field. `In` is the type for writing: what is left out there is the default. */
+/** Reads and writes one field. `In` is the type for writing, in which omitted values mean the default. */
 export interface Field<Out, In = Out> {
   readonly info: FieldInfo;
   readonly initial: Out;
@@ -94,7 +94,8 @@ type Simplify<T> = { readonly [K in keyof T]: T[K] };
 export type MessageOut<Fields> = Simplify<{ readonly [K in keyof Fields]: OutOf<Fields[K]> }>;
 export type MessageIn<Fields> = Simplify<{ readonly [K in keyof Fields]?: InOf<Fields[K]> | undefined }>;
 type MemberOut<Members> = {
-  [K in keyof Members]: { readonly type: K; readonly value: Exclude<OutOf<Members[K]>, undefined> }; // chosen: not absent
+  // Chosen: not absent
+  [K in keyof Members]: { readonly type: K; readonly value: Exclude<OutOf<Members[K]>, undefined> };
 }[keyof Members];
 type MemberIn<Members> = {
   [K in keyof Members]: { readonly type: K; readonly value: InOf<Members[K]> };
@@ -258,9 +259,9 @@ export function repeatedEnumeration(
 
 const NONE: readonly never[] = Object.freeze([]);
 
-/** The list so far, for adding to it. The shared empty list is never changed. */
+/** Returns a list that can be appended to. The shared empty list is never modified. */
 function growing<T>(before: readonly T[]): T[] {
-  return before.length === 0 ? [] : (before as T[]); // a non-empty list was made here, by this very decode
+  return before.length === 0 ? [] : (before as T[]); // a non-empty list was created by this decode call
 }
 
 function list<T>(number: number, scalar: Scalar<T>, info: FieldInfo): Field<readonly T[]> {

@@ -1,6 +1,6 @@
 /**
- * Owns    several resources: pass each to `own` when it is open. If the scope ends before `move`, all of them are
- *         closed, the newest first. Node 22 has no `AsyncDisposableStack`; this is the part of it that we need.
+ * Owns    several resources: pass each to `own` once it is open. If the scope ends before `move`, all are closed in
+ *         reverse order. Node 22 has no `AsyncDisposableStack`; this is the subset that we need.
  */
 export interface AsyncCloseable {
   close(): Promise<void> | void;

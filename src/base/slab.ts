@@ -1,7 +1,7 @@
 /**
- * Allocates small byte arrays as parts of shared blocks. An array of its own costs several times as much to allocate
- * and to garbage-collect. A block stays in memory as long as any of its parts, so use one slab for bytes that live for
- * about the same time.
+ * Allocates small byte arrays as slices of shared blocks. A separate array costs several times as much to allocate and
+ * to garbage-collect. A block stays in memory as long as any of its slices, so use one slab for data with similar
+ * lifetimes.
  */
 import { ByteWriter } from "./bytes.ts";
 
@@ -17,7 +17,7 @@ export class Slab {
     this.#block = new ArrayBuffer(blockBytes);
   }
 
-  /** `size` bytes that nobody else uses. They are zero, because a block is used once. */
+  /** Returns `size` bytes for exclusive use. They are zero, because blocks are never reused. */
   take(size: number): Uint8Array {
     if (size > this.#blockBytes / 4) return new Uint8Array(size);
     if (this.#used + size > this.#blockBytes) {
@@ -30,8 +30,8 @@ export class Slab {
   }
 }
 
-/** Small blocks, because a message that waits for a slow peer keeps its whole block. */
+/** Small blocks, because a message that is queued for a slow peer retains its whole block. */
 const messages = new Slab(8 * 1024);
 
-/** A writer for a message of about `size` bytes that is sent soon and then forgotten. */
+/** A writer for a short-lived message of about `size` bytes. */
 export const messageWriter = (size: number): ByteWriter => new ByteWriter(messages.take(size));

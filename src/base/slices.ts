@@ -1,5 +1,5 @@
 /**
- * Work that grows with data, cut into slices, so that a node can do something else in between.
+ * Splits work that grows with the data into slices, so that it does not block the event loop.
  *
  * Such work is a generator that yields whenever its slice is used up:
  *
@@ -8,26 +8,26 @@
  *       if (meter.spend(ROW_UNITS + row.length)) yield;
  *     }
  *
- * A slice is measured in rows and bytes, not in milliseconds, because time stands still within a turn of the simulator:
- * a limit in milliseconds would never cut there, and the cuts would never be tested.
+ * A slice is measured in rows and bytes, not in milliseconds, because time does not advance within an event-loop
+ * iteration of the simulator: a time limit would never trigger there, so yielding would never be tested.
  */
 
-/** Work in slices, and its result. */
+/** Sliced work and its result. */
 export type Steps<T> = Generator<void, T, void>;
 
 /** About two milliseconds of reading, decoding and encoding rows. */
 export const SLICE_UNITS: number = 512 * 1024;
-/** What a row costs besides its bytes, if it is read from the engine: as much as copying about so many bytes. */
+/** The fixed cost of a row that is read from the engine, as an equivalent number of copied bytes. */
 export const ROW_UNITS = 1_024;
-/** The same for a row that is only looked at in memory. */
+/** The fixed cost of a row that is only inspected in memory. */
 export const GLANCE_UNITS = 64;
 
-/** Counts the work of the present slice. */
+/** Counts the work of the current slice. */
 export class SliceMeter {
-  /** Of one slice. */
+  /** The budget of one slice. */
   readonly units: number;
   #left: number;
-  /** All work that was ever noted. */
+  /** All work recorded so far. */
   total = 0;
 
   constructor(units: number = SLICE_UNITS) {
@@ -35,7 +35,7 @@ export class SliceMeter {
     this.#left = units;
   }
 
-  /** Notes some work. A unit is about a byte that is copied. True: the slice is used up. */
+  /** Records work. A unit is about one copied byte. True: the slice is used up. */
   spend(units: number): boolean {
     this.#left -= units;
     this.total += units;
@@ -46,7 +46,7 @@ export class SliceMeter {
     return this.#left <= 0;
   }
 
-  /** True if something was noted since `refill`. */
+  /** True if work was recorded since `refill`. */
   get isTouched(): boolean {
     return this.#left < this.units;
   }
@@ -57,10 +57,10 @@ export class SliceMeter {
   }
 }
 
-/** For work that may not be interrupted, or need not be. */
+/** A meter for work that must not or need not yield. */
 export const unlimited: SliceMeter = new SliceMeter(Number.POSITIVE_INFINITY);
 
-/** Does all the work at once. */
+/** Runs the work to completion synchronously. */
 export function runToEnd<T>(steps: Steps<T>): T {
   for (;;) {
     const step = steps.next();
@@ -71,7 +71,7 @@ export function runToEnd<T>(steps: Steps<T>): T {
 /** The result of `briefly` for work that takes longer. */
 export const TOO_LONG: unique symbol = Symbol("too long");
 
-/** Does the work if it takes about `units` at most. Otherwise gives it up half done. */
+/** Completes the work if it takes at most about `units`. Otherwise abandons it partway. */
 export function* briefly<T>(steps: Steps<T>, units: number, meter: SliceMeter): Steps<T | typeof TOO_LONG> {
   let left = units;
   try {
@@ -79,19 +79,19 @@ export function* briefly<T>(steps: Steps<T>, units: number, meter: SliceMeter): 
       const before = meter.total;
       const step = steps.next();
       if (step.done === true) return step.value;
-      left -= meter.total - before; // without what others do between the slices
+      left -= meter.total - before; // excludes other jobs' work between the slices
       if (left > 0) yield;
     }
     return TOO_LONG;
   } finally {
-    steps.return(undefined as T); // releases what it holds, if it has not ended
+    steps.return(undefined as T); // releases its resources if it has not finished
   }
 }
 
-/** Runs of so many entries are sorted at once. */
+/** The length of the runs that are sorted without yielding. */
 const RUN = 1_024;
 
-/** `entries.sort(compare)` in slices: sorts short runs and merges them. Equal entries keep their order, as with `sort`. */
+/** `entries.sort(compare)` in slices: sorts short runs and merges them. Stable, like `sort`. */
 export function* sortInSlices<T>(
   entries: readonly T[],
   compare: (a: T, b: T) => number,
@@ -114,7 +114,7 @@ export function* sortInSlices<T>(
   return runs[0] ?? [];
 }
 
-/** One entry in a run or a merge. */
+/** The cost of one entry in a run or a merge. */
 const SORT_UNITS = 128;
 
 function* merge<T>(

@@ -1,22 +1,22 @@
 /**
- * Memory that only one place in the program knows, such as an answer that a reader thread has made. It can be sent to another
- * thread without a copy, and freed as soon as it was used. The garbage collector would free it too, but late: it sees an array
- * buffer as a small object, and an idle node collects nothing.
+ * Memory with a single owner, such as a response built by a reader thread. It can be transferred to another thread
+ * without a copy, and freed immediately after use. The garbage collector would free it too, but late: it sees an array
+ * buffer as a small object, and an idle node does not collect.
  */
 import { assert } from "./assert.ts";
 
 /**
- * Allocators ask the system for each array of this size, and return it when it is freed: glibc from 32 MiB on. Smaller ones they
- * may keep for later. Only what was written to needs memory.
+ * Allocators request each array of this size from the OS and return it when it is freed: glibc from 32 MiB on. They may
+ * retain smaller ones for reuse. Only written pages use physical memory.
  */
 export const RETURNED_BYTES: number = 33 * 1024 * 1024;
 
-/** The garbage collector is cheaper for less. */
+/** Smaller chunks are cheaper to leave to the garbage collector. */
 const CHUNK_BYTES_LEAST: number = 16 * 1024;
 
 const sole = new WeakSet<object>();
 
-/** `bytes` must begin their memory. Small buffers of Node.js share theirs. */
+/** `bytes` must start at offset 0 of their buffer. Small Node.js buffers share a pool. */
 export function noteSole(bytes: Uint8Array): void {
   assert(bytes.byteOffset === 0, "memory that others use must not be freed", { byteOffset: bytes.byteOffset });
   sole.add(bytes.buffer);
@@ -27,18 +27,18 @@ export function isSole({ buffer }: Uint8Array): boolean {
 }
 
 /**
- * Frees what a socket has read, when nobody reads it any more. Node.js makes memory of its own for each read. Bytes that are only a part of theirs
- * are left alone, because others may have the rest.
+ * Frees a chunk read from a socket once it is no longer used. Node.js allocates a buffer for each read. A view of only
+ * part of a buffer is not freed, because the rest may be in use.
  */
 export function freeChunk(chunk: Uint8Array): void {
   if (chunk.length >= CHUNK_BYTES_LEAST && chunk.length === chunk.buffer.byteLength) freeMemory(chunk);
 }
 
 /**
- * Frees the memory that `bytes` are a part of. All views of it are empty afterwards. Nobody may use it any more, not even the
- * system in a write that has not ended.
+ * Frees the buffer behind `bytes`. All views of it are empty afterwards. It must no longer be in use, not even by a
+ * pending OS write.
  */
 export function freeMemory({ buffer }: Uint8Array): void {
   sole.delete(buffer);
-  (buffer as ArrayBuffer).transfer(0); // the new buffer takes over the memory, but has no room for it
+  (buffer as ArrayBuffer).transfer(0); // the new buffer takes over the memory, but has length 0
 }

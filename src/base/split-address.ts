@@ -1,4 +1,4 @@
-/** Host and port of `host:port` or `[v6]:port`; undefined for any other text. */
+/** Splits `host:port` or `[v6]:port`; undefined for any other string. */
 export function splitAddress(text: string): { readonly host: string; readonly port: number } | undefined {
   const match = /^(\[[0-9a-fA-F:.%]+\]|[^\s:[\]/@]+):(\d{1,5})$/.exec(text);
   const [, host, port] = match ?? [];

@@ -1,7 +1,7 @@
 /**
- * Timestamps of transactions, from the timestamp oracle: microseconds since 1970, unique and only rising.
- * `coordination/timestamps/timestamp-window.ts` says how they are made. No decision that safety depends on compares a
- * node's own clock with a timestamp.
+ * Transaction timestamps from the timestamp oracle: microseconds since 1970, unique and monotonically increasing.
+ * `coordination/timestamps/timestamp-window.ts` describes how they are allocated. No safety-critical decision compares
+ * a node's own clock with a timestamp.
  * Source  the timestamp oracle of Peng & Dabek 2010 (Percolator), section 2.3.
  */
 import { assert } from "./assert.ts";
@@ -12,7 +12,7 @@ export type Timestamp = number & { readonly [brand]: "Timestamp" };
 /** Checks that `value` is a safe integer and not negative. */
 export function timestamp(value: number): Timestamp {
   assert(Number.isSafeInteger(value) && value >= 0, "not a timestamp", { value });
-  return value as Timestamp; // timestamps are made only here
+  return value as Timestamp; // timestamps are constructed only here
 }
 
 /** Before all other timestamps. Nothing is ever written at it. */

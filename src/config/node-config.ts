@@ -34,42 +34,41 @@ export interface NodeConfig {
   /** From 1. Unique in the cluster, and never used again for another node. */
   readonly id: number;
   readonly name: string;
-  /** Nodes with another cluster name are refused at the handshake. */
+  /** Nodes with a different cluster name are rejected at the handshake. */
   readonly cluster: string;
   /**
-   * 32 bytes that the operator gave to every node of the cluster (`group/peers/enrolment.ts`). Undefined: the nodes agree
-   * on a secret by themselves, which needs a network that nobody else controls.
+   * 32 bytes that the operator gave to every node of the cluster (`group/peers/enrolment.ts`). Undefined: the nodes
+   * agree on a secret automatically, which requires a trusted network.
    */
   readonly clusterSecret?: Uint8Array | undefined;
   /** Where the peer port listens: `host:port`. */
   readonly peerListen: string;
-  /** The address that other nodes connect to. Undefined: the one in the list of members stays. */
+  /** The address that other nodes connect to. Undefined: the address in the member list is unchanged. */
   readonly peerAddress?: string;
   /** The URLs of the public port, which clients see in the member list. */
   readonly clientUrls: readonly string[];
   /**
-   * The same list on every node of a new cluster. Undefined: this node waits until a member adds it. Later only the addresses matter: members that
-   * do not answer where they were are looked for there.
+   * Identical on every node of a new cluster. Undefined: this node waits until a member adds it. Later only the
+   * addresses matter: they are tried for members that do not respond at their last known address.
    */
   readonly initialMembers: readonly InitialMember[] | undefined;
-  /** The same on every node of a cluster, for the life of its data. */
+  /** Identical on every node of a cluster, for the lifetime of its data. */
   readonly consensus: ConsensusEngine;
   /**
-   * For a new cluster: which sets of the initial members are enough. The same on each of them. Undefined: majorities.
-   * Other sets need Paxos. Afterwards the group's own configuration counts.
+   * The quorums of a new cluster, identical on each initial member. Undefined: majorities. Other quorums require Paxos.
+   * Afterwards the group's own configuration applies.
    */
   readonly quorums?: QuorumSpec;
   /**
-   * This node is an acceptor: it has the log and no copy of the state. It votes, but never leads and serves no clients
-   * (Paxos). For an initial member its entry in `initialMembers` says the same; for a node that joins, the member that
-   * adds it.
+   * This node is an acceptor: it stores the log but not the state. It votes, but never leads and serves no clients
+   * (Paxos). Must agree with its entry in `initialMembers` or, for a joining node, with the member that adds it.
    */
   readonly acceptor?: boolean;
   /** A node with a higher priority campaigns earlier. */
   readonly priority: number;
   readonly limits: Limits;
   readonly timings: Timings;
-  /** The speed at which a snapshot is sent to one follower. */
+  /** The rate at which a snapshot is sent to one follower. */
   readonly snapshotBytesPerSecond: number;
   readonly walSegmentBytes: number;
   readonly autoCompaction: AutoCompaction;
@@ -105,7 +104,7 @@ export function checkNodeConfig(config: NodeConfig): void {
   if (diskStallMs >= electionMs) fail(`diskStallMs (${diskStallMs}) must be below electionMs (${electionMs})`);
   if (leaseMs >= electionMs) fail(`leaseMs (${leaseMs}) must be below electionMs (${electionMs})`);
   const { keyBytesMax, requestBytesMax, transactionBytesMax } = config.limits;
-  // The engine takes no longer keys: such a key would stop every node that applies the command.
+  // The engine does not support longer keys: such a key would stop every node that applies the command.
   if (keyBytesMax > defaultLimits.keyBytesMax)
     fail(`keyBytesMax must be at most ${defaultLimits.keyBytesMax}, not ${keyBytesMax}`);
   if (requestBytesMax > COMMAND_BYTES_MAX)

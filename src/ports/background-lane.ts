@@ -1,13 +1,16 @@
 /**
- * Work that grows with data, done beside everything else that a node does: one slice a turn of the event loop. Timers,
- * heartbeats and small requests come in between. A node has one lane, so that ten long reads disturb it as little as one.
+ * Schedules work that grows with the data concurrently with a node's other work: one slice per event-loop iteration
+ * ("turn"). Timers, heartbeats and small requests run in between. A node has one lane, so ten long reads delay them no
+ * more than one does.
  *
- * L1. All jobs together do at most about one slice a turn (`base/slices.ts`): a turn begins no slice once it is used up.
- * L2. A job that has had few slices goes before those that have had many, but every second turn belongs to the latter.
- *     So a list of 1,000 rows does not wait for a list of a million, and neither waits forever.
- * L3. Of the jobs that have had many slices, only the oldest goes on. So at most one large answer is half made at any
- *     time, however many were requested at once. But a job whose slice has counted no work goes to the end: it waits for
- *     something, and that may be a later job. A checksum waits for a compaction, and the compaction for a read.
+ * L1. All jobs together run at most about one slice per turn (`base/slices.ts`): a turn starts no slice once its budget
+ *     is used up.
+ * L2. Jobs that have run few slices have priority over those that have run many, but the latter get every second turn.
+ *     So a list of 1,000 rows does not wait for a list of a million, and neither starves.
+ * L3. Of the jobs that have run many slices, only the oldest continues. So at most one large response is partially
+ *     built at any time, however many were requested concurrently. But a job whose slice recorded no work moves to the
+ *     back of the queue: it is blocked, possibly by a later job. A checksum waits for a compaction, and the compaction
+ *     for a read.
  * L4. Each job ends exactly once, with its result, its error, or CLOSED. Its `finally` blocks have run by then.
  *
  * Example: a client lists 60 MB (A), and meanwhile another one lists 1 MB (B).
@@ -17,7 +20,7 @@ import { AlthingError } from "../base/errors.ts";
 import { SliceMeter, type Steps } from "../base/slices.ts";
 import { type Clock, named } from "./clock.ts";
 
-/** L2. After so many slices a job counts as long. */
+/** L2. After this many slices a job counts as long. */
 const SHORT_SLICES = 4;
 
 /** How a job ended. */
@@ -26,19 +29,19 @@ export type JobEnd<T> =
   | { readonly type: "failed"; readonly error: unknown };
 
 interface Job {
-  /** What runs, for the report of a turn that took too long. */
+  /** Names the job in reports of a blocked event loop. */
   readonly cause: string;
-  /** Does one slice. True: the job has ended. */
+  /** Runs one slice. True: the job has ended. */
   readonly slice: () => boolean;
   readonly drop: (error: AlthingError) => void;
   slices: number;
 }
 
 export class BackgroundLane {
-  /** What jobs count their work with. */
+  /** The meter on which jobs record their work. */
   readonly meter: SliceMeter;
   readonly #clock: Clock;
-  /** In the order in which they go on. */
+  /** In scheduling order. */
   #short: Job[] = [];
   /** L3. */
   #long: Job[] = [];
@@ -52,8 +55,8 @@ export class BackgroundLane {
   }
 
   /**
-   * Does the work of `steps` in slices and then calls `ended`. The first slice runs at once if this turn has not used up
-   * its own, so a small job ends before `run` returns.
+   * Runs `steps` in slices and then calls `ended`. The first slice runs synchronously if this turn has budget left, so
+   * a small job ends before `run` returns.
    */
   run<T>(cause: string, steps: Steps<T>, ended: (end: JobEnd<T>) => void): void {
     const job: Job = {
@@ -71,7 +74,7 @@ export class BackgroundLane {
         return step.done === true;
       },
       drop: (error) => {
-        steps.return(undefined as T); // runs its `finally` blocks; nobody sees the value
+        steps.return(undefined as T); // runs its `finally` blocks; the value is unused
         ended({ type: "failed", error });
       },
     };
@@ -83,7 +86,7 @@ export class BackgroundLane {
     this.#plan();
   }
 
-  /** The same as a promise. */
+  /** Like `run`, but returns a promise. */
   do<T>(cause: string, steps: Steps<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.run(cause, steps, (end) => (end.type === "done" ? resolve(end.value) : reject(end.error)));
@@ -104,7 +107,7 @@ export class BackgroundLane {
         cause,
         slices: 0,
         slice: () => {
-          this.meter.spend(this.#clock.sliceUnits); // what the caller does now is this turn's slice
+          this.meter.spend(this.#clock.sliceUnits); // the caller's work counts as this turn's slice
           resolve();
           return true;
         },
@@ -133,7 +136,7 @@ export class BackgroundLane {
       if (this.meter.isTouched || this.#hasJobs) this.#plan();
     };
     if (this.#hasJobs) this.#clock.laterTurn(turn);
-    else this.#clock.afterTurn(turn); // only to begin the next turn's slice
+    else this.#clock.afterTurn(turn); // only to refill the budget for the next turn
   }
 
   get #hasJobs(): boolean {
@@ -152,7 +155,7 @@ export class BackgroundLane {
       if (this.#isClosed) job.drop(closed());
       else if (isLong && this.meter.total > before) this.#long.unshift(job);
       else (job.slices < SHORT_SLICES ? this.#short : this.#long).push(job); // L2
-      return; // also if there is time left: the job may wait for something that happens between turns
+      return; // even with budget left: the job may be waiting for an event between turns
     }
   }
 

@@ -9,13 +9,12 @@ export interface Clock {
    * clock only.
    */
   monotonicMs(): number;
-  /** Milliseconds since 1970, for people to read. It may jump, so no protocol decides by it. */
+  /** Milliseconds since 1970, for display. It may jump, so no protocol decision depends on it. */
   wallMs(): number;
   /** Calls back once, not before `delayMs` have passed. */
   timer(delayMs: number, callback: () => void): Timer;
   /**
-   * Calls back once, after the input of this turn of the event loop was handled: for work that is collected during a
-   * turn and done together.
+   * Calls back once, after the I/O of this event-loop iteration was handled. For work that is batched per iteration.
    */
   afterTurn(callback: () => void): void;
   /**
@@ -24,20 +23,20 @@ export interface Clock {
    */
   afterMicrotasks?(callback: () => void): void;
   /**
-   * Calls back once in a later turn: timers and input come first. For long work in slices (`background-lane.ts`). In the
-   * simulator some time passes until then, as if the slice had taken it.
+   * Calls back once in a later event-loop iteration, after timers and I/O. For long, sliced work
+   * (`background-lane.ts`). The simulator advances time until then, to model the slice's duration.
    */
   laterTurn(callback: () => void): void;
   /**
-   * How much work one slice has, in the units of `base/slices.ts`. Slices of the simulator are tiny, so that also little
-   * data is cut, and other events come in between.
+   * The budget of one slice, in the units of `base/slices.ts`. The simulator's slices are tiny, so that even small
+   * inputs yield and interleave with other events.
    */
   readonly sliceUnits: number;
-  /** Does `work`, and names it in the report of a turn that took too long. Absent: nobody reports that. */
+  /** Runs `work`, and names it in reports of a blocked event loop. Absent: there are no such reports. */
   during?<T>(cause: string, work: () => T): T;
 }
 
-/** Does `work`, and names it if the clock reports long turns. */
+/** Runs `work`, and names it if the clock reports a blocked event loop. */
 export function named<T>(clock: Clock, cause: string, work: () => T): T {
   return clock.during === undefined ? work() : clock.during(cause, work);
 }
@@ -48,7 +47,7 @@ export function afterMicrotasks(clock: Clock, callback: () => void): void {
   else clock.afterMicrotasks(callback);
 }
 
-/** Resolves after `delayMs`, or early when the signal aborts: the caller then looks at the signal. */
+/** Resolves after `delayMs`, or early when the signal aborts: the caller then checks the signal. */
 export function sleep(clock: Pick<Clock, "timer">, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted === true) {

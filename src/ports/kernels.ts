@@ -6,33 +6,35 @@ export interface Kernels {
   crc32c(bytes: Uint8Array, seed?: number): number;
   /** CRC-64/NVME. `base/crc.ts` joins the CRCs of parts. */
   crc64nvme(bytes: Uint8Array, seed?: bigint): bigint;
-  /** Turns each byte into the character with the same number, so that strings compare as their bytes do. */
+  /** Maps each byte to the character with the same code, so that strings compare as their bytes do. */
   latin1(bytes: Uint8Array): string;
   /** HMAC-SHA-256 (RFC 2104): 32 bytes. */
   hmacSha256(key: Uint8Array, message: Uint8Array): Uint8Array;
-  /** Begins a SHA-256 (FIPS 180-4) over bytes that come in parts. */
+  /** Starts an incremental SHA-256 (FIPS 180-4). */
   sha256(): Digest;
-  /** SHA-1 and MD5 are broken: they find errors, not forgeries. S3 has them. */
+  /** SHA-1 and MD5 are broken: they detect corruption, not forgery. S3 uses them. */
   sha1(): Digest;
   md5(): Digest;
-  /** PBKDF2 with HMAC-SHA-256 (RFC 8018): 32 bytes. `host/` computes them in another thread, because rounds take long. */
+  /**
+   * PBKDF2 with HMAC-SHA-256 (RFC 8018): 32 bytes. `host/` computes it in another thread, because the rounds are slow.
+   */
   pbkdf2Sha256(password: Uint8Array, salt: Uint8Array, rounds: number): Promise<Uint8Array>;
-  /** ChaCha20-Poly1305 (RFC 8439): the encrypted bytes, and 16 bytes more that prove them. */
+  /** ChaCha20-Poly1305 (RFC 8439): the ciphertext, followed by a 16-byte authentication tag. */
   encrypt(cipher: Cipher, plain: Uint8Array): Uint8Array;
-  /** Undefined: these bytes were not encrypted with this cipher, or somebody has changed them. */
+  /** Undefined: the bytes were not encrypted with this cipher, or were tampered with. */
   decrypt(cipher: Cipher, sealed: Uint8Array): Uint8Array | undefined;
 }
 
 export interface Cipher {
   /** 32 bytes. */
   readonly key: Uint8Array;
-  /** 12 bytes. No two texts may have the same ones with one key. */
+  /** 12 bytes. Must never be reused with the same key. */
   readonly nonce: Uint8Array;
-  /** Is not encrypted, and must be the same for decrypting. */
+  /** Associated data: it is not encrypted, and must be identical for decryption. */
   readonly context: Uint8Array;
 }
 
-/** A checksum over parts. */
+/** An incremental checksum. */
 export interface Digest {
   update(bytes: Uint8Array): void;
   /** The 32, 20 or 16 bytes. Called once, at the end. */

@@ -1,7 +1,7 @@
-/** A frame whose CRC-32 is known. Large data are summed when they arrive, and then go to several nodes. */
+/** A frame whose CRC-32 is known. Large payloads are checksummed on arrival, and then sent to several nodes. */
 export interface SummedFrame extends Uint8Array {
   readonly crc32?: number | undefined;
-  /** Called at most once, when the connection reads the frame no more. So its memory can be used for another one. */
+  /** Called at most once, when the connection no longer reads the frame, so that its memory can be reused. */
   readonly release?: () => void;
 }
 
@@ -11,13 +11,13 @@ export interface SummedFrame extends Uint8Array {
  * bytes over TCP).
  */
 export interface Connection {
-  /** Queues one frame. All frames of a turn of the event loop are written together at its end. Ignored after close. */
+  /** Queues one frame. All frames of an event-loop iteration are written together at its end. Ignored after close. */
   send(frame: SummedFrame): void;
   /** The bytes that were queued and not yet passed to the operating system: for flow control. */
   readonly bufferedBytes: number;
-  /** Rises with every byte that arrives, also within a frame. So a long frame shows that the peer is alive. */
+  /** Increases with every received byte, even within a frame, so a long frame shows that the peer is alive. */
   readonly receivedBytes: number;
-  /** Set once, right after the connection was made. Frames that arrive earlier are kept for it. */
+  /** Set once, right after the connection is established. Frames that arrive earlier are buffered for it. */
   onFrame: (frame: Uint8Array) => void;
   /**
    * A longer frame closes the connection as soon as its length is known, before it is stored. Undefined: the
@@ -25,8 +25,8 @@ export interface Connection {
    */
   limitFrames(bytesMax: number | undefined): void;
   /**
-   * From now on a frame is only lent: when `onFrame` returns, its memory is used for other frames, or freed. Absent: the implementation has no use for
-   * that.
+   * After this call frames are only borrowed: when `onFrame` returns, their memory is reused or freed. Absent: the
+   * implementation would not benefit.
    */
   lendFrames?(): void;
   /** Called once, also after a local `close`. No frame comes after it. */
@@ -43,6 +43,6 @@ export interface Listener {
 export interface Network {
   /** `address` is `host:port`. With port 0 the system chooses a free one. Fails with ADDRESS_IN_USE. */
   listen(address: string, onConnection: (connection: Connection) => void): Promise<Listener>;
-  /** Fails with UNREACHABLE. The caller's handshake checks who the other side is. */
+  /** Fails with UNREACHABLE. The caller's handshake verifies the peer's identity. */
   dial(address: string, options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number }): Promise<Connection>;
 }

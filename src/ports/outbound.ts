@@ -1,11 +1,14 @@
-/** HTTP requests to services outside the cluster. `host/` checks the addresses behind their names; tests answer from a function. */
+/**
+ * HTTP requests to services outside the cluster. `host/` checks the addresses that their names resolve to; tests
+ * respond from a function.
+ */
 export interface OutboundRequest {
   readonly method: string;
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | undefined;
   readonly signal: AbortSignal;
-  /** A longer answer is an error. */
+  /** A longer response is an error. */
   readonly answerBytesMax: number;
 }
 
@@ -20,8 +23,8 @@ export interface OutboundAnswer {
 
 export interface Outbound {
   /**
-   * Redirects are answers like others: nobody follows them. Fails with AlthingError ACCESS_DENIED if the address is private and not allowed,
-   * REQUEST_TOO_LARGE for a long answer, and with the system's error if nobody answers.
+   * Redirects are returned, not followed. Fails with AlthingError ACCESS_DENIED if the address is private and not
+   * allowed, REQUEST_TOO_LARGE for an oversized response, and with the system's error if there is no response.
    */
   send(request: OutboundRequest): Promise<OutboundAnswer>;
 }

@@ -1,4 +1,4 @@
-/** A PostgreSQL server of the user's, as the journal of sagas needs it. */
+/** The interface to a user's PostgreSQL server that the saga journal needs. */
 
 export interface SqlStatement {
   /** The server plans a statement once for each connection and name. */
@@ -10,15 +10,16 @@ export type SqlRow = Readonly<Record<string, unknown>>;
 
 export interface PostgresLink {
   /**
-   * One statement in a transaction of its own. **It may be done twice**, because it is repeated when the connection breaks; so only statements
-   * whose repetition does no harm belong here. Fails with AlthingError UNREACHABLE or OUTCOME_UNKNOWN when the server stays away, ACCESS_DENIED,
-   * NOT_FOUND (there is no such database), DISK_FULL.
+   * Runs one statement in its own transaction. **It may execute twice**, because it is retried when the connection
+   * breaks, so it must be idempotent. Fails with AlthingError UNREACHABLE or OUTCOME_UNKNOWN when the server remains
+   * unavailable, ACCESS_DENIED, NOT_FOUND (there is no such database), DISK_FULL.
    */
   query(statement: SqlStatement, values: readonly unknown[]): Promise<readonly SqlRow[]>;
-  /** Several statements without values, separated by semicolons. They may be done twice too. */
+  /** Runs several statements without parameters, separated by semicolons. They may also execute twice. */
   script(text: string): Promise<void>;
   /**
-   * Hears what is notified on the channel. After a broken connection, notifications may have been lost: `hear(undefined)` says so.
+   * Listens for notifications on the channel. `hear(undefined)` signals that the connection broke and notifications may
+   * have been lost.
    */
   listen(channel: string, hear: (payload: string | undefined) => void): void;
   close(): Promise<void>;

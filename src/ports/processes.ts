@@ -1,7 +1,13 @@
-/** Processes of this machine: whether another one has ended is known here at once, and elsewhere only by its silence. */
+/**
+ * Liveness of processes on this machine. The exit of a local process is detectable immediately, that of a remote one
+ * only by a timeout.
+ */
 export interface Processes {
-  /** Names this process for others on the same machine. undefined: nobody could tell whether it has ended. */
+  /** Identifies this process to others on the same machine. undefined: they could not detect its exit. */
   readonly own: string | undefined;
-  /** True if the process with this name has certainly ended, however it died. False if it lives, or if nobody here can know. */
+  /**
+   * True if the named process has definitely exited, for whatever reason. False if it is alive, or if that cannot be
+   * determined here.
+   */
   hasEnded(name: string): boolean;
 }

@@ -1,8 +1,8 @@
-/** The time zone database. `host/` asks the one of the JavaScript engine, `sim/` has a few zones. */
+/** The time zone database. `host/` uses that of the JavaScript engine, `sim/` has a few zones. */
 export interface TimeZones {
-  /** The zone's own spelling of a name in any case; undefined: there is no such zone. */
+  /** The zone's own spelling of a name, matched case-insensitively; undefined: there is no such zone. */
   nameOf(text: string): string | undefined;
-  /** What the clocks of a zone show at an instant. The zone is a result of `nameOf`. */
+  /** The offset of a zone at an instant. The zone is a result of `nameOf`. */
   at(zone: string, unixSeconds: number): ZoneOffset;
 }
 

@@ -1,4 +1,7 @@
-/** SQL is loaded with the first client that wants it: most of a node's start would go into modules that it may never need. */
+/**
+ * Loads SQL when the first client needs it. Otherwise most of a node's startup time would go to modules that it may
+ * never use.
+ */
 import type { RelationOutline } from "../sql/contract/outline.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../sql/contract/sql-session.ts";
@@ -41,7 +44,7 @@ export class LazySqlServer implements SqlServer {
     );
   }
 
-  /** Without a server there is no session either. */
+  /** If the server is not loaded, there is no session to cancel. */
   cancel(processId: number, key: number): void {
     this.#server?.then(
       (server) => server.cancel(processId, key),

@@ -1,5 +1,6 @@
 /**
- * What a node has counted anyway, as metrics: requests, transactions, and the numbers of etcd under the names that etcd's dashboards and alerts ask for.
+ * Exports a node's existing counters as metrics: requests, transactions, and etcd's metrics under the names that its
+ * dashboards and alerts query.
  * Source  etcd 3.4's documentation, "Metrics"; the dashboards of its repository (contrib/mixin).
  */
 
@@ -12,7 +13,7 @@ import type { TransactionOutcome } from "../txn/transaction-service.ts";
 import { FIRST_CLASS_MS, LATENCY_CLASSES, services, type Traffic } from "../protocols/request-metrics.ts";
 import type { CallCounts, MethodCounts } from "../protocols/grpc/call-counts.ts";
 
-/** Of a node, as far as etcd has a name for it. */
+/** The statistics of a node for which etcd has a metric. */
 export interface EtcdNumbers {
   readonly hasLeader: boolean;
   readonly isLeader: boolean;
@@ -23,7 +24,7 @@ export interface EtcdNumbers {
   readonly keys: number;
   readonly fileBytes: number;
   readonly usedBytes: number;
-  /** Of the port, for all protocols. */
+  /** Measured at the port, for all protocols. */
   readonly receivedBytes: number;
   readonly sentBytes: number;
   /** The version that is announced to etcd's clients. */
@@ -108,7 +109,7 @@ function labelsOf({ path, type }: MethodCounts): Readonly<Record<string, string>
 }
 
 const special: Readonly<Record<string, string>> = { ok: "OK", cancelled: "Canceled" };
-/** As grpc-go writes them: `DeadlineExceeded`. */
+/** Status names as grpc-go spells them: `DeadlineExceeded`. */
 const codeNames: readonly string[] = Object.entries(grpcCode).reduce<string[]>((names, [name, code]) => {
   names[code] = special[name] ?? `${name.slice(0, 1).toUpperCase()}${name.slice(1)}`;
   return names;

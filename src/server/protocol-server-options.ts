@@ -21,33 +21,33 @@ export interface ProtocolServerOptions {
    */
   readonly domains?: readonly string[] | undefined;
   /**
-   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are trusted.
    * Default: none.
    */
   readonly trustedProxies?: readonly string[] | undefined;
   readonly coordination: EtcdBackend;
-  /** How this node is, for the console. Default: its pages are served, and find nothing. */
+  /** The node's status, for the console. Default: the console's pages are served, but get no data. */
   readonly report?: NodeReportOptions;
-  /** Counts what clients notice. */
+  /** Records the latency and errors that clients observe. */
   readonly traffic?: Traffic;
   /** Counts the calls of etcd's clients. */
   readonly calls?: CallCounts;
-  /** The files of the console, as the build has left them. Default: those of this package. */
+  /** The directory with the console's build output. Default: that of this package. */
   readonly consoleFolder?: string;
   /**
-   * Loads the code of all protocols but gRPC when the first client speaks one, so that the start is shorter. Not for a node that
-   * others rely on: later it may have no file descriptor left to read the code.
+   * Loads the code of all protocols except gRPC on first use, which shortens startup. Not for a node that others rely
+   * on: later it may have no file descriptor left to read the code.
    */
   readonly loadsOnDemand?: boolean;
   /** The background tasks of the node, for the JSON API. */
   readonly tasks?: TaskRegistry;
   readonly limits: Limits;
-  /** Tasks of jobs that this node runs at once, for those who ask. Default: none. */
+  /** The number of job tasks that this node runs concurrently, as reported to clients. Default: none. */
   readonly jobSlots?: number | undefined;
   readonly observer: Observer;
-  /** The node's, for large answers. Default: one of the server's own. */
+  /** The node's background lane, for large responses. Default: the server creates its own. */
   readonly lane?: BackgroundLane;
-  /** The node's reader thread, for large answers in JSON. Default: none. */
+  /** The node's reader thread, for large JSON responses. Default: none. */
   readonly readers?: ReaderLane;
   readonly metrics: () => Promise<{ readonly contentType: string; readonly text: string }>;
   /** Whether the node has tables. If not, PostgreSQL clients get an error that says so. */
@@ -66,7 +66,7 @@ export interface ProtocolServerOptions {
     readonly detectionMs?: number;
     readonly headersMs?: number;
     readonly requestArrivalMs?: number;
-    /** A client of S3 that sends or takes nothing for so long is given up. Default 60 s. */
+    /** An S3 client that neither sends nor reads for this long is disconnected. Default 60 s. */
     readonly idleMs?: number;
     readonly unreadMs?: number;
     readonly keepaliveMs?: number;

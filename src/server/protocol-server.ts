@@ -19,7 +19,7 @@ export interface ProtocolServer {
   /** With the port filled in. */
   readonly address: string;
   readonly connections: number;
-  /** From and to clients since the start. */
+  /** Bytes received from and sent to clients since startup. */
   readonly bytes: { readonly received: number; readonly sent: number };
   /**
    * Accepts no more connections, waits up to `graceMs` (default 1 s) for running calls, ends the streams, and closes

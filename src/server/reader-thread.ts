@@ -1,4 +1,4 @@
-/** The module that reader threads start with. It imports little, because each thread loads it anew. */
+/** The entry module of reader threads. It imports little, because each thread loads it separately. */
 import { storeWorks } from "../coordination/reader/reader-works.ts";
 import { serveReader } from "../host/lmdb/lmdb-reader-thread.ts";
 import { rangeJsonWork } from "../protocols/etcd/json-answer.ts";

@@ -1,7 +1,7 @@
 /**
- * A complete node on Node.js: its ports to the system, the node itself, the protocol server, and metrics. The command
- * line and embedded nodes use the same. Everything that was opened is closed in reverse order, also when opening fails
- * half-way.
+ * A complete node on Node.js: its system ports, the node itself, the protocol server, and metrics. Used by both the
+ * command line and embedded nodes. Everything that was opened is closed in reverse order, even if opening fails
+ * partway.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -54,7 +54,9 @@ import { withoutListening } from "./without-ports.ts";
 
 export interface ServerOptions {
   readonly node: NodeConfig;
-  /** The data directory. It is created if it is missing. Undefined: everything is in memory, and ends with the server. */
+  /**
+   * The data directory, created if it is missing. Undefined: all data is in memory, and is lost when the server closes.
+   */
   readonly dir: string | undefined;
   /** `host:port` of the public port; port 0 picks a free one. `false`: the node has no public port. */
   readonly listen: string | false;
@@ -65,7 +67,10 @@ export interface ServerOptions {
   /** As in `ProtocolServerOptions`. */
   readonly domains?: readonly string[] | undefined;
   readonly trustedProxies?: readonly string[] | undefined;
-  /** Tasks of jobs that run beside this node at once. The owner of the server starts them. Default: none. */
+  /**
+   * The number of job tasks that run concurrently alongside this node. The owner of the server starts them. Default:
+   * none.
+   */
   readonly jobSlots?: number;
   readonly observer: Observer;
   /** This package's version. */
@@ -77,11 +82,14 @@ export interface ServerOptions {
   readonly processMetrics: boolean;
   /** As in `ProtocolServerOptions`. Default: only without a data directory. */
   readonly loadsOnDemand?: boolean;
-  /** The first transaction will come at once. In a new folder it needs a thread that writes, which then starts beside the node. */
+  /**
+   * The first transaction will follow immediately. In a new data directory it needs a writer thread, which is then
+   * started concurrently with the node.
+   */
   readonly expectsRows?: boolean;
   /** Called before SQL is loaded for its first client. */
   readonly beforeSql?: () => void;
-  /** The words before a command of the command line, for the console's advice. Default `althing`. */
+  /** The command prefix for CLI commands that the console suggests. Default `althing`. */
   readonly invocation?: string;
   /** For the console of `althing dev`. */
   readonly dev?: DevControl;
@@ -117,7 +125,7 @@ export class Server {
     return this.node.peerAddress;
   }
 
-  /** Resolves with the reason when the node cannot go on; the owner then closes the server. */
+  /** Resolves with the reason when the node cannot continue; the owner then closes the server. */
   get failed(): Promise<unknown> {
     return this.node.failed;
   }
@@ -305,7 +313,7 @@ function reportOf(
   };
 }
 
-/** Events that no Observer hears of. Returns the function that stops it. */
+/** Records cluster events that are not emitted to any Observer. Returns a function that unsubscribes. */
 function tellOfCluster({ group, coordination, keyspace }: AlthingNode, events: RecentEvents): () => void {
   let { leader } = group;
   const stopLeader = group.onChange(() => {

@@ -116,7 +116,7 @@ const bool: Operator = {
   },
 };
 
-/** Each also exists with the suffix `IfExists`. `Null` is separate, because it does not look at the value. */
+/** Each also exists with the suffix `IfExists`. `Null` is separate, because it ignores the value. */
 export const conditionOperators: ReadonlyMap<string, Operator> = new Map(
   Object.entries({
     StringEquals: equals,

@@ -1,13 +1,14 @@
 /**
- * Bucket policies: who may do what, beyond the rights of the users.
+ * Bucket policies, which allow or deny actions in addition to the users' permissions.
  * Source  "Policies and permissions in Amazon S3" of the Amazon S3 user guide, and the IAM JSON policy reference.
  *
  * Y1. A policy is rejected when it is stored if any part of it would not be enforced: an unknown element, action,
  *     principal, variable or condition, a malformed value, a duplicate key, or an action that applies to none of its
  *     resources.
- * Y2. A `Deny` that matches is stronger than everything else.
- * Y3. For all keys with a prefix, an `Allow` counts if it has all of them, and a `Deny` if it may have one. So who may not read `docs/secret/*` cannot rename
- *     `docs/`, and read the files under their new names.
+ * Y2. A matching `Deny` overrides everything else.
+ * Y3. For a request on all keys with a prefix, an `Allow` applies if it covers all of them, and a `Deny` if it may
+ *     cover any. So a user who may not read `docs/secret/*` cannot rename `docs/` and read the files under their new
+ *     names.
  */
 import * as v from "valibot";
 import { isUserName } from "../user-rows.ts";
@@ -24,7 +25,7 @@ export interface PolicyQuestion {
   readonly action: S3Action;
   /** `bucket`, or `bucket/key`. */
   readonly resource: string;
-  /** Y3: the question is about all keys that begin so. */
+  /** Y3: the request covers all keys with this prefix. */
   readonly isPrefix?: boolean;
   readonly facts: PolicyFacts;
 }
@@ -84,9 +85,9 @@ const schema = v.strictObject({
 type Statement = v.InferOutput<typeof schema>["Statement"][number];
 
 export interface BucketPolicy {
-  /** Undefined: the policy says nothing about it. */
+  /** Undefined: no statement matches. */
   judge(question: PolicyQuestion): "allow" | "deny" | undefined;
-  /** Whether it allows something to everybody without a condition. */
+  /** Whether the policy has an unconditional `Allow` for all principals. */
   readonly isPublic: boolean;
 }
 
@@ -200,10 +201,10 @@ function actionsOf(pattern: string, kinds: readonly string[] = ["bucket", "objec
   return found.map(([name]) => name);
 }
 
-/** Y3: the pattern has every text that begins with `prefix`. */
+/** Y3: whether the pattern matches every string that begins with `prefix`. */
 const hasAll = (pattern: string, prefix: string): boolean => pattern.endsWith("*") && isLike(pattern, prefix);
 
-/** Y3. Looks only at what stands before the first wildcard. */
+/** Y3. Considers only the part before the first wildcard. */
 function mayHaveOne(pattern: string, prefix: string): boolean {
   const [fixed = ""] = pattern.split(/[*?]/, 1);
   return fixed.startsWith(prefix) || (fixed !== pattern && prefix.startsWith(fixed));

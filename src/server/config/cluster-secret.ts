@@ -1,6 +1,6 @@
 /**
- * Reads the secret of a cluster: from the file that an operator gives to every node (`clusterSecretFile`), or from the file
- * `identity` of a data directory.
+ * Reads the cluster secret, from the file that an operator distributes to every node (`clusterSecretFile`), or from the
+ * `identity` file of a data directory.
  */
 import { readFile, stat } from "node:fs/promises";
 import { BytesError } from "../../base/bytes.ts";

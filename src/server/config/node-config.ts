@@ -33,20 +33,26 @@ export interface FirstMember {
   readonly peer: string;
   /** `host:port` of the public port. Default: the peer port - 1. */
   readonly client?: string;
-  /** With Paxos: it votes, and keeps the log but no copy of the data. */
+  /** With Paxos: the member votes and stores the log, but no copy of the data. */
   readonly acceptor?: boolean;
 }
 
-/** What a configuration file may hold. Most fields that are not nested also have a flag or an environment variable: `docs/guide/configuration.md` lists them. */
+/**
+ * The contents of a configuration file. Most top-level fields also have a flag or an environment variable:
+ * `docs/guide/configuration.md` lists them.
+ */
 export interface NodeConfigFile {
   /** The node's id, from 1. No other node of the cluster may ever use the same one. */
   readonly id?: number;
   readonly name?: string;
-  /** The cluster's name. Nodes of another cluster are refused. */
+  /** The cluster's name. Nodes of another cluster are rejected. */
   readonly cluster?: string;
-  /** A file with the secret that every node of the cluster gets. A relative path starts at the configuration file. */
+  /**
+   * A file with the secret shared by all nodes of the cluster. A relative path is resolved against the configuration
+   * file.
+   */
   readonly clusterSecretFile?: string;
-  /** The data directory. A relative path starts at the folder of the configuration file. */
+  /** The data directory. A relative path is resolved against the directory of the configuration file. */
   readonly dir?: string;
   /** `host:port` of the public port. */
   readonly listen?: string;
@@ -64,7 +70,7 @@ export interface NodeConfigFile {
    * majorities.
    */
   readonly quorums?: string;
-  /** With Paxos: this node votes, and keeps the log but no copy of the data. Default: as the initial cluster says. */
+  /** With Paxos: this node votes and stores the log, but no copy of the data. Default: as in the initial cluster. */
   readonly acceptor?: boolean;
   /** A node with a higher priority is preferred as leader. */
   readonly priority?: number;
@@ -76,11 +82,14 @@ export interface NodeConfigFile {
    */
   readonly domains?: readonly string[];
   /**
-   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are believed.
+   * Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Proto` are trusted.
    * Default: none.
    */
   readonly trustedProxies?: readonly string[];
-  /** So many tasks of jobs the node runs at once; 0: it runs none. Default: 1 if only this machine can reach the node, else 0. */
+  /**
+   * The number of job tasks that the node runs concurrently; 0: none. Default: 1 if only this machine can reach the
+   * node, else 0.
+   */
   readonly jobSlots?: number;
   readonly autoCompaction?: AutoCompaction;
   readonly snapshotBytesPerSecond?: number;
@@ -251,7 +260,7 @@ function readFlag(text: string): unknown {
 
 /**
  * Parses `1=10.0.0.1:7401,2=10.0.0.2:7401`. The public address may follow an `@`: `1=HOST:7401@HOST:7400`. A member
- * that keeps no copy of the data ends in `+acceptor`.
+ * that stores no copy of the data ends in `+acceptor`.
  */
 export function parseInitialCluster(text: string, source: string): readonly FirstMember[] {
   return text
@@ -328,13 +337,13 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     insecure: merged.insecure ?? false,
     domains: merged.domains ?? [],
     trustedProxies: merged.trustedProxies ?? [],
-    // Who submits a job runs code on the nodes. Others than this machine's users may do that only if the operator says so.
+    // Submitting a job runs code on the nodes. Remote users may do that only if the operator opts in.
     jobSlots: merged.jobSlots ?? (reach === "loopback" ? 1 : 0),
     clusterSecretFile: merged.clusterSecretFile,
   };
 }
 
-/** Whether this machine reaches the address on loopback, and whether others do. */
+/** Whether the address is reachable on loopback, and whether from other machines. */
 function reachOf(listen: string): "loopback" | "everywhere" | "one address" {
   const host = (splitAddress(listen)?.host ?? "").replace(/^\[|\]$/g, "");
   if (isLoopback(host)) return "loopback";
