@@ -35,8 +35,8 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Whether a connection comes from this machine. Its address is then a loopback one or, if the node listens on an address of the network, that same address.
- * IPv6 sockets write addresses of IPv4 in their own way.
+ * Whether a connection comes from this machine. Its remote address is then loopback or, if the node listens on a
+ * network address, that same address. IPv6 sockets report IPv4 addresses in mapped form.
  */
 export function isFromHere({ remoteAddress = "", localAddress }: SocketAddresses): boolean {
   return isLoopback(remoteAddress.replace(/^::ffff:/, "")) || remoteAddress === localAddress;
@@ -49,7 +49,7 @@ interface SocketAddresses {
 
 /**
  * Fails with ADDRESS_UNSAFE if other machines can reach the address and `insecure` is not set; with CONFIG_INVALID if
- * it is no address.
+ * it is malformed.
  */
 export function checkReach(text: string, options: { readonly insecure: boolean }): void {
   const address = parseAddress(text);

@@ -5,8 +5,9 @@
  *
  * L1. A connection is closed if its protocol is not known after `detectionMs`.
  * L2. Until then, a connection costs one read buffer and nothing else.
- * L3. At `connectionsMax` connections without a request give way to new ones, those that were silent longest first. If there are none, the new one is closed at once,
- *     and the others go on. So clients that connect and do nothing keep nobody out, and nobody loses a call or a watch.
+ * L3. At `connectionsMax`, connections without a request are evicted for new ones, the longest idle first. If there are
+ *     none, the new connection is closed immediately, and the others continue. So idle clients cannot lock others out,
+ *     and no client loses a call or a watch.
  */
 import { createServer, type Server, type Socket } from "node:net";
 import { AlthingError } from "../base/errors.ts";
@@ -25,32 +26,35 @@ export interface ListenerOptions {
   readonly detectionMs?: number;
   readonly http1: (socket: Socket) => void;
   readonly http2: (socket: Socket) => void;
-  /** Absent: clients of PostgreSQL are refused, in their own protocol. */
+  /** Absent: PostgreSQL clients are rejected, in their own protocol. */
   readonly postgresql?: (socket: Socket) => void;
-  /** L3. Closes a connection that one of the servers has, unless it is in use. True: it is closed. Default: all are in use. */
+  /**
+   * L3. Closes a connection that one of the servers has, unless it is in use. True: it is closed. Default: all are in
+   *     use.
+   */
   readonly closeIfIdle?: (socket: Socket) => boolean;
 }
 
-/** A refused client has this long to read the refusal. */
+/** A rejected client has this long to read the error. */
 const LINGER_MS = 1_000;
-/** A PostgreSQL client asks once for GSSAPI and once for TLS. */
+/** A PostgreSQL client requests GSSAPI once and TLS once. */
 const ENCRYPTION_REQUESTS_MAX = 2;
-/** L3. One search looks at all connections in the worst case, so it makes room for more than one: for this share of the limit. */
+/** L3. A search scans all connections in the worst case, so it evicts a batch: this share of the limit. */
 const ROOM_SHARE = 0.01;
-/** After a search that has found nothing. */
+/** The delay after a search that found no idle connection. */
 const SEARCH_AGAIN_MS = 100;
 
 export class Listener {
   readonly #options: ListenerOptions;
   readonly #server: Server;
-  /** L3. With the bytes that each had sent at the last `#noteUse`. Those that were silent longest come first. */
+  /** L3. Maps each socket to its received bytes at the last `#noteUse`. The longest idle come first. */
   readonly #sockets = new Map<Socket, number>();
   /**
-   * Connections without a server: their protocol is not known yet, or is refused. A closing listener does not wait for
+   * Connections without a server: their protocol is not known yet, or is rejected. A closing listener does not wait for
    * them.
    */
   readonly #unserved = new Set<Socket>();
-  /** Of connections that are closed. */
+  /** Totals of closed connections. */
   #received = 0;
   #sent = 0;
   #address: string;
@@ -141,7 +145,7 @@ export class Listener {
       this.#server.listen({ host, port, backlog: 1024 }, () => {
         this.#server.off("error", onError);
         this.#server.on("error", (error) => {
-          // Usually there are no file descriptors left. Existing connections go on.
+          // Usually there are no file descriptors left. Existing connections continue.
           this.#options.observer.observe({ type: "client-accept-failed", level: "warn", message: error.message });
         });
         const bound = this.#server.address();
@@ -182,8 +186,9 @@ export class Listener {
   }
 
   /**
-   * For L3: moves connections that have sent something to the end of the line. By age alone, a flood would first push out the clients
-   * that have been here for long and are only between two calls. New connections cause this look, so requests pay nothing for it.
+   * For L3: moves connections that have sent data to the end of the eviction order. By age alone, a flood would first
+   * evict long-lived clients that are merely between two calls. New connections trigger this scan, so it costs requests
+   * nothing.
    */
   #noteUse(): void {
     for (const [socket, bytes] of [...this.#sockets]) {
@@ -202,7 +207,7 @@ export class Listener {
       if (closed === this.#roomCount) break;
       if (this.#unserved.has(socket)) socket.destroy();
       else if (this.#options.closeIfIdle?.(socket) !== true) continue;
-      this.#sockets.delete(socket); // at once, because its `close` comes in a later turn
+      this.#sockets.delete(socket); // immediately, because `close` fires in a later event-loop iteration
       this.#count(socket);
       closed++;
     }
@@ -281,7 +286,7 @@ export class Listener {
     this.#options.observer.observe({ type: "client-protocol-refused", level: "debug", protocol });
   }
 
-  /** Answers "no" when the client asks for encryption, and answers the start-up message with an error. */
+  /** Declines the client's requests for encryption, and responds to the startup message with an error. */
   #refusePostgresql(socket: Socket, first: Buffer): void {
     this.#observeRefusal("postgresql");
     let head = first;
@@ -334,8 +339,8 @@ export class Listener {
   }
 
   /**
-   * Sends `refusal` and closes. Reads on until then, because unread data would make the system send a reset, and the
-   * refusal could be lost.
+   * Sends `refusal` and closes. Keeps reading until then, because unread data would make the OS send a reset, and the
+   * error could be lost.
    */
   #refuse(socket: Socket, refusal: Uint8Array): void {
     const timer = setTimeout(() => socket.destroy(), LINGER_MS);

@@ -1,21 +1,21 @@
 /**
- * Tells the servers of clients that have hung up, a few in each turn of the event loop.
+ * Notifies the servers of client disconnects, a few per event-loop iteration.
  *
- * When a host with 10,000 connections goes away, all their ends arrive in one turn. Handled in that turn, they would hold up the
- * calls of the others, and the heartbeats. `npm run bench connections` measures it.
+ * When a host with 10,000 connections goes away, all their `end` events arrive in one iteration. Handling them all
+ * there would delay other clients' calls and the heartbeats. `npm run bench connections` measures it.
  */
 import type { Socket } from "node:net";
 import { Readable } from "node:stream";
 
 export const ENDS_PER_TURN = 32;
 
-/** One line for all servers of a thread, because they share its event loop. */
+/** One queue for all servers of a thread, because they share its event loop. */
 const waiting: Socket[] = [];
 let endedInTurn = 0;
 
 /**
- * From now on the socket's `end` event may come some turns late. It is held back where it enters the stream, so that this holds for
- * every server that gets the socket, also for `node:http`.
+ * After this call the socket's `end` event may be delayed by some iterations. It is held back where it enters the
+ * stream, so this applies to every server that gets the socket, including `node:http`.
  */
 export function paceEnd(socket: Socket): void {
   socket.push = pushInTurn;
@@ -36,7 +36,7 @@ function end(socket: Socket): void {
   if (endedInTurn++ === 0) setImmediate(nextTurn);
   if (socket.destroyed) return;
   push(socket, null);
-  socket.read(0); // a stream that nobody reads would not notice its end
+  socket.read(0); // a stream without a reader would not emit `end`
 }
 
 function nextTurn(): void {

@@ -1,20 +1,22 @@
 /**
- * What clients notice of this node, second by second: how many requests they sent, how long these took, and how many the node could not serve. The
- * console draws its curves from it, without a Prometheus.
+ * Per-second metrics of what this node's clients observe: request count, latency, and requests that the node could not
+ * serve. The console draws its charts from them, without Prometheus.
  *
- * F1. The memory is fixed, and nothing runs while nobody asks. The first request of a second clears the row that it takes over.
- * F2. Latencies are counted in classes, each by the square root of two wider than the one before. So the counts of several nodes and seconds can be
- *     added, and a percentile of the sum is at most a fifth off. (Percentiles cannot be added.)
+ * F1. Memory use is constant, and nothing runs without requests. The first request of a second clears the row that it
+ *     reuses.
+ * F2. Latencies are counted in histogram buckets ("classes") that grow by a factor of √2. So the counts of several
+ *     nodes and seconds can be added, and a percentile of the sum is off by at most a fifth. (Percentiles cannot be
+ *     added.)
  *
- * Example for F2: node 1 took 1 ms for each of 99 requests, and node 2 took 1 s for one. The mean of the nodes' 99th percentiles would be 500 ms.
- * The sum of their counts has 99 of 100 requests at 1 ms, which is the truth.
+ * Example for F2: node 1 took 1 ms for each of 99 requests, and node 2 took 1 s for one. The mean of the nodes' p99
+ * would be 500 ms. The sum of their counts correctly has 99 of 100 requests at 1 ms.
  */
 
 export const services = ["etcd", "database", "files", "sql"] as const;
 /** Which part of the port a request was for. */
 export type Service = (typeof services)[number];
 
-/** Seconds that are kept. */
+/** The retention, in seconds. */
 export const TRAFFIC_SECONDS = 900;
 export const LATENCY_CLASSES = 32;
 /** The upper bound of the first class. The last one has no bound. */
@@ -26,28 +28,30 @@ const CLASSES: number = ERRORS + 1;
 const COLUMNS: number = CLASSES + LATENCY_CLASSES;
 const TOTALS: number = LATENCY_CLASSES + 2;
 
-/** `second`, the requests of each of `services`, errors, and then the latency classes up to the last one that is not 0. */
+/**
+ * `second`, the requests of each of `services`, errors, and then the latency classes up to the last one that is not 0.
+ */
 export type TrafficRow = readonly number[];
 
 export class Traffic {
   readonly #nowMs: () => number;
   readonly #counts = new Uint32Array(TRAFFIC_SECONDS * COLUMNS);
-  /** The second that a row is about; 0: none. */
+  /** The second that each row holds; 0: none. */
   readonly #seconds = new Float64Array(TRAFFIC_SECONDS);
   /** Since the start, by service: the latency classes, errors, and milliseconds. */
   readonly #totals = new Float64Array(services.length * TOTALS);
 
-  /** `nowMs` is wall time that never goes back. It is given by tests. */
+  /** `nowMs` is wall time that never goes backwards. Tests inject it. */
   constructor(nowMs: () => number = () => STARTED_MS + performance.now()) {
     this.#nowMs = nowMs;
   }
 
-  /** To be called when a request begins; its result goes to `end`. */
+  /** Call when a request begins, and pass the result to `end`. */
   begin(): number {
     return this.#nowMs();
   }
 
-  /** `isError`: the node could not serve the request. A mistake of the client is none. */
+  /** `isError`: the node could not serve the request. Client errors do not count. */
   end(service: Service, beganMs: number, isError: boolean): void {
     const nowMs = this.#nowMs();
     const second = Math.floor(nowMs / 1_000);
@@ -69,7 +73,7 @@ export class Traffic {
     add(this.#totals, total + LATENCY_CLASSES + 1, nowMs - beganMs);
   }
 
-  /** Since the start. `counts` are those of the latency classes. */
+  /** Totals since startup. `counts` is indexed by latency class. */
   total(service: Service): { readonly counts: Float64Array; readonly errors: number; readonly seconds: number } {
     const at = services.indexOf(service) * TOTALS;
     const totals = this.#totals.subarray(at, at + TOTALS);
@@ -80,12 +84,12 @@ export class Traffic {
     };
   }
 
-  /** The last second that is over. */
+  /** The last completed second. */
   get lastSecond(): number {
     return Math.floor(this.#nowMs() / 1_000) - 1;
   }
 
-  /** Seconds after `second` that are over. Those without any request are left out. */
+  /** The completed seconds after `second`. Those without requests are omitted. */
   after(second: number): readonly TrafficRow[] {
     const last = this.lastSecond;
     const rows: TrafficRow[] = [];

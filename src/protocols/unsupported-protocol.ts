@@ -1,6 +1,6 @@
 /**
- * Refusals of PostgreSQL and TLS, in their own protocols. So a client that connects to the wrong port shows the real
- * cause, and not a broken connection.
+ * Rejects PostgreSQL and TLS clients in their own protocols. So a client that connects to the wrong port reports the
+ * real cause, not a broken connection.
  * Source  PostgreSQL protocol 3.0, "Message Formats" (SSLRequest, GSSENCRequest, CancelRequest, ErrorResponse);
  *         RFC 8446 section 6 (alert protocol).
  */
@@ -15,10 +15,10 @@ export const TLS_REFUSAL: Uint8Array = Uint8Array.from([0x15, 0x03, 0x03, 0x00, 
 
 export type StartupStep =
   | { readonly type: "incomplete" }
-  /** Send `answer`; the client will send more. The first `consumed` bytes are done. */
+  /** Send `answer`; the client will send more. The first `consumed` bytes are processed. */
   | { readonly type: "answer"; readonly answer: Uint8Array; readonly consumed: number }
   | { readonly type: "refuse"; readonly answer: Uint8Array }
-  /** Close without an answer, as the protocol demands. */
+  /** Close without a response, as the protocol requires. */
   | { readonly type: "close" };
 
 const NO: Uint8Array = Uint8Array.from([0x4e]);

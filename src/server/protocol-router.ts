@@ -6,7 +6,7 @@ import type { etcdServices } from "../protocols/etcd/services.ts";
 import { HttpServer, type HttpServerOptions } from "../protocols/http/http-server.ts";
 import type { ProtocolServerOptions } from "./protocol-server-options.ts";
 
-/** What all protocols of the port share. */
+/** The state that all protocols of the port share. */
 export interface Port extends ProtocolServerOptions {
   /** etcd's methods, and the size limit of their messages. */
   readonly routes: ReturnType<typeof etcdServices>["routes"];
@@ -23,7 +23,10 @@ interface SocketHandler {
   closeIfIdle(socket: Socket): boolean;
 }
 
-/** What one protocol registers. Each field except `mounts` and `programsOnly` may be set by only one protocol. */
+/**
+ * The handlers that one protocol registers. Each field except `mounts` and `programsOnly` may be set by only one
+ * protocol.
+ */
 export interface Protocol extends Pick<HttpServerOptions, "programsOnly" | "uploads" | "mayRead" | "files"> {
   readonly mounts?: HttpServerOptions["mounts"];
   /** Gets HTTP/1.1 connections first, and passes to `http` those that it does not serve. */

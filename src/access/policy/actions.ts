@@ -1,6 +1,6 @@
 /**
- * The actions of bucket policies, and the user right and ACL permission that also allow each. S3's operations, the file
- * API and the validation of policies all use this table.
+ * The actions of bucket policies, and the user permission and ACL permission that also allow each. S3's operations, the
+ * file API and the validation of policies all use this table.
  * Source  "Actions, resources, and condition keys for Amazon S3" of the AWS Service Authorization Reference; "Mapping
  *         of ACL permissions and access policy permissions" of the Amazon S3 user guide.
  */

@@ -26,7 +26,7 @@ const placeFields = fields({
   zone: v.exactOptional(v.string("must be a string")),
   weight: v.exactOptional(v.pipe(v.number(WEIGHT), v.minValue(0.001, WEIGHT), v.maxValue(1_000, WEIGHT))),
 });
-/** The keyspace counts weights in thousandths. In the API the usual weight is 1. */
+/** The keyspace counts weights in thousandths. In the API the default weight is 1. */
 const USUAL_WEIGHT = 1_000;
 const pageFields = fields({ offset: v.exactOptional(wholeText(0)), limit: v.exactOptional(wholeText(1)) });
 const listFields = fields({ limit: v.exactOptional(wholeText(1)) });

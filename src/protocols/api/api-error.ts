@@ -3,9 +3,9 @@
  * Source  RFC 9110, section 15 (the meaning of each status; a client treats an unknown status like the first of its
  *         class).
  *
- * E1. A request that may have been carried out never gets a status for which common tools repeat a request by
- *     themselves. `curl --retry` repeats even a POST after 500, 502, 503 and 504. So an unknown outcome has the status
- *     520, which is not registered and not repeated.
+ * E1. A request that may have been executed never gets a status that common tools retry automatically. `curl --retry`
+ *     retries even a POST after 500, 502, 503 and 504. So an unknown outcome has the status 520, which is not
+ *     registered and not retried.
  */
 import { AssertionError } from "../../base/assert.ts";
 import { type ErrorCode, isCoreError } from "../../base/errors.ts";
@@ -63,8 +63,8 @@ export interface ApiFailure {
 }
 
 /**
- * A failed assertion is a bug, so it is thrown on and stops the node. The details of other unexpected errors go to the
- * Observer only.
+ * A failed assertion is a bug, so it is rethrown and stops the node. The details of other unexpected errors go only to
+ * the Observer.
  */
 export function apiFailure(error: unknown, path: string, observer: Observer): ApiFailure {
   if (error instanceof AssertionError) throw error;

@@ -1,12 +1,12 @@
 /**
- * The JSON API under `/_althing/v1/`: tablets, nodes, transactions, users and the names of files, for the command line and for
- * programs in any language. `docs/reference/http-api.md` describes it to users.
+ * The JSON API under `/_althing/v1/`: tablets, nodes, transactions, users and file metadata, for the command line and
+ * for applications in any language. `docs/reference/http-api.md` is the user documentation.
  * Source  RFC 9110, sections 9 and 15 (methods, statuses); RFC 8259 (JSON).
  *
- * P1. Each path has a limit on the size of a request's body. A larger body is refused before it is buffered.
+ * P1. Each path limits the size of the request body. A larger body is rejected before it is buffered.
  * P2. Every response is one JSON object. If the request failed, the object has the field `error`.
- * P3. If a request has a `Content-MD5`, or a digest in `x-amz-content-sha256`, its body is compared with it. Signed
- *     requests are bound to their bodies so.
+ * P3. If a request has a `Content-MD5`, or a digest in `x-amz-content-sha256`, its body is verified against it. This
+ *     binds signed requests to their bodies.
  */
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -55,7 +55,7 @@ export interface ApiOptions {
   readonly users?: Users | undefined;
   /** Default: the node serves no files. */
   readonly files?: FileService | undefined;
-  /** Who may use them. Default: everybody who can reach the port. */
+  /** Authorizes file access. Default: every client that can reach the port has access. */
   readonly guard?: FileGuard | undefined;
   /** Default: the API does not list background tasks. */
   readonly tasks?: TaskRegistry | undefined;
@@ -65,13 +65,13 @@ export interface ApiOptions {
   readonly observer: Observer;
   /** Paths of the console. Default: none. */
   readonly more?: readonly ApiRoute[];
-  /** So many tasks of jobs this node runs at once. Default: none. */
+  /** The number of job tasks that this node runs concurrently. Default: none. */
   readonly jobSlots?: number | undefined;
 }
 
 /** For requests without values: they contain a key or a list of nodes. */
 const PLAIN_BODY_BYTES_MAX = 64 * 1024;
-/** For everything in a transaction's request that is not written: names of fields, statements that only read. */
+/** Allowance for the parts of a transaction request that are not written data: field names and read-only statements. */
 const STATEMENT_BYTES = 4 * 1024 * 1024;
 
 interface KnownRoute {
@@ -104,7 +104,7 @@ export class JsonApi {
     this.#routes = routes.map((route) => ({ route, parts: route.path.split("/") }));
   }
 
-  /** Answers a request below the prefix. False: the path is not below it. */
+  /** Serves a request under the prefix. False: the path is not under it. */
   serve(path: string, request: IncomingMessage, response: ServerResponse): boolean {
     if (!path.startsWith(API_PREFIX)) return false;
     const names = path.slice(API_PREFIX.length).split("/");
@@ -203,7 +203,7 @@ export class JsonApi {
 const RUN_MS = 30_000;
 
 /**
- * A whole transaction in one request. The client has seen nothing of it yet, so the node can run it again after a
+ * Runs a whole transaction in one request. The client has seen no results yet, so the node can retry it after a
  * conflict.
  */
 async function runTransaction(runner: TransactionRunner, { input, signal }: ApiCall): Promise<JsonObject> {
@@ -226,7 +226,7 @@ function matches(parts: readonly string[], names: readonly string[]): boolean {
   );
 }
 
-/** IPv6 sockets write addresses of IPv4 in their own way. */
+/** IPv6 sockets report IPv4 addresses in mapped form. */
 function isLocal({ socket, headers }: IncomingMessage): boolean {
   return !isForwarded(headers) && isLoopback((socket.remoteAddress ?? "").replace(/^::ffff:/, ""));
 }
@@ -236,7 +236,7 @@ function queryOf(url: string): unknown {
   return Object.fromEntries(new URLSearchParams(at === -1 ? "" : url.slice(at + 1)));
 }
 
-/** A value may have as many as in a program, and the request around it has a few of its own. */
+/** A value may be nested as deeply as in the embedded API, and the enclosing request adds a few levels. */
 const LEVELS_MAX: number = DEPTH_MAX + 10;
 
 const strict = new TextDecoder("utf-8", { fatal: true });

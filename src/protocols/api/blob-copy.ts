@@ -1,13 +1,13 @@
 /**
- * What `althing backup` needs of the contents of files. `keyspace-copy.ts` has their names.
+ * Serves file contents to `althing backup`. `keyspace-copy.ts` serves their names.
  *
- *     GET /_althing/v1/blobs/hold     an answer without an end. As long as it is open, no node deletes blobs
+ *     GET /_althing/v1/blobs/hold     an endless response. While it is open, no node deletes blobs
  *     GET /_althing/v1/blobs/7-41     blob 41 of session 7
  *
- * M1. The first byte of a hold comes when the hold is in force. It ends with the connection, and so with the client. The node sends a byte every
- *     `BEAT_MS`, so that each side notices if the other's machine is gone.
- * M2. A blob that fails half-way ends with a broken connection, so that nobody takes it for complete.
- * M3. Only administrators may read all files, and whoever is on the node's machine, as `file-guard.ts` has it.
+ * M1. The first byte of a hold is sent once the hold is in effect. The hold ends with the connection, and so with the
+ *     client. The node sends a byte every `BEAT_MS`, so that each side detects a failure of the other's machine.
+ * M2. If a blob fails partway, the connection is aborted, so that the client cannot mistake it for complete.
+ * M3. Only administrators and clients on the node's machine may read all files, as in `file-guard.ts`.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
@@ -24,17 +24,17 @@ export const BLOBS_PATH: string = `${API_PREFIX}blobs/`;
 export const HOLD_PATH: string = `${BLOBS_PATH}hold`;
 
 const BEAT_MS = 5_000;
-/** A client that takes nothing for so long is disconnected. */
+/** A client that reads nothing for this long is disconnected. */
 const STALL_MS = 300_000;
 
 export interface BlobCopySource {
   readonly blobs: BlobExport;
-  /** Without it everybody who can reach the port may read everything. */
+  /** Without a guard, every client that can reach the port may read everything. */
   readonly guard: FileGuard | undefined;
   readonly observer: Observer;
 }
 
-/** False: it is not a request for these. */
+/** False: the request is not for a blob or a hold. */
 export function serveBlobCopy(
   source: BlobCopySource,
   path: string,
@@ -89,7 +89,7 @@ async function hold({ blobs }: BlobCopySource, response: ServerResponse): Promis
 async function sendBlob({ blobs }: BlobCopySource, id: BlobId, response: ServerResponse): Promise<void> {
   const parts = blobs.readBlob(id)[Symbol.asyncIterator]();
   try {
-    const first = await parts.next(); // before the status, so that a blob that is not there gets an error
+    const first = await parts.next(); // before the status, so that a missing blob gets an error
     response.setTimeout(STALL_MS, () => response.destroy());
     response.writeHead(200, { "content-type": "application/octet-stream", "x-content-type-options": "nosniff" });
     if (first.done === true) {

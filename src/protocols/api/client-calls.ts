@@ -25,11 +25,11 @@ export interface ClientCallsOptions {
   readonly limits: Pick<Limits, "transactionBytesMax">;
   readonly budget: ByteBudget;
   readonly observer: Observer;
-  /** Who may scan tables. Default: everybody who can reach the port. */
+  /** Authorizes table scans. Default: every client that can reach the port may scan. */
   readonly guard?: FileGuard | undefined;
 }
 
-/** For everything in a call that is not written: lengths, and statements that only read. */
+/** Allowance for the parts of a call that are not written data: lengths and read-only statements. */
 const CALL_BYTES = 4 * 1024 * 1024;
 
 export class ClientCalls {

@@ -1,6 +1,6 @@
 /**
- * Schemas for the fields of requests. An error names the field that is wrong. Unknown fields are refused, because a
- * misspelt condition would otherwise silently be no condition.
+ * Schemas for request fields. An error names the invalid field. Unknown fields are rejected, because a misspelt
+ * condition would otherwise be silently ignored.
  */
 import * as v from "valibot";
 import { BytesError, utf8 } from "../../base/bytes.ts";
@@ -25,7 +25,7 @@ export function fields<E extends v.ObjectEntries>(entries: E): Fields<E> {
 
 type Reading<T> = (written: unknown) => T | undefined;
 
-/** An object with exactly one of these fields, whose name says how the value is written. See `keys-json.ts`. */
+/** An object with exactly one of these fields, whose name gives the value's encoding. See `keys-json.ts`. */
 function oneForm<T>(forms: Readonly<Record<string, Reading<T>>>): Schema<T> {
   const names = Object.keys(forms);
   const must = `must be an object with one of ${names.join(", ")}`;
@@ -89,7 +89,7 @@ export function whole(least: number, most: number = Number.MAX_SAFE_INTEGER): Sc
   return v.pipe(v.number(must), v.safeInteger(must), v.minValue(least, must), v.maxValue(most, must));
 }
 
-/** A whole number in a query, where all values are text. */
+/** An integer in a query string, where all values are strings. */
 export function wholeText(least: number): Schema<number> {
   const must = `must be a whole number from ${least}`;
   return v.pipe(v.string(), v.regex(/^\d{1,15}$/, must), v.transform(Number), v.minValue(least, must));
@@ -122,5 +122,5 @@ export function parseRequest<T>(schema: Schema<T>, input: unknown, doing: string
   throw new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${about} ${issue.message}`, { details: { field } });
 }
 
-/** The most characters of a request that a message repeats. */
+/** The maximum number of characters of a request that an error message quotes. */
 const SHOWN_MAX = 200;

@@ -1,13 +1,13 @@
 /**
- * `GET`, `HEAD`, `PUT` and `DELETE` of `/_althing/v1/files/BUCKET/KEY`: the bytes of files, as streams.
+ * `GET`, `HEAD`, `PUT` and `DELETE` of `/_althing/v1/files/BUCKET/KEY`: streams the contents of files.
  * Leaves  everything else about files to `file-routes.ts`.
  * Source  RFC 9110, sections 8.8.3 (ETag), 13.1 (conditions) and 14 (ranges); RFC 1864 (Content-MD5).
  *
- * C1. A body goes on to the disks while it arrives, and a file to the client while it is read. A slow disk pauses the client, and a slow
- *     client the reading. So the length of a file does not matter to this node's memory.
- * C2. A download that fails half-way ends with a broken connection, so that nobody takes it for complete.
- * C3. A file that is shown in a browser is in a sandbox: its scripts cannot call this API, although it comes from the same origin.
- *     It is never served as a script to a page of this origin.
+ * C1. Uploads and downloads are streamed with backpressure: a slow disk pauses the client, and a slow client pauses the
+ *     read. So this node's memory use does not depend on the file size.
+ * C2. If a download fails partway, the connection is aborted, so that the client cannot mistake it for complete.
+ * C3. A file that is shown in a browser is sandboxed: its scripts cannot call this API, although it has the same
+ *     origin. It is never served as a script to a page of this origin.
  * C4. A parameter or condition that the request's method would ignore is rejected.
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
@@ -33,9 +33,9 @@ import { type FileGuard, signedDigest } from "./file-guard.ts";
 
 export const FILES_PATH: string = `${API_PREFIX}files/`;
 
-/** A client that takes nothing for so long is disconnected. */
+/** A client that reads nothing for this long is disconnected. */
 const STALL_MS = 300_000;
-/** A client that sends nothing for so long is given up. */
+/** An upload is aborted if the client sends nothing for this long. */
 const IDLE_MS = 60_000;
 
 export class FileContents {
@@ -43,7 +43,7 @@ export class FileContents {
   readonly #guard: FileGuard | undefined;
   readonly #observer: Observer;
 
-  /** Without a guard everybody who can reach the port may use all files. */
+  /** Without a guard, every client that can reach the port may access all files. */
   constructor(files: StoredFiles, guard: FileGuard | undefined, observer: Observer) {
     this.#files = files;
     this.#guard = guard;
@@ -84,7 +84,8 @@ export class FileContents {
       return;
     }
     if (isSameOriginScript(headers)) {
-      throw new AlthingError("ACCESS_DENIED", `Cannot read ${path}: a stored file cannot be a script of this origin`); // C3
+      // C3
+      throw new AlthingError("ACCESS_DENIED", `Cannot read ${path}: a stored file cannot be a script of this origin`);
     }
     // Other parameters pass, because pages add them to bypass caches. This one would return the wrong version.
     if (url.query.has("versionId")) {
@@ -93,7 +94,8 @@ export class FileContents {
     const version = url.query.get("version") ?? undefined;
     const versionId = version === "null" ? null : version;
     await this.#guard?.check(request, [["s3:GetObject", path, { versionId }]]);
-    const conditions = readConditions(headers as Readonly<Record<string, string | undefined>>); // only Set-Cookie is a list
+    // Only Set-Cookie is a list
+    const conditions = readConditions(headers as Readonly<Record<string, string | undefined>>);
     const wanted: VersionRequest = { path, conditions, ...(versionId === undefined ? {} : { version: versionId }) };
     try {
       await this.#read(method, wanted, headers, response);
@@ -147,7 +149,8 @@ export class FileContents {
         response.writeHead(416, { ...headers, "content-range": `bytes */${file.size}`, "content-length": 0 }).end();
         return;
       }
-      // The first piece comes before the status, so that a file whose bytes cannot be found gets an error and not an empty answer.
+      // Reads the first piece before sending the status, so that a file with missing data gets an error, not an empty
+      // response.
       const first = method === "HEAD" || from === to ? undefined : await pieces.next();
       response.writeHead(range === undefined ? 200 : 206, {
         ...headers,
@@ -280,7 +283,7 @@ function metadataIn(path: string, header: string): Readonly<Record<string, strin
     if (typeof json === "object" && json !== null && Object.values(json).every((value) => typeof value === "string"))
       return json as Readonly<Record<string, string>>; // checked on the line above
   } catch {
-    // the same answer as for JSON of another form
+    // reported below, like JSON of the wrong shape
   }
   throw refused(path, "x-althing-metadata must be a JSON object of strings, percent-encoded");
 }
@@ -301,7 +304,7 @@ type Range =
   /** The last bytes of the file. */
   | { readonly type: "last"; readonly count: number };
 
-/** Undefined: the whole file. So are several ranges at once, and units that are not bytes, which RFC 9110 allows. */
+/** Undefined: serve the whole file. That includes multiple ranges and units other than bytes, as RFC 9110 allows. */
 function rangeOf(header: string | undefined): Range | undefined {
   const [, first = "", last = ""] = /^bytes=(\d{0,15})-(\d{0,15})$/.exec(header ?? "") ?? [];
   if (first !== "") {

@@ -1,15 +1,17 @@
 /**
- * Who may use the file API. The rights of users, policies and ACLs count as for S3; this API has no other way around them.
+ * Authorization for the file API. User permissions, policies and ACLs apply as for S3; this API offers no other way to
+ * bypass them.
  *
- * | The request comes from | |
+ * | Request | Result |
  * |---|---|
- * | the node's own machine, unsigned and not through a proxy | may do everything, as with the rest of `/_althing/` |
- * | another machine, unsigned | is refused |
- * | anywhere, signed with an access key | may do what its user may |
+ * | from the node's own machine, unsigned and not through a proxy | has all permissions, as in the rest of `/_althing/`
+ * | | from another machine, unsigned | is rejected |
+ * | from anywhere, signed with an access key | has the permissions of the key's user |
  *
- * Source  AWS Signature Version 4, as for S3 (`s3/signature.ts`). So no secret travels, although there is no TLS yet.
+ * Source  AWS Signature Version 4, as for S3 (`aws/signature.ts`). So no secret is transmitted, although there is no
+ *         TLS yet.
  *
- * G1. Every call needs a permission for each path that it names, before anything of it is done.
+ * G1. Every call needs a permission for each path that it names, before any part of it is executed.
  */
 import type { IncomingMessage } from "node:http";
 import type { Users } from "../../access/users.ts";
@@ -27,7 +29,7 @@ import { S3Error } from "../aws/s3-error.ts";
 import type { Caller } from "../s3/s3-request.ts";
 import { readClaim, SignatureVerifier, UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 
-/** An action of `s3/actions.ts` on a path. */
+/** An action of `access/policy/actions.ts` on a path. */
 export type FileAccess = readonly [
   action: S3Action,
   path: string,
@@ -45,7 +47,7 @@ type Accesses = { readonly [Name in FileCallName]: (request: FileCalls[Name]["re
  * versions.
  */
 export const accessesOf: Accesses = {
-  buckets: () => [], // `FileGuard.known` leaves out the others
+  buckets: () => [], // `FileGuard.known` filters the result
   "create-bucket": ({ bucket }) => [["s3:CreateBucket", bucket]],
   "remove-bucket": ({ bucket }) => [["s3:DeleteBucket", bucket]],
   stat: ({ path }) => [["s3:GetObject", path]],
@@ -56,7 +58,7 @@ export const accessesOf: Accesses = {
   ],
   rename: ({ from, to }) => {
     const isPrefix = from.endsWith("/") || to.endsWith("/");
-    // A directory takes its old versions along.
+    // Renaming a folder also moves its old versions.
     const versions: readonly S3Action[] = isPrefix ? ["s3:GetObjectVersion", "s3:DeleteObjectVersion"] : [];
     return [
       ["s3:GetObject", from, { isPrefix }],
@@ -144,14 +146,14 @@ export class FileGuard {
     }
   }
 
-  /** For the contents of all files, or of all tables, at once. Fails with ACCESS_DENIED. */
+  /** Authorizes access to the contents of all files, or of all tables. Fails with ACCESS_DENIED. */
   async checkAll(request: IncomingMessage, doing = "save all files"): Promise<void> {
     const caller = await this.#callerOf(request, doing);
     if (caller.type === "everybody" || (caller.type === "user" && caller.user.isAdmin)) return;
     throw new AlthingError("ACCESS_DENIED", `Cannot ${doing}: the user of this access key is no administrator`);
   }
 
-  /** The buckets that the sender of the request may hear of. */
+  /** The buckets that are visible to the caller. */
   async known<Bucket extends { readonly name: string }>(
     request: IncomingMessage,
     buckets: readonly Bucket[],

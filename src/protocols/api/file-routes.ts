@@ -1,6 +1,6 @@
 /**
- * The requests about names of the file API as routes of the JSON API: `POST files/stat`, `POST files/list` and so on, one for each call of
- * `fs/files/file-service.ts`. `file-contents.ts` carries the bytes.
+ * The metadata requests of the file API as routes of the JSON API: `POST files/stat`, `POST files/list` and so on, one
+ * for each call of `fs/files/file-service.ts`. `file-contents.ts` serves the contents.
  */
 import * as v from "valibot";
 import type { FileCallName, FileCalls, FileService } from "../../fs/files/file-service.ts";

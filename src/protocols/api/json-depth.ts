@@ -1,10 +1,11 @@
 /**
- * How deeply JSON is nested, before it is parsed: the code behind it, and many programs that read the value later, go through it by recursion.
+ * Checks the nesting depth of JSON before parsing, because our code and many applications that read the value later
+ * traverse it recursively.
  */
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
-/** True if `json` has more than `levels` objects and lists within each other. It may be no valid JSON. */
+/** True if `json` nests objects and arrays more than `levels` deep. It need not be valid JSON. */
 export function isDeeper(json: Uint8Array, levels: number): boolean {
   let depth = 0;
   for (let at = 0; at < json.length; at++) {

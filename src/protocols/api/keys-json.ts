@@ -47,7 +47,7 @@ export function keyToJson(stored: Uint8Array): KeyJson {
   return key instanceof Uint8Array ? { base64: toBase64(key) } : { tuple: key.map(partToJson) };
 }
 
-/** undefined: no key has these stored bytes. */
+/** undefined: these stored bytes are not the encoding of any key. */
 function keyOf(stored: Uint8Array): Key | undefined {
   try {
     const key = decodeKey(stored);
@@ -88,12 +88,12 @@ export function tupleOf(parts: readonly unknown[], depth = 1): Tuple {
   });
 }
 
-/** undefined: the text contains half of a surrogate pair, which UTF-8 cannot encode. */
+/** undefined: the string contains a lone surrogate, which UTF-8 cannot encode. */
 export function bytesOfText(text: string): Uint8Array | undefined {
   return text.isWellFormed() ? utf8(text) : undefined;
 }
 
-/** undefined: the text is not canonical base64 with padding (RFC 4648). */
+/** undefined: the string is not canonical base64 with padding (RFC 4648). */
 export function fromBase64(text: string): Uint8Array | undefined {
   const bytes = Buffer.from(text, "base64");
   return bytes.toString("base64") === text ? bytes : undefined;

@@ -1,7 +1,6 @@
 /**
- * `GET /_althing/v1/keyspace/copy`: every key with its value at one timestamp, as a stream of bytes. `althing backup`
- * saves it.
- * Leaves  reading and checking the copy to `backup/keyspace-rows.ts`.
+ * `GET /_althing/v1/keyspace/copy`: streams every key with its value at one timestamp. `althing backup` saves it.
+ * Leaves  reading and verifying the copy to `backup/keyspace-rows.ts`.
  * Source  Berenson et al. 1995, section 4.2 (snapshot isolation).
  *
  *     "ALTKEY01"  { u32 length, rows } …  u32 0  u53 number of rows  SHA-256 of everything before it
@@ -10,10 +9,11 @@
  * C1. The timestamp is taken after the request has arrived and before the first byte of the copy is sent.
  * C2. The node holds one page of the copy in memory. A slow reader pauses the copy, and one that reads nothing for
  *     `STALL_MS` is disconnected.
- * C3. A copy that fails half-way ends without its last part, so that nobody takes it for complete. The trailer
- *     `COPY_FAILURE` says why.
+ * C3. A copy that fails partway ends without its last part, so that the client cannot mistake it for complete. The
+ *     trailer `COPY_FAILURE` gives the reason.
  * C4. The copy does not bootstrap a keyspace. If there is none, the copy has no rows.
- * C5. Rows of files and of SQL go only to who may read all files (`file-guard.ts`). For others the copy fails at the first one.
+ * C5. File and SQL rows are sent only to callers that may read all files (`file-guard.ts`). For other callers the copy
+ *     fails at the first such row.
  */
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -47,7 +47,7 @@ const STALL_MS = 3_600_000;
 
 export interface CopySource {
   readonly keyspace: KeyspaceSource;
-  /** Without it everybody who can reach the port may read everything. */
+  /** Without a guard, every client that can reach the port may read everything. */
   readonly guard: FileGuard | undefined;
   readonly observer: Observer;
 }
@@ -64,7 +64,7 @@ export function serveKeyspaceCopy(
   return true;
 }
 
-/** Asked at the beginning, because a signature counts only for some minutes. */
+/** Checked at the start, because a signature is valid for only a few minutes. */
 async function refusalOf(guard: CopySource["guard"], request: IncomingMessage): Promise<AlthingError | undefined> {
   try {
     await guard?.checkAll(request, "save files and tables");
@@ -113,7 +113,9 @@ async function answer(
   }
 }
 
-/** Fails with AlthingError, as a read-only transaction does; and with `refusal`, if there is one, at a row of files or of SQL. */
+/**
+ * Fails with AlthingError, as a read-only transaction does; and with `refusal`, if given, at the first file or SQL row.
+ */
 export async function* keyspaceCopy(
   { admin, service }: KeyspaceSource,
   refusal?: AlthingError,
@@ -174,7 +176,7 @@ async function* pagesOf(service: KeyspaceSource["service"]): AsyncGenerator<read
   }
 }
 
-/** All keys after `key`. No other key begins with a key of the greatest length. */
+/** All keys after `key`. A key of maximum length is not a prefix of any other key. */
 function after(key: Uint8Array, keyBytesMax: number): KeyRange | undefined {
   const from = key.length < keyBytesMax ? successor(key) : prefixRange(key).to;
   return from === undefined ? undefined : { from, to: undefined };

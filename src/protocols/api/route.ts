@@ -1,4 +1,4 @@
-/** A path of the JSON API: a method, a path with names in it, and a function from one JSON object to another. */
+/** A route of the JSON API: a method, a path with parameters, and a function from one JSON object to another. */
 import type { IncomingMessage } from "node:http";
 import { AlthingError } from "../../base/errors.ts";
 import { parseRequest, type Schema } from "./fields.ts";
@@ -10,7 +10,7 @@ export interface ApiCall {
   readonly names: readonly string[];
   /** For a GET the fields of the query, for a POST the JSON of the body. An empty object if there are none. */
   readonly input: unknown;
-  /** For routes that ask who sent it. */
+  /** For routes that authenticate the caller. */
   readonly request: IncomingMessage;
   /** Aborted when the client has closed the connection. */
   readonly signal: AbortSignal;
@@ -24,7 +24,7 @@ export interface ApiRoute {
   readonly carriesData?: boolean;
   /** Only for clients on this machine. */
   readonly isLocal?: boolean;
-  /** The answer becomes JSON. */
+  /** The result is serialized as JSON. */
   answer(call: ApiCall): Promise<object>;
 }
 

@@ -1,10 +1,11 @@
 /**
- * What maps have emitted, for the tasks that reduce it. They ask the node beside them, whichever node has it (`node/jobs/job-runs.ts`).
+ * Serves map output to reduce tasks. A task requests it from its local node, whichever node stores it
+ * (`node/jobs/job-runs.ts`).
  *
  *     GET /_althing/v1/runs/2/3f2a9c01b7de?ranges=map-00003.0.1.7/run-0/0/262144,map-00005.0.1.9/run-0/0/1000
  *
- * M1. An answer that fails half-way ends with a broken connection, so that nobody takes it for complete.
- * M2. Only administrators may read all that jobs have emitted, and whoever is on the node's machine, as `file-guard.ts` has it.
+ * M1. If a response fails partway, the connection is aborted, so that the task cannot mistake it for complete.
+ * M2. Only administrators and clients on the node's machine may read all job output, as in `file-guard.ts`.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
@@ -18,17 +19,17 @@ import { respondJson } from "../http/respond.ts";
 import { apiFailure } from "./api-error.ts";
 import type { FileGuard } from "./file-guard.ts";
 
-/** A task that takes nothing for so long is disconnected. */
+/** A task that reads nothing for this long is disconnected. */
 const STALL_MS = 300_000;
 
 export interface RunCopySource {
   readonly runs: Pick<JobRuns, "read">;
-  /** Without it everybody who can reach the port may read everything. */
+  /** Without a guard, every client that can reach the port may read everything. */
   readonly guard: FileGuard | undefined;
   readonly observer: Observer;
 }
 
-/** False: it is not a request for these. */
+/** False: the request is not for a run. */
 export function serveRunCopy(source: RunCopySource, request: IncomingMessage, response: ServerResponse): boolean {
   const { url = "" } = request;
   const found = /^(\d{1,9})\/([^/?]+)\?ranges=(.+)$/.exec(url.slice(RUNS_PATH.length));
@@ -58,11 +59,11 @@ async function send(
   const ranges = named.split(",").map((range) => {
     const [, attempt = "", file = "", from = 0, to = 0] =
       /^([^/]+)\/([^/]+)\/(\d{1,15})\/(\d{1,15})$/.exec(range) ?? [];
-    return { job, attempt, file, from: Number(from), to: Number(to) }; // `read` refuses what is empty
+    return { job, attempt, file, from: Number(from), to: Number(to) }; // `read` rejects empty values
   });
   const pieces = runs.read(nodeId(Number(node)), ranges);
   try {
-    const piece = await pieces.next(); // before the status, so that a run that is gone gets an error
+    const piece = await pieces.next(); // before the status, so that a missing run gets an error
     response.setTimeout(STALL_MS, () => response.destroy());
     response.writeHead(200, {
       "content-type": "application/octet-stream",

@@ -1,12 +1,11 @@
 /**
- * Runs the statements of one transaction of the JSON API, and turns their results into JSON.
- * Leaves  the begin and the end of a transaction to `api.ts` and `transaction-routes.ts`, everything else to
- *         `database/`.
+ * Runs the statements of one transaction of the JSON API, and converts their results to JSON.
+ * Leaves  beginning and ending a transaction to `api.ts` and `transaction-routes.ts`, everything else to `database/`.
  *
- * S1. A list stops at the first statement that fails. The statements before it are done, those after it are not.
- * S2. A response is larger than `ANSWER_BYTES_MAX` by at most one row of a scan. Gets beyond it are refused.
- * S3. The condition of a check is still true at the commit: SERIALIZABLE validates the read, and the lower levels lock
- *     the key.
+ * S1. A list stops at the first statement that fails. Earlier statements have been executed, later ones have not.
+ * S2. A response exceeds `ANSWER_BYTES_MAX` by at most one row of a scan. Gets beyond the limit are rejected.
+ * S3. The condition of a check still holds at commit: SERIALIZABLE validates the read, and the lower levels lock the
+ *     key.
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { AlthingError, type CoreError, isCoreError } from "../../base/errors.ts";
@@ -43,7 +42,7 @@ export class StatementRunner {
   readonly #savepoints: { readonly name: string; readonly number: number }[] = [];
   #savepointsMade = 0;
   #answerBytes = 0;
-  /** The transaction has failed. It goes on only if it rolls back to a savepoint. */
+  /** The transaction has failed. It can continue only after a rollback to a savepoint. */
   #failure: AlthingError | undefined;
 
   constructor(calls: TransactionCalls, level: IsolationLevel) {
@@ -184,7 +183,7 @@ export class StatementRunner {
   /** The rest of a range after `key`, in the direction of the scan. */
   #after({ from, to }: KeyRange, key: Uint8Array, reverse: boolean): KeyRange | undefined {
     if (reverse) return { from, to: compareEnds(key, to) < 0 ? key : to };
-    // No other key begins with a key of the greatest length.
+    // A key of maximum length is not a prefix of any other key.
     const next = key.length < this.#calls.limits.keyBytesMax ? successor(key) : prefixRange(key).to;
     return next === undefined ? undefined : { from: compareBytes(next, from) > 0 ? next : from, to };
   }

@@ -22,7 +22,7 @@ export type ApiStatement =
   /** Fails if the key exists. */
   | { readonly type: "insert"; readonly key: Key; readonly value: Uint8Array }
   | { readonly type: "delete"; readonly key: Key }
-  /** Fails if the key has another value, or if it exists although it should not, or the other way round. */
+  /** Fails if the key has a different value, or if its existence does not match `exists`. */
   | { readonly type: "check"; readonly key: Key; readonly value?: Uint8Array; readonly exists?: boolean }
   | { readonly type: "savepoint" | "release" | "roll-back-to"; readonly name: string };
 
@@ -40,13 +40,13 @@ export interface ScanStatement extends Locking {
 
 export interface BeginRequest {
   readonly isolation?: IsolationLevel;
-  /** The idle timeout: the transaction is rolled back when its client is silent for so long. */
+  /** The idle timeout: the transaction is rolled back when its client sends no request for this long. */
   readonly idleMs?: number;
 }
 
 export interface RunRequest {
   readonly isolation?: IsolationLevel;
-  /** Over all runs: the transaction runs again after a conflict. */
+  /** Covers all attempts: the transaction is retried after a conflict. */
   readonly timeoutMs?: number;
   readonly statements: readonly ApiStatement[];
 }
@@ -93,7 +93,7 @@ export const beginRequest: Schema<BeginRequest> = fields({
   isolation,
   idleMs: v.exactOptional(whole(100, 600_000)),
 });
-/** To an open transaction. */
+/** A request to an open transaction. */
 export const stepRequest: Schema<{ readonly statements: readonly ApiStatement[] }> = fields({ statements });
 export const commitRequest: Schema<{ readonly statements?: readonly ApiStatement[] }> = fields({
   statements: v.exactOptional(statements),

@@ -1,12 +1,12 @@
 /**
- * Transactions over several requests of the JSON API: begin, run, commit, roll back. A transaction stays on the node
- * where it began.
+ * Interactive transactions of the JSON API, which span several requests: begin, run, commit, roll back. A transaction
+ * stays on the node where it began.
  * Leaves  handles, the limit and the idle timeout to `database/remote/open-transactions.ts`, statements to
  *         `statement-runner.ts`.
- * Source  RFC 9110, section 9.2.2 (a client repeats a request by itself only if that changes nothing).
+ * Source  RFC 9110, section 9.2.2 (a client automatically retries only idempotent requests).
  *
- * R1. A repeated commit changes nothing and gets the outcome of the first one: a client whose connection broke can ask
- *     again.
+ * R1. Commit is idempotent: a retry returns the outcome of the first attempt, so a client whose connection broke can
+ *     send it again.
  */
 import { randomBytes } from "node:crypto";
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
@@ -28,7 +28,7 @@ type Ending = "committed" | "rolled-back" | AlthingError;
 class JsonTransaction implements OpenTransaction<Ending> {
   readonly calls: TransactionCalls;
   readonly runner: StatementRunner;
-  /** R1: the commit that is being carried out. */
+  /** R1: the commit in progress. */
   committing: Promise<JsonObject> | undefined;
 
   constructor(service: TransactionService, level: IsolationLevel) {
@@ -42,7 +42,7 @@ class JsonTransaction implements OpenTransaction<Ending> {
   }
 }
 
-/** 128 random bits: nobody can guess the handle of another client's transaction. */
+/** 128 random bits, so that a client cannot guess the handle of another client's transaction. */
 const HANDLE_BYTES = 16;
 
 export class TransactionRoutes {

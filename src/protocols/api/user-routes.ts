@@ -1,9 +1,9 @@
 /**
  * Users and access keys in the JSON API. `docs/reference/http-api.md` describes them.
  *
- * N1. Only clients on this machine may use them. This port asks nobody for a password yet, and who can make users can make
- *     an administrator.
- * N2. A secret is in one answer only: that to the request that made it. A verifier of a password is in none.
+ * N1. Only clients on this machine may use these routes. This port requires no password yet, and a client that can
+ *     create users can create an administrator.
+ * N2. A secret appears only in the response to the request that created it. Password verifiers are never returned.
  */
 import * as v from "valibot";
 import { withoutRight, withRight } from "../../access/rights.ts";
@@ -33,7 +33,7 @@ const changeFields = fields({
   rights: v.optional(rights, []),
 });
 const keyFields = fields({ id: v.exactOptional(text), secret: v.exactOptional(text) });
-/** Secrets of keys that no request has asked for yet are decrypted for an answer, a few microseconds each. */
+/** A listing decrypts the secrets of keys that are not cached yet, which takes a few microseconds each. */
 const PAGE = 200;
 
 export function userRoutes(users: Users): readonly ApiRoute[] {
@@ -63,7 +63,7 @@ export function userRoutes(users: Users): readonly ApiRoute[] {
       answer: async (call) => {
         const name = nameOf(call);
         parseRequest(none, call.input, `show ${name}`);
-        if (users.user(name) === undefined) await users.refresh(); // another node may just have made the user
+        if (users.user(name) === undefined) await users.refresh(); // another node may have just created the user
         const user = users.user(name);
         if (user === undefined) throw new AlthingError("NOT_FOUND", `Cannot show ${name}: there is no such user`);
         return userJson(users, user);
@@ -145,7 +145,7 @@ function userJson(users: Users, { name, isAdmin, rights: all }: User): JsonObjec
   return { name, admin: isAdmin, rights: all, password, accessKeys };
 }
 
-/** Clients may write characters of a name in percent notation. */
+/** Clients may percent-encode characters of a name. */
 function nameOf({ names }: ApiCall): string {
   const written = names[0] ?? "";
   try {

@@ -1,5 +1,5 @@
 /**
- * S3's own errors: clients decide by the code whether they try again. A code that the table does not have is not sent.
+ * S3's errors. Clients decide by the code whether to retry. Only codes in this table are sent.
  * Source  "Error responses" of the Amazon S3 API reference.
  */
 export const s3Errors = {
@@ -63,7 +63,7 @@ export type S3ErrorCode = keyof typeof s3Errors;
 
 export class S3Error extends Error {
   readonly code: S3ErrorCode;
-  /** Headers of the answer, such as `x-amz-delete-marker`. */
+  /** Response headers, such as `x-amz-delete-marker`. */
   readonly headers: Readonly<Record<string, string>>;
 
   constructor(code: S3ErrorCode, message: string = s3Errors[code][1], headers: Readonly<Record<string, string>> = {}) {

@@ -1,13 +1,15 @@
 /**
- * Who sent a request: AWS Signature Version 4, in the `Authorization` header or in the query of a presigned URL.
+ * Request authentication with AWS Signature Version 4, in the `Authorization` header or in the query of a presigned
+ * URL.
  * Source  "Authenticating Requests (AWS Signature Version 4)" of the Amazon S3 API reference; its examples are tests.
  * Leaves  the secret of an access key to the caller; the chunks of a signed body to `chunked-body.ts`.
  *
- * V1. The signature covers the method, the path, the whole query, each header that it names and the digest of the body. One changed
- *     bit in any of them makes it wrong.
- * V2. `host` and every `x-amz-` header must be signed, or somebody on the way could add one.
- * V3. A request is valid for 15 minutes around its time, a presigned URL for as long as it says, at most seven days.
- * V4. Header values that are not ASCII are accepted as signed in either of two ways. Most clients sign the bytes that
+ * V1. The signature covers the method, the path, the whole query, each header that it names and the digest of the body.
+ *     Changing one bit in any of them invalidates it.
+ * V2. `host` and every `x-amz-` header must be signed, or an intermediary could add one.
+ * V3. A request is valid within 15 minutes of its timestamp, a presigned URL for its stated duration, at most seven
+ *     days.
+ * V4. Non-ASCII header values are accepted if signed in either of two ways. Most clients sign the bytes that
  *     they send. Clients on Node.js send `é` as the byte E9, and sign its UTF-8. Clients also differ in whether a tab
  *     counts as a space.
  */
@@ -20,13 +22,13 @@ export const UNSIGNED_PAYLOAD = "UNSIGNED-PAYLOAD";
 export const ALGORITHM = "AWS4-HMAC-SHA256";
 const SKEW_MS = 15 * 60 * 1_000;
 const PRESIGNED_SECONDS_MAX = 7 * 24 * 3_600;
-/** Keys that are derived from a secret for one day and region. */
+/** Cache size for signing keys, each derived from a secret for one day and region. */
 const DERIVED_MAX = 1_000;
-/** Signers that have been read from headers. */
+/** Cache size for signers parsed from headers. */
 const KNOWN_MAX = 1_000;
 const KNOWN_BYTES_MAX = 1_024;
 
-/** A request as it came: nothing is decoded. */
+/** A raw request: nothing is decoded. */
 export interface SignedRequest {
   readonly method: string;
   /** The path before `?`. */
@@ -37,7 +39,7 @@ export interface SignedRequest {
   readonly headers: Readonly<Record<string, string | undefined>>;
 }
 
-/** What a request says about its signature. Nothing of it is proven yet. */
+/** The signature fields of a request, not yet verified. */
 export interface SignatureClaim {
   readonly accessKeyId: string;
   /** The day as `20130524`. */
@@ -56,8 +58,8 @@ export const scopeOf = ({ day, region }: Pick<SignatureClaim, "day" | "region">)
   `${day}/${region}/s3/aws4_request`;
 
 /**
- * Reads the claim. Undefined: the request is anonymous. Fails with an S3 error if it is malformed, expired, or leaves out a header that
- * must be signed.
+ * Parses the claim. Undefined: the request is anonymous. Fails with an S3 error if it is malformed, expired, or omits a
+ * header that must be signed.
  */
 export function readClaim(request: SignedRequest, nowMs: number): SignatureClaim | undefined {
   const { authorization } = request.headers;
@@ -96,7 +98,7 @@ interface Derived {
 
 let lastNames = { list: [] as readonly string[], set: new Set<string>(), text: "" };
 
-/** Other forms of the signed headers. The requests of a known signer have the very same list. */
+/** The signed headers as a set and as a string. Cached by identity: requests of a known signer share one list. */
 function namesOf(list: readonly string[]): { readonly set: ReadonlySet<string>; readonly text: string } {
   if (list !== lastNames.list) lastNames = { list, set: new Set(list), text: list.join(";") };
   return lastNames;
@@ -104,9 +106,9 @@ function namesOf(list: readonly string[]): { readonly set: ReadonlySet<string>; 
 
 export class SignatureVerifier {
   readonly #kernels: Kernels;
-  /** By access key, day and region. The one that was made first goes first. */
+  /** By access key, day and region. The oldest entry is evicted first. */
   readonly #derived = new Map<string, Derived>();
-  /** The one that was used last. */
+  /** The most recently used key. */
   #last: (Scope & Derived) | undefined;
 
   constructor(kernels: Kernels) {
@@ -126,7 +128,7 @@ export class SignatureVerifier {
     );
   }
 
-  /** What `claim.signature` has to be. `client/request-signer.ts` signs with it. */
+  /** Computes the expected `claim.signature`. `client/request-signer.ts` signs with it. */
   signatureOf(request: SignedRequest, claim: Omit<SignatureClaim, "signature">, secret: string): string {
     return this.#signCanonical(canonicalRequest(request, claim, trimmed), claim, secret);
   }
@@ -136,13 +138,13 @@ export class SignatureVerifier {
     return this.sign(claim, secret, `${ALGORITHM}\n${claim.time}\n${scopeOf(claim)}\n${digest}`);
   }
 
-  /** The same for the policy of a form. */
+  /** Like `verify`, for the policy of a form. */
   verifyText(text: string, claim: SignatureClaim, secret: string): void {
     if (equalText(this.sign(claim, secret, text), claim.signature)) return;
     throw new S3Error("SignatureDoesNotMatch");
   }
 
-  /** Signs a text with the key of the claim's day and region. Returns hexadecimal digits. */
+  /** Signs a string with the key of the claim's day and region. Returns hexadecimal digits. */
   sign({ accessKeyId, day, region }: Omit<SignatureClaim, "signature">, secret: string, text: string): string {
     let last = this.#last;
     if (last?.accessKeyId !== accessKeyId || last.day !== day || last.region !== region || last.secret !== secret) {
@@ -178,7 +180,7 @@ function trimmed(header: string): string {
   return value.includes("  ") ? value.replaceAll(/ {2,}/g, " ") : value;
 }
 
-/** The text that both sides digest. */
+/** The canonical request, which both sides hash. */
 function canonicalRequest(
   { method, path, query, headers }: SignedRequest,
   { signedHeaders, payload }: Omit<SignatureClaim, "signature">,
@@ -189,7 +191,7 @@ function canonicalRequest(
   return `${method}\n${canonicalPath(path)}\n${canonicalQuery(query)}\n${lines}\n${namesOf(signedHeaders).text}\n${payload}`;
 }
 
-/** Most paths have nothing that is encoded. */
+/** Most paths need no encoding. */
 function canonicalPath(path: string): string {
   return /^[\w.~/-]*$/.test(path) ? path : decode(path).split("/").map(encode).join("/");
 }
@@ -204,15 +206,15 @@ function canonicalQuery(query: string): string {
     .join("&");
 }
 
-/** What a header says before its signature. */
+/** The fields of an `Authorization` header before the signature. */
 type Signer = Pick<SignatureClaim, "accessKeyId" | "day" | "region" | "signedHeaders">;
 
 /**
- * By the text of the header up to its signature, because a client sends the same text all day. Nothing in it is secret or proven. The one that was
- * read first goes first.
+ * Keyed by the header up to its signature, because a client sends the same string all day. Nothing in it is secret or
+ * verified. The oldest entry is evicted first.
  */
 const knownSigners = new Map<string, Signer>();
-/** To compare a text costs less than to hash it. */
+/** Comparing a string costs less than hashing it. */
 let lastSigner: { readonly before: string; readonly signer: Signer } | undefined;
 
 function headerClaim(authorization: string, request: SignedRequest): SignatureClaim {
@@ -290,7 +292,7 @@ function queryClaim(query: ReadonlyMap<string, readonly string[]>, nowMs: number
   return claim;
 }
 
-/** The signature of an HTML form covers its policy, as it stands in the field. Undefined: the form is anonymous. */
+/** The signature of an HTML form covers its policy field verbatim. Undefined: the form is anonymous. */
 export function formClaim(fields: ReadonlyMap<string, string>): SignatureClaim | undefined {
   if (!fields.has("x-amz-signature") && !fields.has("x-amz-credential")) return undefined;
   const malformed = (what: string): S3Error =>
@@ -331,7 +333,7 @@ function claimOf(
   return { accessKeyId, day, region, time, signedHeaders, signature: signature ?? "", payload };
 }
 
-/** The last time that was read: requests of one second have the same. */
+/** Caches the last parsed time, which all requests within one second share. */
 let lastTime = { text: "", ms: Number.NaN };
 
 /** Milliseconds since 1970 of a time like `20130524T000000Z`, or NaN. */
@@ -350,7 +352,7 @@ const NO_PARAMETERS: ReadonlyMap<string, readonly string[]> = new Map();
 function splitQuery(query: string): ReadonlyMap<string, readonly string[]> {
   if (query === "") return NO_PARAMETERS;
   const found = new Map<string, string[]>();
-  // `+` is a space for whoever reads the query. If it were signed as `%2B`, one could be changed into the other.
+  // The query parser reads `+` as a space. If it were signed as `%2B`, one could be substituted for the other.
   for (const part of query.replaceAll("+", " ").split("&")) {
     const at = part.indexOf("=");
     const name = decode(at < 0 ? part : part.slice(0, at));
@@ -362,7 +364,10 @@ function splitQuery(query: string): ReadonlyMap<string, readonly string[]> {
   return found;
 }
 
-/** Clients encode differently, so both sides sign what this makes of it: all but letters, digits and `-._~`. */
+/**
+ * Clients encode differently, so both sides sign this canonical form: everything but letters, digits and `-._~` is
+ * percent-encoded.
+ */
 export function encode(text: string): string {
   return encodeURIComponent(text).replaceAll(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`);
 }
@@ -385,7 +390,7 @@ const PERCENT = 0x25;
 
 const compareText = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
-/** Takes the same time wherever the texts differ. */
+/** Compares in constant time, wherever the strings differ. */
 export function equalText(a: string, b: string): boolean {
   if (a.length !== b.length) return false;
   let difference = 0;

@@ -1,12 +1,15 @@
 /**
- * Reads the XML of requests: elements and texts. Attributes are skipped, because no request of S3 needs them.
+ * Parses the XML of requests: elements and text. Attributes are skipped, because no S3 request needs them.
  * Source  Extensible Markup Language (XML) 1.0, fifth edition.
  *
- * X1. Document types are refused, and there are only the five entities that XML defines itself. So no entity can grow or name a file.
- * X2. After every 500 tags other work of the node has its turn. The list of an upload with 10,000 parts has 60,000 tags; libraries that read
- *     it in one piece took 150 to 350 ms, and after 500 ms without heartbeats the others elect a new leader.
- * X3. A document has at most `TAGS_MAX` tags, and a text with references `REFERRING_MAX` characters; long texts count for X2 as many tags. Otherwise 6 MB of
- *     `<a/>` would become 1.5 million objects, and as much of `&amp;` would be decoded in one turn.
+ * X1. Document type declarations are rejected, and only XML's five predefined entities exist. So there is no entity
+ *     expansion and no external entity.
+ * X2. The parser yields to the event loop every 500 tags. The part list of an upload with 10,000 parts has 60,000 tags;
+ *     libraries that parse it synchronously took 150 to 350 ms, and after 500 ms without heartbeats the other nodes
+ *     elect a new leader.
+ * X3. A document has at most `TAGS_MAX` tags, and text with references at most `REFERRING_MAX` characters; for X2, long
+ *     text counts as many tags. Otherwise 6 MB of `<a/>` would become 1.5 million objects, and 6 MB of `&amp;` would be
+ *     decoded without yielding.
  */
 import { S3Error } from "./s3-error.ts";
 
@@ -59,7 +62,7 @@ export async function readXml(text: string, name: string): Promise<XmlElement> {
   return root;
 }
 
-/** Reads what begins at `start` with `<`. Returns where it ends. */
+/** Parses the markup that begins with `<` at `start`. Returns its end offset. */
 function readMarkup(text: string, start: number, open: OpenElement[]): number {
   if (text.startsWith("<!--", start)) return endOf(text, "-->", start + 4);
   if (text.startsWith("<?", start)) return endOf(text, "?>", start + 2);
@@ -69,7 +72,7 @@ function readMarkup(text: string, start: number, open: OpenElement[]): number {
     if (current !== undefined) current.text += text.slice(start + 9, end - 3);
     return end;
   }
-  const end = endOf(text, ">", start + 1); // a `>` in the value of an attribute is legal, and no client writes it
+  const end = endOf(text, ">", start + 1); // `>` is legal in an attribute value, but no client sends it
   const tag = text.slice(start + 1, end - 1);
   if (tag.startsWith("/")) {
     closeElement(open, tag.slice(1).trimEnd());
@@ -115,7 +118,7 @@ function decoded(text: string): string {
 
 const malformed = (): S3Error => new S3Error("MalformedXML");
 
-// ---------------------------------------------------------------- looking into it
+// ---------------------------------------------------------------- accessors
 
 export function childrenOf(parent: XmlElement, name: string): readonly XmlElement[] {
   return parent.children.filter((child) => child.name === name);
@@ -144,7 +147,7 @@ export function requiredText(parent: XmlElement, name: string): string {
   return text;
 }
 
-/** A whole number of a child, from `min` on. Fails with MalformedXML. */
+/** The text of a child as an integer of at least `min`. Fails with MalformedXML. */
 export function numberOf(parent: XmlElement, name: string, min = 0): number | undefined {
   const text = textOf(parent, name);
   if (text === undefined) return undefined;

@@ -1,36 +1,39 @@
-/** Builds the XML of answers. Texts are escaped here and nowhere else. */
+/** Builds the XML of responses. Strings are escaped here and nowhere else. */
 
-/** An element, or nothing. A text does not compile in its place, so nothing is sent unescaped. */
+/** An element, or empty. A plain string does not compile in its place, so nothing is sent unescaped. */
 export type Xml = string & { readonly __xml: true };
 
 const NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/";
 
 const escapes: Readonly<Record<string, string>> = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
 
-/** XML 1.0 does not have most control characters at all. S3 sends them as references, which tolerant parsers read. */
+/** XML 1.0 forbids most control characters. S3 sends them as character references, which lenient parsers accept. */
 export function escaped(text: string): Xml {
-  if (/^[\w ./:;=+*(),!@#$%~-]*$/.test(text)) return text as Xml; // nearly all texts, and much quicker
+  if (/^[\w ./:;=+*(),!@#$%~-]*$/.test(text)) return text as Xml; // fast path for nearly all strings
   return text.replaceAll(/[&<>"\p{Cc}\ufffe\uffff]/gu, (one) => escapes[one] ?? `&#${one.charCodeAt(0)};`) as Xml;
 }
 
-/** For elements that an answer has a thousand times: a template has a third of the pieces that `element` and `field` would put together. */
+/**
+ * For elements that occur a thousand times in a response: a template concatenates a third as many pieces as `element`
+ * and `field`.
+ */
 export function xml(markup: TemplateStringsArray, ...values: readonly (Xml | number)[]): Xml {
   let text = markup[0] ?? "";
   for (let i = 0; i < values.length; i++) text += `${values[i]}${markup[i + 1]}`;
   return text as Xml;
 }
 
-/** An element with a text. Undefined gives no element. */
+/** An element with text content. Undefined produces no element. */
 export function field(name: string, value: string | number | boolean | undefined): Xml {
-  // Each cast to `Xml` stands where everything inside has been escaped.
+  // Each cast to `Xml` is applied only to content that is already escaped.
   if (value === undefined) return "" as Xml;
   return `<${name}>${typeof value === "string" ? escaped(value) : value}</${name}>` as Xml;
 }
 
-/** An element with a text in quotes, as S3 writes ETags. */
+/** An element with quoted text, as S3 writes ETags. */
 export const quoted = (name: string, value: string): Xml => `<${name}>&quot;${escaped(value)}&quot;</${name}>` as Xml;
 
-/** Elements that follow one another. */
+/** Concatenates elements. */
 export function joined(...elements: readonly Xml[]): Xml {
   let text = "";
   for (const one of elements) text += one;
@@ -40,8 +43,8 @@ export function joined(...elements: readonly Xml[]): Xml {
 const GROUP_ITEMS = 50;
 
 /**
- * The elements of many items. V8 keeps a text in the pieces that it was made of, and the collector would copy twenty thousand of them for one listing.
- * `join` makes one piece of each group.
+ * The elements of many items. V8 stores a concatenated string as a rope, and the garbage collector would copy twenty
+ * thousand pieces for one listing. `join` flattens each group.
  */
 export function many<Item>(items: readonly Item[], toXml: (item: Item) => Xml): readonly Xml[] {
   const groups: Xml[] = [];
@@ -65,7 +68,7 @@ export function xmlDocument(name: string, ...children: readonly (Xml | readonly 
   let content = "";
   for (const child of children) {
     if (typeof child === "string") content += child;
-    else for (const one of child) content += one; // not joined: a long text would be copied once more
+    else for (const one of child) content += one; // not joined, which would copy a long string again
   }
   return `<?xml version="1.0" encoding="UTF-8"?>\n<${name} xmlns="${NAMESPACE}">${content}</${name}>`;
 }
@@ -77,7 +80,10 @@ export function errorDocument(...children: readonly Xml[]): string {
 
 let lastSecond = { second: Number.NaN, text: "" };
 
-/** A time as S3 writes it in XML: `2026-12-24T04:00:00.000Z`. Objects that are listed together often have the same second. */
+/**
+ * A time as S3 writes it in XML: `2026-12-24T04:00:00.000Z`. Objects that are listed together often have the same
+ * second.
+ */
 export function xmlTime(ms: number): Xml {
   const second = Math.floor(ms / 1_000);
   if (second !== lastSecond.second) {

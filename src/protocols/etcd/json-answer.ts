@@ -1,6 +1,6 @@
 /**
- * The JSON of a large answer, made in slices. The text is what `JSON.stringify(toJson(message, …))` gives, but the message
- * is never decoded as a whole: nested messages are found by their lengths, and each is converted when its turn comes.
+ * Converts a large response to JSON in slices. The result equals `JSON.stringify(toJson(message, …))`, but the message
+ * is never decoded as a whole: nested messages are located by their lengths and converted one at a time.
  */
 import { concatBytes } from "../../base/bytes.ts";
 import type { FieldInfo, Message } from "../../base/protobuf.ts";
@@ -12,12 +12,13 @@ import { nestedOf, protoName, toJson } from "./proto-json.ts";
 
 type AnyMessage = Pick<Message<unknown, never>, "fields" | "decode">;
 
-/** A message up to this size is converted at once. */
+/** A message up to this size is converted in one step. */
 export const WHOLE_BYTES_MAX: number = 64 * 1024;
 const CHUNK_CHARACTERS = 256 * 1024;
 
 /**
- * `pieces` are the bytes of the message; each piece ends between two fields, except in a `TxnResponse`. `wholeBytesMax` is for tests.
+ * `pieces` are the bytes of the message; each piece ends between two fields, except in a `TxnResponse`. `wholeBytesMax`
+ * is for tests.
  */
 export function* jsonInSlices(
   message: AnyMessage,
@@ -42,7 +43,7 @@ function* join(pieces: readonly Uint8Array[], meter: SliceMeter): Steps<Uint8Arr
   return whole;
 }
 
-/** The same in a reader thread, for the answer to a range. */
+/** Like `jsonInSlices`, in a reader thread, for a range response. */
 export const rangeJsonWork: ReaderWork = function* (pieces, { meter }) {
   const chunks: Buffer[] = [];
   const steps = writeJson(RangeResponse, pieces, meter, (chunk) => chunks.push(chunk));
@@ -53,7 +54,7 @@ export const rangeJsonWork: ReaderWork = function* (pieces, { meter }) {
   }
 };
 
-/** Calls `emit` for each part of the text when it is made. */
+/** Calls `emit` for each chunk of JSON as it is produced. */
 function* writeJson(
   message: AnyMessage,
   pieces: readonly Uint8Array[],

@@ -49,7 +49,9 @@ export interface JsonGatewayOptions {
   readonly budget: ByteBudget;
   /** Bytes of responses that all clients together have not read yet. */
   readonly unread: ByteBudget;
-  /** While `unread` is used up, a client that takes nothing for so long is disconnected. Default: that of `timings`. */
+  /**
+   * While `unread` is exhausted, a client that reads nothing for this long is disconnected. Default: as in `timings`.
+   */
   readonly unreadMs?: number;
   readonly observer: Observer;
   /** Changes the status of failed calls. Default: statuses stay as they are. */
@@ -66,7 +68,7 @@ export interface JsonGatewayOptions {
  */
 const STREAM_VALUE_BYTES_MAX = 256 * 1024;
 
-/** A client that reads nothing for so long is disconnected, even if nobody needs the memory. */
+/** A client that reads nothing for this long is disconnected, even without memory pressure. */
 const UNREAD_MS = 60_000;
 
 /** For a malformed request, etcd's gateway has the code `invalidArgument`, but on a stream `unknown`. */
@@ -109,7 +111,7 @@ export class JsonGateway {
     }
   }
 
-  /** Ends all streams. Unary calls end by themselves. */
+  /** Ends all streams. Unary calls run to completion. */
   close(): void {
     for (const stream of [...this.#open]) stream.end(grpcStatus(grpcCode.unavailable, "etcdserver: server stopped"));
   }
@@ -177,7 +179,7 @@ function requestBytes(
   code: GrpcCode,
 ): { readonly type: "bytes"; readonly bytes: Uint8Array } | { readonly type: "refused"; readonly status: GrpcStatus } {
   try {
-    // A copy, because encoded messages share memory, and a stream's handler may keep this one for a long time.
+    // Copied, because encoded messages share memory, and a stream's handler may retain this one for a long time.
     return { type: "bytes", bytes: route.request.encode(fromJson(route.request, read())).slice() };
   } catch (error) {
     if (!(error instanceof BytesError)) throw error;
@@ -187,19 +189,19 @@ function requestBytes(
 
 const bytesOf = (pieces: readonly Uint8Array[]): number => pieces.reduce((sum, piece) => sum + piece.length, 0);
 
-/** Disconnects a client that does not take what was written for it. A stream without news stays. */
+/** Disconnects a client that does not read its response. An idle stream stays open. */
 function dropIfUnread(response: ServerResponse, options: JsonGatewayOptions, patienceMs: number): void {
   const { unread, unreadMs = defaultTimings.unreadMs } = options;
   let waitedMs = 0;
   response.setTimeout(unreadMs, () => {
-    if (response.writableLength === 0) return; // the next write starts the timer again
+    if (response.writableLength === 0) return; // the next write restarts the timer
     waitedMs += unreadMs;
     if (unread.isSpent || waitedMs >= patienceMs) response.destroy();
     else response.setTimeout(unreadMs);
   });
 }
 
-/** Ends the work when the caller has left. */
+/** Stops the work when the client has disconnected. */
 function* whileOpen(response: ServerResponse, steps: Steps<readonly Buffer[]>): Steps<readonly Buffer[]> {
   while (!response.destroyed) {
     const step = steps.next();
@@ -236,7 +238,7 @@ class HttpUnary implements UnaryCall {
 
   admit(answer: "small" | "large"): boolean {
     if (this.#answered || this.#response.destroyed) return false;
-    // A response has no socket while it waits behind others of its connection.
+    // A pipelined response has no socket while it waits behind others on its connection.
     if (!this.#unread.isSpent || (answer === "small" && this.#response.socket !== null)) return true;
     this.fail(grpcStatus(grpcCode.resourceExhausted, "etcdserver: too many requests"));
     return false;
@@ -263,7 +265,7 @@ class HttpUnary implements UnaryCall {
     this.#answered = true;
     const { readers } = this.#options;
     const length = bytesOf(pieces);
-    this.#unread.charge(length); // it waits in memory for its turn
+    this.#unread.charge(length); // it stays in memory until it is converted
     const converted = (): void => this.#unread.give(length);
     if (readers === undefined || response !== RangeResponse || !pieces.every(isSole))
       this.#convertHere(pieces, converted);
@@ -287,7 +289,7 @@ class HttpUnary implements UnaryCall {
       outcome = await readers.read(prepare, () => !this.#response.destroyed, { isFirst: true });
     } catch (error) {
       converted();
-      this.#fail(statusOf(error)); // the client has left, or the node is being closed
+      this.#fail(statusOf(error)); // the client has disconnected, or the node is closing
       return;
     }
     if (outcome.type === "here") return this.#convertHere(pieces, converted);
@@ -341,7 +343,7 @@ class HttpStream implements StreamCall {
   #outgoing: (readonly Uint8Array[])[] = [];
   /** The status that follows them. */
   #ending: GrpcStatus | undefined;
-  /** What this stream has charged to the unread responses: `#outgoing`, and JSON that the socket has not taken. */
+  /** The bytes that this stream has charged to `unread`: `#outgoing`, and JSON that the socket has not accepted yet. */
   #unreadBytes = 0;
 
   constructor(
@@ -415,7 +417,7 @@ class HttpStream implements StreamCall {
       return this.#write(Buffer.from(`${JSON.stringify({ result })}\n`));
     }
     this.#charge(length);
-    // Later, because a handler must hear that there is no room before it hears of `drain`.
+    // Deferred, because the handler must see the backpressure before it receives `drain`.
     if (this.#outgoing.push(pieces) === 1) queueMicrotask(() => this.#convertNext());
     return false;
   }
@@ -454,7 +456,7 @@ class HttpStream implements StreamCall {
   }
 
   #taken(bytes: number): void {
-    const charged = Math.min(bytes, this.#unreadBytes); // less after `close`, which has given back everything
+    const charged = Math.min(bytes, this.#unreadBytes); // less after `close`, which has released everything
     this.#unreadBytes -= charged;
     this.#options.unread.give(charged);
   }

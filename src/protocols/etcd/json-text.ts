@@ -45,8 +45,8 @@ const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
 /**
- * Splits a stream of bytes into the texts of its top-level values. Objects and arrays end at their bracket. Other
- * values end at white space, at a bracket or at the end. `parseJson` checks whether a text is valid JSON.
+ * Splits a byte stream into the source strings of its top-level values. Objects and arrays end at their bracket. Other
+ * values end at white space, at a bracket or at the end. `parseJson` checks whether a string is valid JSON.
  */
 export class JsonSplitter {
   readonly #valueBytesMax: number;

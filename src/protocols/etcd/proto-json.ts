@@ -26,7 +26,7 @@ type Json = Readonly<Record<string, unknown>>;
 /** The JSON value of a decoded message. */
 export function toJson(message: AnyMessage, value: unknown): Json {
   const out: Record<string, unknown> = {};
-  const values = value as Json; // `message()` makes records of fields
+  const values = value as Json; // `message()` creates records of fields
   for (const [name, info] of Object.entries(message.fields)) {
     if (info.kind === "oneof") {
       const chosen = values[name] as { readonly type: string; readonly value: unknown } | undefined;
@@ -102,7 +102,7 @@ export function fromJson(message: AnyMessage, json: unknown): Json {
   return out;
 }
 
-/** A field may have its .proto name or the same name in camelCase. If both are given, the camelCase one counts. */
+/** A field may have its .proto name or the same name in camelCase. If both are given, the camelCase one wins. */
 function pick(given: Json, name: string): unknown {
   const camel = name.replace(/_([a-z0-9])/g, (_, letter: string) => letter.toUpperCase());
   if (Object.hasOwn(given, camel)) return given[camel];

@@ -38,7 +38,7 @@ async function run<Out, In>(result: Promise<In>, response: Message<Out, In>, con
   }
 }
 
-/** A method that encodes its response by itself, because it may be large. */
+/** A method that encodes its own response, because it may be large. */
 export function unaryLarge<Request, RequestIn>(
   request: Message<Request, RequestIn>,
   call: (request: Request, options: CallOptions, answering: Answering) => Promise<void>,
@@ -55,7 +55,7 @@ export function unaryLarge<Request, RequestIn>(
         headroom: FRAME_HEADROOM,
         admit: (answer) => context.admit(answer),
         reply: (first, more) => context.replyFramed(first, more),
-      }).catch((error: unknown) => context.fail(statusOf(error))); // a failed assertion is thrown again, as in `unary`
+      }).catch((error: unknown) => context.fail(statusOf(error))); // a failed assertion is rethrown, as in `unary`
     },
   };
 }
@@ -135,13 +135,13 @@ async function pour<Out, In>(
   }
 }
 
-/** The most requests of one stream that are in progress at the same time. The next ones wait at the client. */
+/** The maximum number of concurrent requests on one stream. Further ones wait at the client. */
 const UNDER_WAY_MAX = 64;
 
 /**
- * A stream of requests with one response each, for LeaseKeepAlive. The responses come in the order of the requests, up
- * to the first failure. The requests run concurrently, because a client renews all its leases on one stream and each
- * renewal needs a call to the leader: one after the other, thousands of renewals would be too late.
+ * A stream of requests with one response each, for LeaseKeepAlive. Responses are sent in request order, up to the first
+ * failure. The requests run concurrently, because a client renews all its leases on one stream and each renewal needs a
+ * call to the leader: run serially, thousands of renewals would be too late.
  */
 export function inOrder<Request, RequestIn, Response, ResponseIn>(
   request: Message<Request, RequestIn>,

@@ -1,6 +1,6 @@
 /**
- * etcd's services as one table: each RPC with its messages and, where it has any, its paths in the JSON gateway. The
- * gRPC server and the gateway are both made from this table, so they cannot differ.
+ * etcd's services as one table: each RPC with its messages and its paths in the JSON gateway, if any. The gRPC server
+ * and the gateway are both built from this table, so they cannot differ.
  * Source  rpc.proto, v3lock.proto and v3election.proto of etcd 3.4 (names and `google.api.http` paths).
  */
 import type { Message } from "../../base/protobuf.ts";
@@ -45,7 +45,7 @@ export interface EtcdServices {
   readonly routes: ReadonlyMap<string, JsonGatewayRoute>;
 }
 
-/** All of etcd's services, answered by `backend`. */
+/** All of etcd's services, implemented by `backend`. */
 export function etcdServices(backend: EtcdBackend): EtcdServices {
   const services: Record<string, Record<string, Method>> = {};
   const routes = new Map<string, JsonGatewayRoute>();
@@ -67,7 +67,7 @@ export function etcdServices(backend: EtcdBackend): EtcdServices {
   for (const [path, name] of authPaths) {
     const method = auth[name];
     if (method === undefined) continue;
-    // Names and passwords are not read, because the answer is the same for all of them.
+    // Names and passwords are not read, because the response does not depend on them.
     routes.set(path, { method, request: untyped(m.AuthStatusRequest), response: untyped(m.AuthStatusResponse) });
   }
   return { services: { ...services, "etcdserverpb.Auth": auth }, routes };

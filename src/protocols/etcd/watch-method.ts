@@ -86,7 +86,7 @@ export function watchMethod(watches: Pick<WatchHub, "open">): Method {
             stream.close();
           }
         },
-        halfClose: () => undefined, // as in etcd, the watchers stay when the client ends its requests
+        halfClose: () => undefined, // as in etcd, watchers remain after the client half-closes
         drain: () => {
           stream.resume();
           call.resume();

@@ -1,4 +1,7 @@
-/** gRPC calls by method and status, as the interceptors of etcd's server count them. Only methods that exist are counted, so there are few. */
+/**
+ * Counts gRPC calls by method and status, as the interceptors of etcd's server do. Only existing methods are counted,
+ * so the cardinality is low.
+ */
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { Method } from "./method.ts";
 
@@ -7,7 +10,7 @@ export interface MethodCounts {
   readonly path: string;
   readonly type: Method["type"];
   readonly begun: number;
-  /** By the number of the status. */
+  /** Indexed by status code. */
   readonly ended: readonly number[];
 }
 

@@ -32,7 +32,7 @@ export interface CallEnvironment {
   readonly observer: Observer;
   /** Applied to the status of each failed call. */
   readonly mapStatus: StatusMapper;
-  /** Counts what clients notice. */
+  /** Records the latency and errors that clients observe. */
   readonly traffic: Traffic | undefined;
   readonly calls: CallCounts | undefined;
   readonly arriving: Set<ArrivingCall>;
@@ -48,13 +48,13 @@ export interface ConnectionEnvironment {
   readonly server: CallEnvironment;
   /** For incomplete messages. */
   readonly budget: ByteBudget;
-  /** For responses that the client has not read. Over the limit, its further calls are refused. */
+  /** For responses that the client has not read. Over the limit, its further calls are rejected. */
   readonly unreadResponses: ByteBudget;
 }
 
 /**
- * Whether a response may be made now. Other connections may have filled the limit of the whole server. A client that has read
- * everything still gets small responses.
+ * Whether a response may be built now. Other connections may have exhausted the server-wide limit. A client that has
+ * read all its responses still gets small ones.
  */
 export function hasRoom({ unreadResponses }: ConnectionEnvironment, response: "small" | "large"): boolean {
   return !unreadResponses.isSpent || (unreadResponses.used === 0 && response === "small");

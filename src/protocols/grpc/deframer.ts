@@ -1,9 +1,9 @@
 /**
  * Splits the body of a gRPC call into messages. Each message has a prefix of one byte of flags and four bytes of length
- * (big-endian). A chunk may contain several messages, and a message may be spread over several chunks.
+ * (big-endian). A chunk may contain several messages, and a message may span several chunks.
  * Source  gRPC over HTTP/2, "Length-Prefixed-Message".
  *
- * D1. A message that is too large is refused by its declared length, before any of its bytes are buffered.
+ * D1. An oversized message is rejected by its declared length, before any of its bytes are buffered.
  * D2. Buffered bytes are charged to the budget: at most the declared length of one message, in however many chunks it
  *     arrives.
  * D3. After an error there are no more messages.
@@ -105,7 +105,7 @@ export class Deframer {
       if (!this.#keep(chunk, missing)) return this.#fail({ type: "over-budget" });
       if (this.#kept < PREFIX_BYTES) return STARVED;
     }
-    const partial = this.#partial as Uint8Array; // there while #kept > 0
+    const partial = this.#partial as Uint8Array; // defined while #kept > 0
     const flag = partial[0] as number;
     const length = declaredLength(partial, 0);
     const refused = this.#refuse(flag, length);

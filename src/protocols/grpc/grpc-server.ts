@@ -5,15 +5,15 @@
  * G1. Every limit is checked before memory is used: streams of a connection, bytes of a message, bytes of incomplete
  *     messages (of a connection and of the server), and unread responses. `http2/` limits header bytes, resets and
  *     pings.
- * G2. A connection that does not answer a ping is closed. So is one that sends no SETTINGS.
+ * G2. A connection that does not acknowledge a ping is closed. So is one that sends no SETTINGS.
  * G3. A client can require a leader with the header `hasleader`. When this node has known no leader for `leaderlessMs`,
- *     new calls of such a client are refused and its streams end. Otherwise a watch on a node without contact to the
- *     cluster would be silent for ever, and its client would not try another node. A short election does not end
- *     streams, because etcd's Go client drops a watch that fails right after it was moved here from a dead leader.
- *     Watches of other clients end too, with a status that makes etcd's Go client resume them on another node. They are
- *     not refused: a client that finds no better node would try again without a pause.
- * G4. Clients that do not read cannot keep the memory for responses from the others. While it is used up, streams of which
- *     nothing was taken for `unreadMs` are reset, the largest first. gRPC's clients report that as RESOURCE_EXHAUSTED.
+ *     new calls of such a client are rejected and its streams end. Otherwise a watch on a partitioned node would stay
+ *     silent forever, and its client would not try another node. A short election does not end streams, because etcd's
+ *     Go client drops a watch that fails right after it was moved here from a dead leader. Watches of other clients end
+ *     too, with a status that makes etcd's Go client resume them on another node. They are not rejected: a client that
+ *     finds no better node would retry in a busy loop.
+ * G4. Clients that do not read cannot starve other clients of response memory. While it is exhausted, streams that have
+ *     not been read for `unreadMs` are reset, the largest first. gRPC clients report that as RESOURCE_EXHAUSTED.
  */
 import type { Socket } from "node:net";
 import { defaultTimings } from "../../config/limits.ts";
@@ -51,16 +51,20 @@ export interface GrpcServerOptions {
   /** Bytes of incomplete messages, over all connections. */
   readonly unfinishedBytesMax: number;
   /**
-   * When a client has this many bytes of unread responses on a connection, its calls there are refused. Default 64 MiB.
+   * When a client has this many bytes of unread responses on a connection, its calls there are rejected. Default 64
+   * MiB.
    */
   readonly unreadBytesMax?: number;
-  /** The same over all connections, and perhaps over other servers. Default: eight times the limit of one connection. */
+  /**
+   * The budget for unread responses over all connections, possibly shared with other servers. Default: eight times the
+   * limit of one connection.
+   */
   readonly unread?: ByteBudget;
   /** G4. Default: that of `timings.unreadMs`. */
   readonly unreadMs?: number;
-  /** A request that has not arrived after this time is refused. Default 30 s. It may take up to a third longer. */
+  /** A request that has not arrived after this time is rejected. Default 30 s. It may take up to a third longer. */
   readonly requestArrivalMs?: number;
-  /** A ping is sent this often, and must be answered within `keepaliveTimeoutMs`. Defaults 60 s and 20 s. */
+  /** A ping is sent this often, and must be acknowledged within `keepaliveTimeoutMs`. Defaults 60 s and 20 s. */
   readonly keepaliveMs?: number;
   readonly keepaliveTimeoutMs?: number;
   /** The client's SETTINGS must arrive within this time. Default 10 s. */
@@ -81,7 +85,7 @@ interface Connection {
   readonly http2: Http2Connection<PreparedCall>;
   readonly unread: ByteBudget;
   readonly handshake: NodeJS.Timeout;
-  /** The timeout of our ping; undefined if none is unanswered. */
+  /** The timeout of our ping; undefined if none is outstanding. */
   pingTimer: NodeJS.Timeout | undefined;
 }
 

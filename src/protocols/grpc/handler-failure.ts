@@ -1,6 +1,6 @@
 /**
- * The status of a call whose handler threw an error. A failed assertion is a bug, so it is thrown on and stops the
- * node. The details of any other error go to the Observer, and the client gets "internal error".
+ * The status of a call whose handler threw an error. A failed assertion is a bug, so it is rethrown and stops the node.
+ * The details of any other error go to the Observer, and the client gets "internal error".
  */
 import { AssertionError } from "../../base/assert.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";

@@ -33,7 +33,7 @@ export function frameInPlace(framed: Uint8Array, moreBytes = 0): Uint8Array {
 }
 
 /**
- * The uncompressed bytes of a message, or the status that refuses it. `messageBytesMax` also limits the uncompressed
+ * The uncompressed bytes of a message, or the status that rejects it. `messageBytesMax` also limits the uncompressed
  * size.
  */
 export function openMessage(

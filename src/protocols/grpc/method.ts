@@ -1,10 +1,10 @@
 /**
  * The contract between transports and services: a service is a table of methods, and a method handles one call as
- * bytes. The gRPC server and the JSON gateway use the same tables, so nothing here depends on HTTP. Results come by
- * callbacks, because promises would slow down the most frequent calls.
+ * bytes. The gRPC server and the JSON gateway use the same tables, so nothing here depends on HTTP. Results are
+ * delivered by callbacks, because promises would slow down the most frequent calls.
  *
- * M1. A unary call is answered exactly once, by `reply` or `fail`. Later answers are ignored, because the client may
- *     have left.
+ * M1. A unary call gets exactly one response, by `reply` or `fail`. Later ones are ignored, because the client may have
+ *     disconnected.
  * M2. After `end`, or after the handler's `cancel`, nothing is sent on a stream.
  */
 import type { GrpcStatus } from "./status.ts";
@@ -12,7 +12,7 @@ import type { GrpcStatus } from "./status.ts";
 export interface CallContext {
   /** The client's timeout in milliseconds, counted from the arrival of the call. */
   readonly timeoutMs: number | undefined;
-  /** Calls `callback` once if the client cancels the call, or if its deadline passes before the answer. */
+  /** Calls `callback` once if the client cancels the call, or if its deadline passes before the response. */
   onCancel(callback: () => void): void;
 }
 
@@ -21,15 +21,15 @@ export const FRAME_HEADROOM = 5;
 
 export interface UnaryCall extends CallContext {
   /**
-   * A read calls this right before it makes its response. False: the response is not needed, because the client has
-   * left, or because the client has too many unread responses and the call was refused. Many calls may have arrived
-   * before the first response was made.
+   * A read calls this right before it builds its response. False: the response is not needed, because the client has
+   * disconnected, or has too many unread responses and the call was rejected. Many calls may have arrived before the
+   * first response was built.
    */
   admit(answer: "small" | "large"): boolean;
   reply(message: Uint8Array): void;
   /**
-   * The same without a copy. The message begins after `FRAME_HEADROOM` bytes, which the transport overwrites. `more` are
-   * further bytes of the message.
+   * Like `reply`, without a copy. The message begins after `FRAME_HEADROOM` bytes, which the transport overwrites.
+   * `more` are further bytes of the message.
    */
   replyFramed(framed: Uint8Array, more?: readonly Uint8Array[]): void;
   fail(status: GrpcStatus): void;
@@ -39,11 +39,11 @@ export interface StreamCall extends CallContext {
   /** The message is always accepted. False: the client reads slowly, so send no more before `drain`. */
   send(message: Uint8Array): boolean;
   /**
-   * The same without a copy, as `UnaryCall.replyFramed`. `more` are further bytes of the message. Several streams may
-   * share them.
+   * Like `send`, without a copy, as in `UnaryCall.replyFramed`. `more` are further bytes of the message. Several
+   * streams may share them.
    */
   sendFramed(framed: Uint8Array, more?: readonly Uint8Array[]): boolean;
-  /** False: clients have too many unread responses, as for `UnaryCall.admit`. What can wait should be sent later. */
+  /** False: clients have too many unread responses, as for `UnaryCall.admit`. Defer messages that can wait. */
   hasRoom(response: "small" | "large"): boolean;
   end(status: GrpcStatus): void;
   /**
@@ -59,16 +59,18 @@ export interface StreamHandler {
   message(bytes: Uint8Array): void;
   /** The client will send no more messages. It may still read. */
   halfClose(): void;
-  /** The client can take messages again. */
+  /** The client can accept messages again. */
   drain(): void;
-  /** The client has left, or its deadline has passed. */
+  /** The client has disconnected, or its deadline has passed. */
   cancel(): void;
   /**
-   * The client's next message cannot be read, and no other will follow. The handler answers the messages before it and
-   * then ends with `status`. Without this method the call ends at once.
+   * The client's next message cannot be read, and no other will follow. The handler responds to the earlier messages
+   * and then ends with `status`. Without this method the call ends immediately.
    */
   refuse?(status: GrpcStatus): void;
-  /** How the call ends when this node has known no leader for long (G3 of `grpc-server.ts`). Absent: it goes on. */
+  /**
+   * How the call ends when this node has been leaderless for too long (G3 of `grpc-server.ts`). Absent: it continues.
+   */
   readonly leaderless?: GrpcStatus;
 }
 

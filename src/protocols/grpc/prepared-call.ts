@@ -1,7 +1,7 @@
 /**
- * Finds the method for the head of a request, or the reason to refuse it. The result depends only on the head and the
- * services, so a connection can cache it for the next equal head.
- * Source  gRPC over HTTP/2, "Requests"; the texts of errors are those of grpc-go.
+ * Finds the method for the head of a request, or the reason to reject it. The result depends only on the head and the
+ * services, so a connection can cache it for the next identical head.
+ * Source  gRPC over HTTP/2, "Requests"; the error messages are those of grpc-go.
  */
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { type WireField, wireField } from "../http2/hpack-encoder.ts";
@@ -16,7 +16,7 @@ import type { RpcRequest } from "./unary-rpc.ts";
 
 export type PreparedCall =
   | { readonly type: "call"; readonly method: Method; readonly request: RpcRequest }
-  /** `text` is the body for people, if the request is not gRPC. */
+  /** `text` is a human-readable body, if the request is not gRPC. */
   | { readonly type: "refused"; readonly headers: readonly WireField[]; readonly text: string | undefined };
 
 export function prepareCall(router: Router, head: RequestHead): PreparedCall {
@@ -52,7 +52,7 @@ export function prepareCall(router: Router, head: RequestHead): PreparedCall {
   };
 }
 
-/** The response repeats the content type, and all its headers must fit into one frame. */
+/** The response echoes the content type, and all its headers must fit into one frame. */
 const CONTENT_TYPE_BYTES_MAX = 256;
 
 /** The content type of the response. undefined: the request is not gRPC. */
@@ -63,7 +63,7 @@ function grpcContentType(field: string | undefined): string | undefined {
   return field.startsWith("application/grpc;") ? "application/grpc" : undefined;
 }
 
-/** gRPC demands 415 for other content types. */
+/** gRPC requires 415 for other content types. */
 const PLAIN_TEXT = wireField("content-type", "text/plain; charset=utf-8");
 const WRONG_TYPE: PreparedCall = {
   type: "refused",

@@ -1,5 +1,5 @@
 /**
- * The headers and trailers of a response. Those that are always the same are made only once.
+ * The headers and trailers of a response. Constant ones are built only once.
  * Source  gRPC over HTTP/2, "Responses" (Trailers-Only, Trailers).
  */
 import { OK_STATUS, type WireField, wireField } from "../http2/hpack-encoder.ts";
@@ -10,14 +10,12 @@ const PLAIN_HEADERS: readonly WireField[] = [OK_STATUS, wireField("content-type"
 const STATUS_FIELDS: readonly WireField[] = Array.from({ length: 17 }, (_, code) =>
   wireField("grpc-status", String(code), true),
 );
-/** A longer text is cut, because all trailers must fit into one frame. */
+/** A longer message is truncated, because all trailers must fit into one frame. */
 const MESSAGE_BYTES_MAX = 8 * 1024;
 
 export const OK_TRAILERS: readonly WireField[] = STATUS_FIELDS.slice(0, 1);
 
-/**
- * The headers before the first message. `contentType` is that of the request, because the response repeats its subtype.
- */
+/** The headers before the first message. `contentType` is the request's, because the response echoes its subtype. */
 export function responseHeaders(contentType: string): readonly WireField[] {
   return contentType === PLAIN ? PLAIN_HEADERS : [OK_STATUS, wireField("content-type", contentType)];
 }

@@ -36,7 +36,7 @@ export class Router {
   }
 }
 
-/** The error repeats the name that the client sent, so it must be short enough for a header. */
+/** The error quotes the name that the client sent, so it must be short enough for a header. */
 function shorten(text: string): string {
   return text.length <= 256 ? text : `${text.slice(0, 256)}...`;
 }

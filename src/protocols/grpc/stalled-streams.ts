@@ -1,10 +1,10 @@
 /**
- * Finds the streams whose clients take nothing while the memory for unread responses is used up (G4 of `grpc-server.ts`).
- * Time is counted in checks, so that a client is not blamed for a time in which the node itself stood still.
+ * Finds the streams whose clients do not read while the memory for unread responses is exhausted (G4 of
+ * `grpc-server.ts`). Time is counted in checks, so that a stall of the node itself does not count against a client.
  */
 import type { Http2Stream } from "../http2/stream.ts";
 
-/** A stream is stalled after so many checks in which its client has taken less than `TAKEN_BYTES_MIN` altogether. */
+/** A stream is stalled after this many checks during which its client has read less than `TAKEN_BYTES_MIN` in total. */
 export const STALLED_CHECKS = 5;
 const TAKEN_BYTES_MIN = 64 * 1024;
 
@@ -13,7 +13,7 @@ type Watched = Pick<Http2Stream, "queuedBytes" | "sentBytes">;
 export class StalledStreams<S extends Watched> {
   #marks = new Map<S, { readonly sentBytes: number; readonly checks: number }>();
 
-  /** One check of all streams that are in question now. Returns the stalled ones, those with the most bytes first. */
+  /** Checks all current candidate streams once. Returns the stalled ones, those with the most queued bytes first. */
   check(streams: Iterable<S>): readonly S[] {
     const before = this.#marks;
     this.#marks = new Map();

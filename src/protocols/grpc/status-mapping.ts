@@ -1,7 +1,7 @@
 /**
- * Replaces or explains the status of a failed call where this node knows more than the layer that failed. A node that was removed
- * from its cluster reports "no leader" for ever. Its clients should use another node instead of waiting for an
- * election.
+ * Replaces or explains the status of a failed call where this node knows more than the layer that failed. A node that
+ * was removed from its cluster reports "no leader" permanently. Its clients should use another node instead of waiting
+ * for an election.
  */
 
 import type { NodeId } from "../../base/ids.ts";
@@ -27,9 +27,9 @@ export function removedNodeStatus(isRemoved: () => boolean): StatusMapper {
       : status;
 }
 
-/** What this node knows about the cluster's troubles. */
+/** The cluster problems that this node knows of. */
 export interface KnownTroubles {
-  /** The voters that do not answer, if there is no majority without them. */
+  /** The unreachable voters, if there is no majority without them. */
   readonly missing: readonly NodeId[];
   /** The members whose disks are full. */
   readonly full: readonly number[];

@@ -8,7 +8,7 @@ import { type GrpcCode, grpcCode } from "../../coordination/grpc-code.ts";
 export interface GrpcStatus {
   readonly code: GrpcCode;
   readonly message: string;
-  /** The cause in words for people. It has a field of its own, because etcd's clients compare `message` letter by letter. */
+  /** The human-readable cause. It is a separate field, because etcd's clients compare `message` exactly. */
   readonly detail?: string;
 }
 

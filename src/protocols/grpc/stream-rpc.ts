@@ -127,7 +127,7 @@ export class StreamRpc implements StreamCall, OpenStream {
 
   /** Passes complete messages to the handler, until it pauses the call. */
   #deliver(): void {
-    if (this.#isDelivering) return; // the handler called `resume` inside `message`, and the loop below goes on
+    if (this.#isDelivering) return; // the handler called `resume` inside `message`; the loop below continues
     this.#isDelivering = true;
     try {
       while (!this.#isPaused && !this.#isEnded) {

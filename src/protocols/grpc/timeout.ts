@@ -13,10 +13,10 @@ const msPerUnit: Readonly<Record<string, number>> = {
 
 const pattern = /^([0-9]{1,8})([HMSmun])$/;
 
-/** The longest delay of a timer, about 24.8 days. A longer one would fire at once. */
+/** The maximum delay of a timer, about 24.8 days. A longer one would fire immediately. */
 const TIMER_MS_MAX = 0x7fff_ffff;
 
-/** Milliseconds, with fractions, at most `TIMER_MS_MAX`. undefined: the text does not follow the grammar. */
+/** Fractional milliseconds, at most `TIMER_MS_MAX`. undefined: the string does not follow the grammar. */
 export function parseGrpcTimeout(text: string): number | undefined {
   const match = pattern.exec(text);
   if (match === null) return undefined;

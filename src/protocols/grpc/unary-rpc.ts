@@ -4,7 +4,7 @@
  * trailers.
  *
  * U1. The handler runs at most once, as soon as the message is complete. Like grpc-go, it does not wait for END_STREAM.
- * U2. The calls of a client that does not read its responses are refused.
+ * U2. The calls of a client that does not read its responses are rejected.
  * U3. The stream gets at most one response, and none after the client has reset it.
  */
 import { grpcCode } from "../../coordination/grpc-code.ts";
@@ -139,7 +139,7 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
   }
 
   drain(): void {
-    // The response was written at once, so nothing waits for room.
+    // The whole response was already written, so nothing waits for buffer space.
   }
 
   close(): void {
@@ -177,7 +177,7 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
     if (cancels !== undefined) for (const cancel of cancels) cancel();
   }
 
-  /** The request is complete or refused: frees its memory and ends its timeout. */
+  /** The request is complete or rejected: frees its memory and cancels its timeout. */
   #arrived(): void {
     this.#connection.server.arriving.delete(this);
     if (this.#deframer === undefined) return;
@@ -185,7 +185,7 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
     this.#deframer = undefined;
   }
 
-  /** Enters the phase `answered`. False: the call was answered before, or the stream is closed. */
+  /** Enters the phase `answered`. False: the call already has a response, or the stream is closed. */
   #settle(code: number): boolean {
     if (this.#phase === "answered") return false;
     this.#phase = "answered";
@@ -199,10 +199,10 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
   }
 }
 
-/** A lock and an election are answered when it is the caller's turn, which can take hours. */
+/** Lock and election calls block until the caller's turn, which can take hours. */
 const isPatient = (path: string): boolean => path.startsWith("/v3");
 
-/** The others are mistakes of the client, or its own decisions. */
+/** All other codes are client errors, or the client's own decisions. */
 function isNodesFault(code: number): boolean {
   return (
     code === grpcCode.unavailable ||

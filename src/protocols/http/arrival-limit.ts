@@ -1,15 +1,16 @@
 /**
- * The time in which a whole request has to arrive (H1 of `http-server.ts`).
+ * The timeout for receiving a whole request (H1 of `http-server.ts`).
  *
- * A request may have its answer before its end, for example because it was refused, or because it is a long download whose request nobody reads to the
- * end. Then there is nothing left to tell the client. A refused one loses the connection when its answer is complete.
+ * The response may start before the request ends, for example after a rejection, or for a long download whose request
+ * is never read to the end. Then no timeout error can be sent. The connection of a rejected request is closed when its
+ * response is complete.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { respondText } from "./respond.ts";
 
 export function limitArrival(request: IncomingMessage, response: ServerResponse, limitMs: number): void {
   const timer = setTimeout(() => {
-    if (request.complete) return; // it has arrived, and nobody has read it
+    if (request.complete) return; // it has arrived, but was not read
     if (!response.headersSent) {
       response.setHeader("connection", "close");
       respondText(response, 408, "Request Timeout\n");

@@ -2,10 +2,11 @@
  * HTTP/1.1 on the public port: health, metrics and version at fixed paths, and the handlers that `protocol-server.ts`
  * mounts by prefix.
  *
- * H1. The headers of a request may have 16 KiB and take 10 s. A whole request may take 60 s; uploads may take longer, as long as bytes
- *     arrive (`s3/http-body.ts`). An idle connection is closed after 75 s.
- * H2. Requests from web pages of other origins are refused (`origin-guard.ts`), except that pages of the cluster's other nodes may read how this one is
- *     (N1 of `console/node-report.ts`). S3 judges its own (`s3/s3-service.ts`).
+ * H1. Request headers are limited to 16 KiB and 10 s. A whole request may take 60 s; uploads may take longer, as long
+ *     as bytes arrive (`s3/http-body.ts`). An idle connection is closed after 75 s.
+ * H2. Cross-origin requests from web pages are rejected (`origin-guard.ts`), except that pages of the cluster's other
+ *     nodes may read this node's status (N1 of `console/node-report.ts`). S3 checks its own requests
+ *     (`s3/s3-service.ts`).
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -37,18 +38,18 @@ export interface HttpServerOptions {
   readonly mounts: Readonly<
     Record<string, (path: string, request: IncomingMessage, response: ServerResponse) => boolean>
   >;
-  /** Serves everything that is not a path of this port's own. False: it does not want the request. Absent: nothing does. */
+  /** Serves all paths that are not this port's own. False: it declines the request. Absent: they are not served. */
   readonly files?: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
-  /** The handler of this prefix reads the bodies of `PUT` itself, and gives up clients that are silent. Default: there is none. */
+  /** The handler of this prefix reads `PUT` bodies itself, and times out idle clients. Default: none. */
   readonly uploads?: string | undefined;
   /**
    * Path prefixes whose GET starts work, and that no page uses. They reject browsers, which may send no
    * `Sec-Fetch-Site`.
    */
   readonly programsOnly?: readonly string[];
-  /** Whether a page of this other origin may see the answer to a GET of this path. Default: never. */
+  /** Whether a page of this other origin may read the response to a GET of this path. Default: never. */
   readonly mayRead?: ((origin: string, path: string, host: string) => Promise<boolean>) | undefined;
-  /** Counts what clients notice. */
+  /** Records the latency and errors that clients observe. */
   readonly traffic?: Traffic | undefined;
   /** The timeout for the headers of a request. Default 10 s. */
   readonly headersMs?: number | undefined;
@@ -59,7 +60,7 @@ const REQUEST_MS = 60_000;
 export class HttpServer {
   readonly #server: Server;
   readonly #options: HttpServerOptions;
-  /** How many requests of a connection are being answered. */
+  /** The number of requests in progress on each connection. */
   readonly #requests = new WeakMap<Socket, number>();
 
   constructor(options: HttpServerOptions) {
@@ -103,14 +104,14 @@ export class HttpServer {
     this.#server.emit("connection", socket);
   }
 
-  /** Closes a connection of this server if no request is being answered on it. */
+  /** Closes a connection of this server if it has no request in progress. */
   closeIfIdle(socket: Socket): boolean {
     if (this.#requests.get(socket) !== 0) return false;
     socket.destroy();
     return true;
   }
 
-  /** Closes idle connections and stops the timers. Running requests end by themselves, or with their sockets. */
+  /** Closes idle connections and stops the timers. Running requests complete, or end with their sockets. */
   close(): void {
     this.#server.close();
     this.#server.closeIdleConnections();
@@ -176,7 +177,7 @@ export class HttpServer {
     answer(response);
   }
 
-  /** Streams are no requests that could be slow, and the console does not count itself. */
+  /** Streams have no meaningful latency, and the console's own requests are not counted. */
   #count(path: string, response: ServerResponse): void {
     const { traffic } = this.#options;
     const service = serviceOf(path);

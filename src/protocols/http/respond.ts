@@ -2,7 +2,9 @@
 import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { freeMemory, isSole } from "../../base/sole-memory.ts";
 
-/** Answers that wait for a change on purpose. Their time says nothing of the node's speed, so it is not counted. */
+/**
+ * Long-poll responses, which wait for a change. Their latency does not reflect the node's speed, so it is not recorded.
+ */
 export const longPolls: WeakSet<ServerResponse> = new WeakSet();
 
 export function respondText(
@@ -18,7 +20,7 @@ export function respondJson(response: ServerResponse, status: number, json: stri
   respond(response, status, "application/json", json, {});
 }
 
-/** The same for a long text that is in parts already; `length` is that of all of them. */
+/** Like `respondJson`, for a long body that is already in chunks; `length` is their total size. */
 export function respondJsonChunks(response: ServerResponse, chunks: readonly Uint8Array[], length: number): void {
   if (response.headersSent || response.destroyed) return;
   writeHead(response, 200, "application/json", length, {});

@@ -2,7 +2,7 @@
  * The client behind a reverse proxy: its address, and whether it used TLS.
  * Source  `X-Forwarded-For` and `X-Forwarded-Proto` as nginx, HAProxy and Caddy send them; RFC 7239, section 8.1.
  *
- * X1. Forwarding headers are believed only from the configured proxies, and `X-Forwarded-For` only from its end back to
+ * X1. Forwarding headers are trusted only from the configured proxies, and `X-Forwarded-For` only from its end back to
  *     the first address that is not such a proxy. The client may have written everything before that.
  * X2. A forwarded request is never local, whether or not its proxy is trusted. Otherwise a proxy on the node's machine
  *     would give every client the permissions of that machine.

@@ -3,20 +3,19 @@
  * over all streams. Each stream has two windows of its own (`stream.ts`).
  * Source  RFC 9113 sections 5.2 (flow control), 6.9 (WINDOW_UPDATE), 6.9.2 (initial window size).
  *
- * W1. We never send more than the peer's window allows. A peer that sends more than ours allows loses the connection.
- * W2. Each received byte widens our window again exactly once, when it was passed on or thrown away. A WINDOW_UPDATE is
+ * W1. We never send more than the peer's window allows. A peer that exceeds our window is disconnected.
+ * W2. Each received byte is credited to our window exactly once, when it is delivered or discarded. A WINDOW_UPDATE is
  *     sent when half of the window is used, not for every frame.
  *
  * How the windows of a stream and of the connection work together, if the peer allows 100 bytes for a stream and 150
  * for the connection:
  *     stream 1 sends 100 bytes                  → windows: stream 1: 0, connection: 50
  *     stream 3 sends 50 of its 100 bytes        → windows: stream 3: 50, connection: 0; both streams wait
- *     WINDOW_UPDATE of the connection, 150      → stream 3 goes on; stream 1 still waits for its own window
- *     WINDOW_UPDATE of stream 1, 100            → stream 1 goes on
+ *     WINDOW_UPDATE of the connection, 150      → stream 3 resumes; stream 1 still waits for its own window
+ *     WINDOW_UPDATE of stream 1, 100            → stream 1 resumes
  * The window of a stream limits the memory for one slow reader. The window of the connection limits the memory for all
- * of them together. W2 also covers bytes that are thrown away, for example those of a stream that was reset. If they
- * did not widen the window again, each reset would make the connection's window smaller, until no stream could receive
- * anything.
+ * of them together. W2 also covers discarded bytes, for example those of a stream that was reset. If they were not
+ * credited, each reset would shrink the connection's window, until no stream could receive anything.
  */
 import { ConnectionError, DEFAULT_WINDOW_BYTES, ErrorCode, protocolError, WINDOW_BYTES_MAX } from "./frame.ts";
 
@@ -49,7 +48,9 @@ export class ConnectionWindows {
     if (this.#receive < 0) throw new ConnectionError(ErrorCode.flowControl, "more data than the window allows");
   }
 
-  /** Received bytes were passed on or thrown away. Returns the bytes of the WINDOW_UPDATE to send now; 0: none yet. */
+  /**
+   * Received bytes were delivered or discarded. Returns the increment of the WINDOW_UPDATE to send now; 0: none yet.
+   */
   consumed(bytes: number): number {
     this.#consumedBytes += bytes;
     if (this.#consumedBytes < CONNECTION_WINDOW_BYTES / 2) return 0;

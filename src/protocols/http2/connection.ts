@@ -1,13 +1,13 @@
 /**
- * One HTTP/2 connection of the server: handles frames, keeps the streams, and sends within the peer's windows.
+ * One HTTP/2 connection of the server: handles frames, tracks the streams, and sends within the peer's windows.
  * Source  RFC 9113; RFC 7541 (in `hpack-*.ts`).
  * Owns    the socket, the streams, and the handling of each frame.
  * Leaves  requests to `serve`, frames as bytes to `frame-reader.ts` and `frame-writer.ts`, header blocks to
  *         `header-blocks.ts`, flow control to `connection-windows.ts`, floods to `flood-guard.ts`.
  *
  * C1. Every limit is checked before memory is used: frames, header blocks, streams, windows, unread responses.
- * C2. A header block is decoded even if its stream is refused, because the tables of both sides must stay equal.
- * C3. An error of one stream resets that stream. An error of the connection ends it with GOAWAY and the reason.
+ * C2. A header block is decoded even if its stream is refused, because the tables of both sides must stay in sync.
+ * C3. A stream error resets that stream. A connection error ends the connection with GOAWAY and the reason.
  * C4. The server stops reading from a peer that does not read the responses.
  */
 import type { Socket } from "node:net";
@@ -48,7 +48,7 @@ import { ResetStreams } from "./reset-streams.ts";
 import { CLOSE_LINGER_MS, ERROR_LINGER_MS, lingerThenDestroy } from "./socket-linger.ts";
 import { Http2Stream, type StreamCarrier } from "./stream.ts";
 
-/** `Call` is what `prepare` makes of the head of a request. */
+/** `Call` is what `prepare` returns for the head of a request. */
 export interface Http2Options<Call> {
   readonly streamsMax: number;
   readonly observer: Observer;
@@ -119,7 +119,7 @@ export class Http2Connection<Call> implements StreamCarrier {
     return this.#streams.values();
   }
 
-  /** Calls `onPong` when the peer has answered. There is one ping at a time. */
+  /** Calls `onPong` when the peer acknowledges. At most one ping is outstanding. */
   ping(onPong: () => void): void {
     if (this.#onPong !== undefined || this.#isClosed) return;
     this.#onPong = onPong;
@@ -139,7 +139,10 @@ export class Http2Connection<Call> implements StreamCarrier {
     this.#closeIfDone();
   }
 
-  /** Closes the connection if nothing is under way in it. The client learns that a call which is about to arrive was not served. */
+  /**
+   * Closes the connection if nothing is in progress on it. GOAWAY tells the client that a call in flight was not
+   * served.
+   */
   closeIfIdle(): boolean {
     if (this.#streams.size > 0 || this.#output.unsentBytes > 0 || this.#isClosed) return false;
     this.#sendGoaway(ErrorCode.none);
@@ -263,8 +266,8 @@ export class Http2Connection<Call> implements StreamCarrier {
         this.#onWindowUpdate(id, bytes, from);
         return;
       default:
-        // PRIORITY is not used. After GOAWAY the peer opens no more streams, and the open ones go on. Unknown types are
-        // ignored (section 5.5).
+        // PRIORITY is not used. After GOAWAY the peer opens no more streams, and the open ones continue. Unknown types
+        // are ignored (section 5.5).
         this.#guard.ping();
     }
   }
@@ -485,7 +488,7 @@ export class Http2Connection<Call> implements StreamCarrier {
     this.#endSocket(ERROR_LINGER_MS);
   }
 
-  /** The peer has closed its side. Its open requests cannot be told from those of a broken connection, so they end. */
+  /** The peer has closed its side. That is indistinguishable from a broken connection, so its open requests end. */
   #hangUp(): void {
     if (this.#isClosed) return;
     if (this.#streams.size === 0 && this.#output.unsentBytes === 0) {

@@ -39,7 +39,7 @@ export function writeGoaway(output: FrameWriter, lastStreamId: number, code: Err
   output.uint32(code);
 }
 
-/** The content is always zero, because there is only one unanswered ping at a time. */
+/** The payload is always zero, because at most one ping is outstanding. */
 export function writePing(output: FrameWriter): void {
   output.frame(8, FrameType.ping, 0, 0);
   output.uint32(0);

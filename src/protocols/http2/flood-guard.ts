@@ -1,11 +1,11 @@
 /**
- * Limits frames that cost the server more than the client: a number at once, and a number each second. Correct clients
- * send them too, but rarely. The limit on pings starts again whenever the server sends headers or data, because some
+ * Rate-limits frames that cost the server more than the client, with a burst size and a rate per second. Correct
+ * clients send them too, but rarely. The ping limit is reset whenever the server sends headers or data, because some
  * clients send a ping with each response to measure the round trip (grpc-go does).
  *
- * A flood of resets is cheap because its client does not wait. So a reset counts only if the client could not have waited for
- * the answer. Example: the cluster has no majority, and 150 calls give up after 500 ms, again and again. These are 300 resets
- * a second, each for a call that this server has not answered in time. None of them counts.
+ * A reset flood is cheap because its client does not wait. So a reset counts only if the client could not have waited
+ * for the response. Example: the cluster has no majority, and 150 calls repeatedly time out after 500 ms. That is 300
+ * resets per second, each for a call to which this server has not responded in time. None of them counts.
  * Source  CVE-2023-44487 (rapid reset), CVE-2025-8671 (made you reset), CVE-2019-9512, -9515, -9518 (pings, settings,
  *         empty frames); gRPC A8 (keepalive enforcement).
  */
@@ -15,14 +15,17 @@ import { ConnectionError, ErrorCode } from "./frame.ts";
 const PINGS_BURST = 100;
 const RESETS_BURST = 1_000;
 const RESETS_PER_SECOND = 100;
-/** A client that has waited so long may give up. With 1,000 streams it can do that 10,000 times a second, which is less than it can call. */
+/**
+ * A reset after this long does not count. With 1,000 streams that allows 10,000 resets per second, fewer than the calls
+ * that a client can make.
+ */
 const PATIENCE_MS = 100;
 
 export class FloodGuard {
   readonly #observer: Observer;
   #pings = PINGS_BURST;
   #resets = RESETS_BURST;
-  /** Answers whose client may have given up before it saw them. */
+  /** Responses that the client may have canceled before it received them. */
   #answers = 0;
 
   constructor(observer: Observer) {
@@ -41,7 +44,7 @@ export class FloodGuard {
     if (openMs < PATIENCE_MS) this.reset();
   }
 
-  /** The client has reset a stream that is closed here. One reset for each answer may have crossed it on the way. */
+  /** The client has reset a stream that is already closed here. Each response may have crossed one reset in flight. */
   gaveUpLate(): void {
     if (this.#answers > 0) this.#answers--;
     else this.reset();
@@ -53,8 +56,8 @@ export class FloodGuard {
   }
 
   /**
-   * A stream that was reset before its response, by a client that did not wait or because of an error of the client. Fails like
-   * `ping`.
+   * A stream that was reset before its response, by a client that did not wait or because of an error of the client.
+   * Fails like `ping`.
    */
   reset(): void {
     if (--this.#resets >= 0) return;

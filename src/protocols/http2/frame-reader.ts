@@ -2,7 +2,7 @@
  * Splits the data of a socket into frames. A frame that is complete in one chunk is passed on without a copy. Otherwise
  * its parts are copied into a buffer of the frame's size.
  *
- * D1. A frame that is too large is refused by its declared length, before any of its payload is buffered.
+ * D1. An oversized frame is rejected by its declared length, before any of its payload is buffered.
  */
 import { ConnectionError, ErrorCode, FRAME_BYTES_MAX, FRAME_HEAD_BYTES } from "./frame.ts";
 
@@ -25,7 +25,7 @@ export class FrameReader {
     this.#take = take;
   }
 
-  /** Throws `ConnectionError` for a frame over the limit. Errors of `take` are thrown on. */
+  /** Throws `ConnectionError` for a frame over the limit. Errors of `take` propagate. */
   push(chunk: Uint8Array): void {
     let at = this.#partial === undefined ? 0 : this.#fill(chunk);
     while (chunk.length - at >= FRAME_HEAD_BYTES) {

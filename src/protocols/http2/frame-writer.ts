@@ -1,9 +1,8 @@
 /**
- * Writes frames to a socket. All frames of one turn of the event loop are collected in a buffer and sent with one
- * write.
+ * Writes frames to a socket. All frames of one event-loop iteration are staged in a buffer and sent with one write.
  *
- * O1. Staged bytes are sent in their order, at the end of the turn at the latest.
- * O2. A buffer is reused or freed only after the system has taken all of its bytes from the socket.
+ * O1. Staged bytes are sent in order, at the latest at the end of the iteration.
+ * O2. A buffer is reused or freed only after the socket has passed all of its bytes to the OS.
  */
 import type { Socket } from "node:net";
 import { assert } from "../../base/assert.ts";
@@ -27,7 +26,7 @@ export class FrameWriter {
   #to = 0;
   /** Staged payloads and parts of buffers, in the order in which they are sent. */
   #pieces: Uint8Array[] = [];
-  /** Freed when what is staged has left. */
+  /** Freed once the staged bytes have been sent. */
   #spent: Uint8Array[] = [];
   #stagedBytes = 0;
   #isCorked = false;
@@ -47,7 +46,7 @@ export class FrameWriter {
     return this.#stagedBytes + this.#socket.writableLength;
   }
 
-  /** Between `cork` and `uncork` nothing is sent, because many received frames are being handled at once. */
+  /** Nothing is sent between `cork` and `uncork`, while a batch of received frames is handled. */
   cork(): void {
     this.#isCorked = true;
   }
@@ -69,7 +68,7 @@ export class FrameWriter {
     this.#staged(1);
   }
 
-  /** Not to be changed afterwards. */
+  /** `piece` must not be modified afterwards. */
   bytes(piece: Uint8Array): void {
     if (piece.length > COPY_BYTES_MAX) {
       this.#cut();
@@ -101,7 +100,10 @@ export class FrameWriter {
     buffer[at + 2] = payloadBytes;
   }
 
-  /** O2. Frees the memory of `bytes`, which were staged before. After an error of the socket, the garbage collector does it. */
+  /**
+   * O2. Frees the memory of `bytes`, which were staged before. After an error of the socket, the garbage collector does
+   *     it.
+   */
   free(bytes: Uint8Array): void {
     if (this.unsentBytes === 0) freeMemory(bytes);
     else this.#spent.push(bytes);
@@ -113,7 +115,7 @@ export class FrameWriter {
     if (this.#pieces.length > 0) {
       this.#cut();
       socket.cork();
-      const last = this.#pieces.pop() as Uint8Array; // there is one
+      const last = this.#pieces.pop() as Uint8Array; // not empty
       for (const piece of this.#pieces) socket.write(piece);
       this.#writeLast(last);
       socket.uncork();
@@ -173,7 +175,7 @@ export class FrameWriter {
     });
   }
 
-  /** O2: the system has taken all bytes, so any connection may use the buffer. */
+  /** O2: the OS has accepted all bytes, so any connection may use the buffer. */
   #rewind(): void {
     const buffer = this.#buffer;
     if (buffer === undefined) return;

@@ -23,7 +23,7 @@ const BLOCK_BYTES_MAX = 64 * 1024;
 const KNOWN_BLOCKS_MAX = 8;
 const KNOWN_BLOCK_BYTES_MAX = 256;
 
-/** The head of a request, and what the server's `prepare` made of it. */
+/** The head of a request, and the result of the server's `prepare` for it. */
 export interface PreparedRequest<Call> {
   readonly type: "request";
   readonly head: RequestHead;
@@ -45,7 +45,7 @@ export interface OpenBlock {
   readonly length: number;
 }
 
-/** A cached request. Most clients send the same few header blocks again and again. */
+/** A cached request. Most clients send the same few header blocks repeatedly. */
 interface KnownBlock<Call> {
   /** `HpackTable.changes` when the block was decoded: B2. */
   readonly changes: number;

@@ -1,5 +1,5 @@
 /**
- * Decodes header blocks. Every block is decoded to its end, even if its request is refused, because the next block
+ * Decodes header blocks. Every block is decoded to its end, even if its request is rejected, because the next block
  * depends on the table.
  * Source  RFC 7541 sections 5 and 6.
  */

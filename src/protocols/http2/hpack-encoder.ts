@@ -10,7 +10,7 @@ import { fieldBytes, STATIC_ENTRIES, TABLE_BYTES_MAX } from "./hpack-table.ts";
  * fields.
  */
 export interface WireField {
-  /** Sent so often that it deserves a place in the peer's table. */
+  /** Sent often enough to be added to the peer's table. */
   readonly isCommon: boolean;
   /** A single byte if the static table has the whole field. */
   readonly literal: Uint8Array;
@@ -54,7 +54,7 @@ function wireLength(length: number): Uint8Array {
   return Uint8Array.from(bytes);
 }
 
-/** The number of entries that one byte can address. The table has room for many more. */
+/** The number of entries that one byte can address. The table can hold many more. */
 const ENTRIES_MAX = 32;
 
 export class HpackEncoder {

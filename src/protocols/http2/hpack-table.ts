@@ -91,7 +91,9 @@ export class HpackTable {
   #bytesMax = TABLE_BYTES_MAX;
   #changes = 0;
 
-  /** Rises with each change of the table. While it is the same, equal bytes of a header block mean equal fields. */
+  /**
+   * Incremented on each change of the table. While it is unchanged, equal bytes of a header block mean equal fields.
+   */
   get changes(): number {
     return this.#changes;
   }

@@ -7,7 +7,7 @@ export const ERROR_LINGER_MS = 1_000;
 export const CLOSE_LINGER_MS = 10_000;
 
 /**
- * For a socket whose sending side was ended. Reads on, because unread data would make the system send a reset, and the
+ * For a socket whose sending side was ended. Keeps reading, because unread data would make the OS send a reset, and the
  * last bytes could be lost. Destroys the socket after `lingerMs`.
  */
 export function lingerThenDestroy(socket: Socket, lingerMs: number): void {

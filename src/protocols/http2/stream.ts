@@ -21,7 +21,7 @@ export interface StreamListener {
   data(bytes: Uint8Array): void;
   /** The body is complete. */
   end(): void;
-  /** `write` returned false before, and now there is room again. */
+  /** `write` returned false earlier, and the queue has drained. */
   drain(): void;
   /** The last event: both sides are done, or the stream was reset, or the connection is closed. */
   close(): void;
@@ -34,20 +34,18 @@ export interface StreamCarrier {
   sendHeaders(stream: Http2Stream, fields: readonly WireField[], isLast: boolean): void;
   sendData(stream: Http2Stream, bytes: Uint8Array, isLast: boolean): void;
   sendReset(stream: Http2Stream, code: ErrorCode): void;
-  /**
-   * The stream has bytes and a window, but the connection has no room. It calls `sendQueued` when it has room again.
-   */
+  /** The stream has bytes and a window, but the connection cannot send. It calls `sendQueued` when it can. */
   wait(stream: Http2Stream): void;
-  /** Bytes of the body were passed on or thrown away. */
+  /** Bytes of the body were delivered or discarded. */
   consumed(stream: Http2Stream, bytes: number): void;
   /** The number of queued bytes has changed by `bytes`. */
   queued(bytes: number): void;
   forget(stream: Http2Stream): void;
-  /** Frees the memory of `bytes` when everything that was sent so far has left. */
+  /** Frees the memory of `bytes` once all earlier output has been written. */
   free(bytes: Uint8Array): void;
 }
 
-/** Smaller parts of an answer are left to the garbage collector. */
+/** Smaller parts of a response are left to the garbage collector. */
 const FREED_BYTES_MIN = 64 * 1024;
 /** `write` returns false when this many bytes are queued. */
 const QUEUE_BYTES_HIGH = 16 * 1024;
@@ -77,13 +75,13 @@ export class Http2Stream {
   #owesDrain = false;
 
   #receiveWindow: number;
-  /** Passed on or thrown away since the last WINDOW_UPDATE. */
+  /** Bytes delivered or discarded since the last WINDOW_UPDATE. */
   #consumedBytes = 0;
   #bodyBytesLeft: number | undefined;
   #isRequestEnded = false;
   #isPaused = false;
   #held: ReceiveBuffer | undefined;
-  /** Held bytes are being passed on. If the listener calls `resume` meanwhile, the running loop goes on. */
+  /** Held bytes are being delivered. If the listener calls `resume` meanwhile, the running loop continues. */
   #isReleasing = false;
   #owesEnd = false;
   #isClosed = false;
@@ -243,7 +241,8 @@ export class Http2Stream {
       this.#bodyBytesLeft -= bytes.length;
       if (this.#bodyBytesLeft < 0) return ErrorCode.protocol;
     }
-    // Before the bytes are passed on, because a listener that responds at once must know that the request is complete.
+    // Before the bytes are delivered, because a listener that responds synchronously must know that the request is
+    // complete.
     if (isLast && !this.#endRequest()) return ErrorCode.protocol;
     if (wireBytes > bytes.length) this.#consumed(wireBytes - bytes.length);
     if (bytes.length > 0) {
@@ -283,7 +282,8 @@ export class Http2Stream {
     this.#isClosed = true;
     this.#carrier.queued(-this.#queuedBytes);
     this.#queuedBytes = 0;
-    for (const bytes of this.#queue?.slice(1) ?? []) if (isSole(bytes)) freeMemory(bytes); // a part of the first is on its way
+    // Part of the first is still being sent
+    for (const bytes of this.#queue?.slice(1) ?? []) if (isSole(bytes)) freeMemory(bytes);
     this.#queue = undefined;
     if (this.#held !== undefined) {
       this.#carrier.consumed(this, this.#held.length);
@@ -352,8 +352,8 @@ export class Http2Stream {
   }
 
   /**
-   * The response is complete. A client that is still sending gets a reset without an error, because nobody reads the
-   * rest (section 8.1).
+   * The response is complete. A client that is still sending gets a reset without an error, because the rest will not
+   * be read (section 8.1).
    */
   #settle(): void {
     if (this.#send !== "ended") return;

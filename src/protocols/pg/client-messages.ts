@@ -1,8 +1,8 @@
 /**
- * Messages of PostgreSQL clients, read from the stream of a connection.
+ * Parses the messages of PostgreSQL clients from the byte stream of a connection.
  * Source  PostgreSQL's documentation, section 55.7 (message formats).
  *
- * Limits are checked with the length that stands in front of each message, before memory is used for it.
+ * Limits are checked against the length prefix of each message, before memory is allocated for it.
  */
 import { freeChunk, freeMemory } from "../../base/sole-memory.ts";
 import { SqlError } from "../../sql/sql-error.ts";
@@ -25,7 +25,7 @@ export type ClientMessage =
   | { readonly type: "sync" | "flush" | "terminate" | "copy-done" }
   | { readonly type: "copy-data"; readonly bytes: Uint8Array }
   | { readonly type: "copy-fail"; readonly message: string }
-  /** An answer to a question about the password. */
+  /** A response to an authentication request. */
   | { readonly type: "password"; readonly bytes: Uint8Array }
   | InvalidMessage;
 
@@ -33,30 +33,30 @@ export interface InvalidMessage {
   readonly type: "invalid";
   readonly letter: string;
   readonly error: SqlError;
-  /** Where the next message begins is not known, so the connection is of no use any more. */
+  /** The start of the next message is unknown, so the connection is unusable. */
   readonly isLast: boolean;
 }
 
-/** As PostgreSQL: 1 GB. Ours holds a statement and its parameters in memory, so it is smaller. */
+/** PostgreSQL allows 1 GB. This limit is lower, because a statement and its parameters are held in memory. */
 const MESSAGE_BYTES_MAX = 128 * 1024 * 1024;
-/** Only those that carry texts and values of users are longer, as in PostgreSQL. */
+/** As in PostgreSQL, only messages that carry SQL text or user values may be longer. */
 const SHORT_BYTES_MAX = 10_000;
-/** The memory of such a message is freed as soon as it is read. The garbage collector would let ten of them lie. */
+/** A message of this size is freed as soon as it is parsed. The garbage collector would let ten of them accumulate. */
 const HUGE_BYTES = 1024 * 1024;
 const longLetters = "QPBdF";
 const letters = `${longLetters}DCESHXcfp`;
 
 const protocolError = (message: string): SqlError => new SqlError("08P01", message);
 
-/** Collects bytes, and gives whole messages. Never fails. */
+/** Buffers bytes and returns complete messages. Never fails. */
 export class MessageReader {
   #pieces: Buffer[] = [];
-  /** Bytes of the first piece that are done. */
+  /** The consumed bytes of the first piece. */
   #from = 0;
   #length = 0;
-  /** Bytes of the next message, once its header is there. */
+  /** The size of the next message, once its header has arrived. */
   #wanted = 5;
-  /** Until the client has logged in, it has nothing long to say. */
+  /** Long messages are accepted only after authentication. */
   isTrusted = false;
 
   push(piece: Buffer): void {
@@ -68,7 +68,7 @@ export class MessageReader {
     return this.#length;
   }
 
-  /** All that has come, for the start-up message: it has no letter. */
+  /** All buffered bytes, for the startup message, which has no type byte. */
   get head(): Buffer {
     return this.#joined().subarray(this.#from);
   }
@@ -81,13 +81,16 @@ export class MessageReader {
     this.#from = 0;
   }
 
-  /** undefined: more bytes are needed. A message that makes no sense comes at its turn, because the answers to those before it come first. */
+  /**
+   * undefined: more bytes are needed. An invalid message is returned in order, because the responses to earlier
+   * messages come first.
+   */
   next(): ClientMessage | undefined {
     if (this.#length < this.#wanted) return undefined;
     const isJoined = this.#pieces.length > 1 && this.#wanted >= HUGE_BYTES;
     const all = this.#joined();
     const from = this.#from;
-    const letter = String.fromCharCode(all[from] as number); // five bytes are there
+    const letter = String.fromCharCode(all[from] as number); // five bytes are available
     const length = all.readUInt32BE(from + 1) + 1;
     const wrong = this.#checkHeader(letter, length);
     if (wrong !== undefined) return { type: "invalid", letter, error: wrong, isLast: true };
@@ -101,7 +104,7 @@ export class MessageReader {
       if (!(error instanceof SqlError)) throw error;
       return { type: "invalid", letter, error, isLast: false };
     } finally {
-      // These messages have strings by now, and no view of the bytes.
+      // These messages now hold strings, and no view of the bytes.
       if (isJoined && "QP".includes(letter)) this.#freeHuge(all);
     }
   }
@@ -131,7 +134,7 @@ export class MessageReader {
     return all;
   }
 
-  /** The pieces are freed at once, but not the first one: earlier messages may still use it. */
+  /** Frees the pieces immediately, except the first: earlier messages may still use it. */
   #joinedHuge(): Buffer {
     const all = Buffer.concat(this.#pieces, this.#length);
     for (const piece of this.#pieces.slice(1)) freeChunk(piece);
@@ -139,7 +142,7 @@ export class MessageReader {
   }
 }
 
-/** The body of one message: a part of `bytes`, because a view of its own would cost more than reading most of them. */
+/** The body of one message, as a range of `bytes`: creating a view would cost more than parsing most messages. */
 class Fields {
   readonly #bytes: Buffer;
   readonly #end: number;
@@ -161,7 +164,7 @@ class Fields {
 
   u8(): number {
     const at = this.#skip(1);
-    return this.#bytes[at] as number; // there are as many bytes
+    return this.#bytes[at] as number; // `#skip` has checked the length
   }
 
   u16(): number {

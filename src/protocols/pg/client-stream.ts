@@ -1,12 +1,14 @@
 /**
- * The bytes of one client: whole messages in, answers out.
- * Owns    the socket, what was read and not done, what was written and not sent.
+ * The byte stream of one client: complete messages in, responses out.
+ * Owns    the socket, unprocessed input, and unsent output.
  *
- * B1. A client that does not read stops its own work: `flush` and `room` wait for it.
- * B2. A client that sends faster than we work is not read any more while `UNREAD_BYTES_MAX` wait. Long messages of all clients share a budget.
- * B3. Nothing that a client has sent is done after it has gone.
- * B4. It is noticed within a second that a client has gone, also while it is not read. Then the system says nothing by itself, so it gets a harmless
- *     message now and then: whoever has gone cannot take it, and the connection ends.
+ * B1. A client that does not read blocks its own work: `flush` and `room` wait for it.
+ * B2. Reading from a client pauses while `UNREAD_BYTES_MAX` of its input are unprocessed. Long messages of all clients
+ *     share a budget.
+ * B3. No message of a client is processed after it has disconnected.
+ * B4. A disconnect is detected within a second, even while reading is paused. The OS does not report it then, so the
+ *     client is probed periodically with a harmless message: the write fails if the client is gone, and the connection
+ *     ends.
  */
 import type { Duplex } from "node:stream";
 import { SqlError } from "../../sql/sql-error.ts";
@@ -17,14 +19,14 @@ import { readIntoShared } from "./shared-reads.ts";
 
 /** B2 */
 const UNREAD_BYTES_MAX = 1024 * 1024;
-/** They may be empty, and a megabyte of them is here at most: 200,000. */
+/** COPY messages may be empty, and at most a megabyte of them is buffered: 200,000. */
 const PIECES_MAX = 2_000;
-/** B4: the first message gets the refusal, and the next one shows it. */
+/** B4: the first probe triggers the reset, and the next one detects it. */
 const ASK_MS = 250;
-/** A client that is refused has this long to read why. */
+/** A rejected client has this long to read the error. */
 const LINGER_MS = 1_000;
 
-/** Says a setting that never changes once more. Clients take it at any time between two messages. */
+/** Resends a setting that never changes. Clients accept it between any two messages. */
 const HARMLESS = ((): Uint8Array => {
   const writer = new MessageWriter();
   writer.parameterStatus("server_encoding", "UTF8");
@@ -41,7 +43,7 @@ export class Fatal extends Error {
   }
 }
 
-/** How long a client may say nothing, and what it hears then. */
+/** An idle timeout, and the error that the client gets when it expires. */
 export interface Patience {
   readonly ms: number;
   readonly error: SqlError;
@@ -53,21 +55,21 @@ export class ClientStream {
   readonly #socket: Duplex;
   readonly #load: PgLoad;
   readonly #left: () => void;
-  /** Of what waits for more bytes, and of what waits for room. */
+  /** Callbacks that wait for more input, and for the socket to drain. */
   #wake: (() => void) | undefined;
   #drained: (() => void) | undefined;
   /** Messages that were read ahead. */
   #ahead: ClientMessage[] = [];
-  /** Bytes of this client in the budget of all: those of the message at work too. */
+  /** The bytes that this client has charged to the shared budget, including the message in progress. */
   #charged = 0;
   #isGone = false;
-  /** B2. The socket may also come paused. */
+  /** B2. The socket may already be paused when it is handed over. */
   #isPaused = true;
-  /** B4: after the login, because clients take no such message before it. */
+  /** B4: set after authentication, because clients accept no probe before it. */
   isAsked = false;
   #asking: NodeJS.Timeout | undefined;
 
-  /** `left` is called once, when the client has gone or `end` was called. */
+  /** `left` is called once, when the client disconnects or `end` is called. */
   constructor(socket: Duplex, load: PgLoad, left: () => void) {
     this.#socket = socket;
     this.#load = load;
@@ -78,11 +80,11 @@ export class ClientStream {
     socket.on("data", (piece: Buffer) => this.#take(piece));
   }
 
-  /** The client has logged in. */
+  /** The client has authenticated. */
   trust(): void {
     this.reader.isTrusted = true;
     readIntoShared(this.#socket, (bytes, length) => {
-      // A piece from the pool keeps the whole pool alive, so a message that comes byte by byte must not have many of them.
+      // A pooled buffer retains the whole pool, so a message that arrives byte by byte must not use many of them.
       const piece = this.reader.pendingBytes === 0 ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length);
       bytes.copy(piece, 0, 0, length);
       this.#take(piece);
@@ -93,7 +95,7 @@ export class ClientStream {
     return this.#isGone;
   }
 
-  /** Bytes that the client has not taken yet. */
+  /** Bytes that the client has not read yet. */
   get unsentBytes(): number {
     return this.#socket.writableLength + this.writer.length;
   }
@@ -104,7 +106,8 @@ export class ClientStream {
     clearInterval(this.#asking);
     this.#load.received.give(this.#charged);
     this.#charged = 0;
-    this.reader.skip(this.reader.pendingBytes); // they are in no budget any more, and the socket lingers with all that it knows
+    // They are no longer charged to a budget, and the lingering socket would retain them
+    this.reader.skip(this.reader.pendingBytes);
     this.#left();
     this.#wakeUp();
     this.#drained?.();
@@ -134,7 +137,7 @@ export class ClientStream {
     if (!this.#socket.writableNeedDrain) this.#socket.write(HARMLESS);
   }
 
-  /** The next message; undefined: the client has gone. Fails with `Fatal` if there can be none. */
+  /** The next message; undefined: the client has disconnected. Fails with `Fatal` if no message can follow. */
   async next(): Promise<ClientMessage | undefined> {
     for (;;) {
       if (this.#isGone) return undefined; // B3
@@ -151,7 +154,7 @@ export class ClientStream {
     }
   }
 
-  /** The same without a promise. undefined: ask `next`, which knows why. */
+  /** Like `next`, but synchronous. undefined: call `next`, which handles all other cases. */
   nextNow(): ClientMessage | undefined {
     if (this.#isGone) return undefined; // B3
     this.#forgetDone();
@@ -167,14 +170,14 @@ export class ClientStream {
     return !this.#isGone && this.peek() === undefined;
   }
 
-  /** The message before is done. */
+  /** Releases the budget of the messages that were processed. */
   #forgetDone(): void {
     const done = this.#charged - this.reader.pendingBytes;
     if (done > 0) this.#load.received.give(done);
     this.#charged -= done;
   }
 
-  /** What comes next, or after `skipped` others, if it is here already. */
+  /** The next message, or the one after `skipped` others, if it has already arrived. */
   peek(skipped = 0): ClientMessage | undefined {
     while (this.#ahead.length <= skipped) {
       const message = this.reader.next();
@@ -184,12 +187,12 @@ export class ClientStream {
     return this.#ahead[skipped];
   }
 
-  /** Leaves out messages that were seen with `peek`. */
+  /** Consumes messages that were returned by `peek`. */
   skip(count: number): void {
     this.#ahead.splice(0, count);
   }
 
-  /** Many programs send each line of COPY as a message. Those that are here already are worked on together: about so many bytes. */
+  /** Many clients send each COPY line as a message. Batches those that have already arrived, up to about `bytesMax`. */
   withNextData(first: Uint8Array, bytesMax: number): Uint8Array {
     const pieces = [first];
     for (let length = first.length; length < bytesMax && pieces.length < PIECES_MAX; ) {
@@ -202,7 +205,7 @@ export class ClientStream {
     return pieces.length === 1 ? first : Buffer.concat(pieces);
   }
 
-  /** Resolves when there are more bytes, or the client has gone. Throws `Fatal`, or fails with it. */
+  /** Resolves when more bytes arrive or the client disconnects. Throws `Fatal`, or rejects with it. */
   more(patience?: Patience): Promise<void> {
     if (this.#charged > UNREAD_BYTES_MAX && this.#load.received.isSpent) {
       throw new Fatal(
@@ -236,7 +239,10 @@ export class ClientStream {
     if (isLate) throw new Fatal(error);
   }
 
-  /** Sends what was written. A promise, if there is no room for more: it resolves when there is, or the client has gone (B1). */
+  /**
+   * Sends the buffered output. Under backpressure it returns a promise, which resolves when the socket drains or the
+   * client disconnects (B1).
+   */
   flush(): Promise<void> | undefined {
     if (this.writer.length === 0) return undefined;
     const bytes = this.writer.take();
@@ -250,18 +256,23 @@ export class ClientStream {
     this.#drained = undefined;
   }
 
-  /** Called when the writer is full. Others have their turn too: the system may take much without ever making us wait. */
+  /**
+   * Called when the writer is full. Also yields to other work: the OS may accept much data without any backpressure.
+   */
   async room(): Promise<void> {
     await this.flush();
     await this.#load.turn();
   }
 
-  /** Sends what was written, whether there is room or not. */
+  /** Sends the buffered output, ignoring backpressure. */
   send(): void {
     if (!this.#isGone) this.#socket.write(this.writer.take());
   }
 
-  /** Sends what is left, and closes. Reads on meanwhile: unread bytes would make the system send a reset, and the client would not hear why. */
+  /**
+   * Sends the remaining output and closes. Keeps reading meanwhile: unread bytes would make the OS send a reset, and
+   * the client would not receive the error.
+   */
   end(): void {
     const socket = this.#socket;
     if (!socket.writableEnded) socket.end(this.writer.take());

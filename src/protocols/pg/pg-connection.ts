@@ -1,12 +1,14 @@
 /**
- * One client of PostgreSQL's protocol: start-up, login, and its messages one after the other.
+ * One connection of the PostgreSQL protocol: startup, authentication, and its messages in order.
  * Leaves  statements to the session (`sql/session/`), bytes to `client-stream.ts`.
  * Source  PostgreSQL's documentation, section 55.2 (message flow).
  *
- * G1. An error in the extended protocol is sent at once, and every message up to the next Sync is ignored, including Flush.
- * G2. Each error fails the session's transaction, also one that the session has not seen: a parameter that is no number, a text that is not UTF-8.
- * G3. When a client has gone, its session is closed at once. A running statement ends, and locks are free.
- * G4. Whatever goes wrong in here ends at most this connection.
+ * G1. An error in the extended protocol is sent immediately, and every message up to the next Sync is ignored,
+ *     including Flush.
+ * G2. Every error fails the session's transaction, even one that the session has not seen: a parameter that is not a
+ *     number, a string that is not UTF-8.
+ * G3. When a client disconnects, its session is closed immediately. A running statement ends, and locks are released.
+ * G4. A failure in this module ends at most this connection.
  */
 import type { Duplex } from "node:stream";
 import { hasPasswords, type Users } from "../../access/users.ts";
@@ -44,20 +46,26 @@ export interface PgConnectionOptions {
   readonly kernels: Kernels;
   readonly random: Random;
   readonly observer: Observer;
-  /** The port is reachable from this machine only, so a user without a password may come in as long as nobody has one. */
+  /** The port is reachable only from this machine, so no password is required as long as no user has one. */
   readonly trustsLocal: boolean;
   readonly startMs: number;
-  /** Further clients are refused. Those that have not logged in do not count. Default: no limit. */
+  /** Further clients are rejected. Unauthenticated ones do not count. Default: no limit. */
   readonly sessionsMax?: number;
-  /** Counts what clients notice. */
+  /** Records the latency and errors that clients observe. */
   readonly traffic?: Traffic | undefined;
 }
 
-/** Notifications for a client that does not read them, or is in a long transaction. With more it loses its connection, and so knows that it has missed some. */
+/**
+ * Limits the notifications queued for a client that does not read them, or is in a long transaction. Above it the
+ * client is disconnected, and so knows that it has missed some.
+ */
 const UNHEARD_BYTES_MAX = 8 * 1024 * 1024;
-/** A client asks once for TLS and once for GSSAPI. */
+/** A client requests TLS once and GSSAPI once. */
 const ENCRYPTION_REQUESTS_MAX = 2;
-/** Lines are read so many bytes at a time, however long the client's messages are: others need the thread too. */
+/**
+ * COPY data is processed in chunks of this size, however long the client's messages are, so that it does not block the
+ * event loop.
+ */
 const COPY_BYTES = 64 * 1024;
 const NEWEST_MINOR = 2;
 const AUTH = { ok: 0, sasl: 10, continue: 11, final: 12 } as const;
@@ -69,17 +77,17 @@ export class PgConnection {
   readonly #options: PgConnectionOptions;
   readonly #load: PgLoad;
   readonly #stream: ClientStream;
-  /** The client has proved who it is, and counts for `sessionsMax`. */
+  /** The client has authenticated, and counts toward `sessionsMax`. */
   #isAdmitted = false;
   #session: SqlSession | undefined;
-  /** The client has heard that we are ready, and has said nothing since. */
+  /** ReadyForQuery was sent, and the client has sent nothing since. */
   #isIdle = false;
-  /** When the first message after that came, and whether this node was to blame for an error since. */
+  /** When the first message after ReadyForQuery arrived, and whether a server-side error has occurred since. */
   #beganMs: number | undefined;
   #hasFailed = false;
   /** G1 */
   #skipsToSync = false;
-  /** They come between transactions only. */
+  /** Notifications are delivered only between transactions. */
   #unheard: SqlNotification[] = [];
   #unheardBytes = 0;
 
@@ -114,11 +122,11 @@ export class PgConnection {
       clearTimeout(timer);
       stream.end();
       if (this.#isAdmitted) this.#load.sessions--;
-      await this.#session?.close(); // it may have been opened after the client had gone
+      await this.#session?.close(); // it may have been opened after the client disconnected
     }
   }
 
-  /** Tells the client, and closes. */
+  /** Sends the error to the client, and closes. */
   async shutDown(
     why: SqlError = new SqlError("57P01", "terminating connection due to administrator command"),
   ): Promise<void> {
@@ -162,7 +170,7 @@ export class PgConnection {
     if (minor > NEWEST_MINOR || unknown.length > 0)
       this.#stream.writer.negotiateVersion(Math.min(minor, NEWEST_MINOR), unknown);
     await this.#authenticate(user);
-    authenticated(); // what follows is our own work, and may take long on a busy machine
+    authenticated(); // the rest is server-side work, and may be slow on a busy machine
     if (this.#load.sessions >= (this.#options.sessionsMax ?? Number.POSITIVE_INFINITY))
       throw new SqlError("53300", "sorry, too many clients already");
     this.#load.sessions++;
@@ -188,7 +196,7 @@ export class PgConnection {
   async #authenticate(user: string): Promise<void> {
     const { users, trustsLocal, kernels, random } = this.#options;
     if (!trustsLocal)
-      await users?.refresh(); // also if this node knows of no users: another one may just have made the first
+      await users?.refresh(); // even if this node knows no users: another may have just created the first
     else if (!(await hasPasswords(users))) return;
     const verifier = users?.passwordVerifier(user);
     this.#stream.writer.authentication(AUTH.sasl, Buffer.from("SCRAM-SHA-256\0\0", "latin1"));
@@ -224,7 +232,7 @@ export class PgConnection {
     return sent;
   }
 
-  /** `idle_session_timeout` and `idle_in_transaction_session_timeout`. undefined: for ever. */
+  /** `idle_session_timeout` and `idle_in_transaction_session_timeout`. undefined: no timeout. */
   #patience(): Patience | undefined {
     const ms = this.#isIdle ? (this.#session?.idleLimitMs ?? 0) : 0;
     if (ms === 0) return undefined;
@@ -269,7 +277,8 @@ export class PgConnection {
         const done = this.#serveMessage(message, session);
         if (done !== undefined) await done;
       } catch (error) {
-        if (error instanceof Fatal || (error instanceof SqlError && error.sqlState === "57P01")) throw error; // the session is over
+        // The session is over
+        if (error instanceof Fatal || (error instanceof SqlError && error.sqlState === "57P01")) throw error;
         session.fail(); // G2
         const sqlError = this.#sqlErrorOf(error);
         this.#hasFailed ||= isNodesFault(sqlError);
@@ -285,7 +294,7 @@ export class PgConnection {
     }
   }
 
-  /** A promise, if there is something to wait for. */
+  /** Returns a promise only if it has to wait. */
   #serveMessage(message: ClientMessage, session: SqlSession): Promise<void> | undefined {
     switch (message.type) {
       case "query":
@@ -317,7 +326,7 @@ export class PgConnection {
       case "copy-done":
       case "copy-fail":
       case "terminate":
-        return undefined; // late ones, after a COPY that has failed; the others do not come here
+        return undefined; // late messages of a failed COPY; the other types never get here
     }
   }
 
@@ -326,7 +335,7 @@ export class PgConnection {
     await this.#ready(session);
   }
 
-  /** False: each message has its turn. */
+  /** False: the fast path does not apply, and each message is handled separately. */
   async #guessed(parse: Message<"parse">, session: SqlSession): Promise<boolean> {
     const stream = this.#stream;
     const bind = session.transaction === "none" ? unnamedCall(parse, stream) : undefined;
@@ -357,8 +366,9 @@ export class PgConnection {
   }
 
   /**
-   * Bind, perhaps Describe, Execute and Sync, as drivers send them for a prepared statement: the whole answer at once, if all of them and all rows are
-   * here. undefined: nothing has happened, and each message has its turn. That is also how errors are told.
+   * Fast path for Bind, optional Describe, Execute and Sync, as drivers send them for a prepared statement. Returns the
+   * whole response synchronously if all these messages and all rows are available. undefined: nothing has happened, and
+   * each message is handled separately. Errors are also reported that way.
    */
   #answerNow(message: Message<"bind">, session: SqlSession): DirectAnswer | undefined {
     if (message.portal !== "" || session.transaction !== "none") return undefined;
@@ -376,13 +386,13 @@ export class PgConnection {
       return undefined;
     }
     if (answer === undefined) return undefined;
-    stream.skip(others - 1); // Sync has its turn, also if a value cannot be written (G1)
+    stream.skip(others - 1); // Sync is handled separately, even if a value cannot be encoded (G1)
     stream.writer.plain("2");
     if (isDescribed) stream.writer.rowDescription(answer.columns, message.resultFormats);
     return answer;
   }
 
-  /** A promise, if the client has to take some rows before there is room for others. */
+  /** Returns a promise if the client must read some rows before more can be written. */
   #sendNow(answer: DirectAnswer, formats: readonly number[], from = 0): Promise<void> | undefined {
     const { writer } = this.#stream;
     const { columns, rows, environment } = answer;
@@ -394,7 +404,7 @@ export class PgConnection {
     return undefined;
   }
 
-  /** An enum may have got a label since the statement was prepared, so a value that cannot be read has a second try. */
+  /** An enum may have gained a label since the statement was prepared, so parsing a value is retried once. */
   #bind(message: Message<"bind">, session: SqlSession, isFresh = false): Promise<void> | undefined {
     const description = session.describeStatement(message.statement);
     let values: readonly SqlValue[];
@@ -421,7 +431,7 @@ export class PgConnection {
 
   // Results
 
-  /** `isExtended`: the client has asked for the description, or does not want it. */
+  /** `isExtended`: the client has already requested the description, or does not want it. */
   async #send(result: SqlResult, formats: readonly number[], isExtended = false): Promise<void> {
     const writer = this.#stream.writer;
     if (writer.isFull) await this.#stream.room();
@@ -488,7 +498,7 @@ export class PgConnection {
     }
   }
 
-  /** Faults of ours are told to the node's log. One client must not end the node for all others. */
+  /** Internal errors are written to the node's log. One client must not crash the node for all others. */
   #sqlErrorOf(error: unknown): SqlError {
     if (error instanceof SqlError) return error;
     if (error instanceof Fatal) return error.error;
@@ -501,16 +511,19 @@ export class PgConnection {
   }
 }
 
-/** Too little room, a fault of the system or of ours; the others are mistakes of clients, their own decisions, or conflicts between them. */
+/**
+ * Insufficient resources, system errors and internal errors. The rest are client errors, clients' own decisions, or
+ * conflicts between clients.
+ */
 const isNodesFault = ({ sqlState }: SqlError): boolean => /^(53|58|XX|40003)/.test(sqlState);
 
-/** The client waits for ReadyForQuery after it, so an error does not make the next messages void. */
+/** The client waits for ReadyForQuery after these messages, so an error does not discard the following ones. */
 const endsWithReady = (message: ClientMessage): boolean =>
   message.type === "query" ||
   message.type === "sync" ||
   (message.type === "invalid" && ["Q", "S", "F"].includes(message.letter));
 
-/** Fails with 08P01, 22023, and what is wrong with a value. */
+/** Fails with 08P01, 22023, or the error of an invalid value. */
 function parametersOf(
   { parameters, parameterFormats, resultFormats }: Message<"bind">,
   { parameterTypes, columns }: StatementDescription,
@@ -547,8 +560,8 @@ function checkFormats(
 }
 
 /**
- * A prepared statement does not fit its tables any more. PostgreSQL notices that in Bind, we only at the statement's snapshot. postgres.js prepares a
- * statement again only after an error in Bind.
+ * A prepared statement no longer matches its tables. PostgreSQL detects that in Bind, Althing only at the statement's
+ * snapshot. postgres.js prepares a statement again only after an error in Bind.
  */
 const isOfOldTypes = ({ sqlState, fields }: SqlError): boolean =>
   fields.routine === "RevalidateCachedQuery" || sqlState === "42804" || sqlState === "42883";

@@ -1,20 +1,23 @@
-/** What all clients of PostgreSQL's protocol on a node share: memory for messages, and time. */
+/** The resources that all PostgreSQL clients of a node share: memory for messages, and event-loop time. */
 import type { Random } from "../../ports/random.ts";
 import { ByteBudget } from "../../base/byte-budget.ts";
 
 /** Two messages of the largest size. */
 const RECEIVED_BYTES_MAX = 256 * 1024 * 1024;
-/** Heartbeats of the node wait so long at most for clients that have sent many messages at once. */
+/** The longest time that clients with many pipelined messages can delay the node's heartbeats. */
 const TURN_MS = 5;
 
 export class PgLoad {
   /** Clients that have logged in. */
   sessions = 0;
-  /** Bytes that have arrived and are not done. */
+  /** Bytes that were received and not yet processed. */
   readonly received: ByteBudget = new ByteBudget(RECEIVED_BYTES_MAX);
-  /** For answers about users that do not exist. */
+  /** For authentication responses about users that do not exist. */
   readonly secret: Uint8Array;
-  /** From then on messages wait for the next turn of the event loop. That costs less than noticing the end of each turn. */
+  /**
+   * After this time, messages wait for the next event-loop iteration. That is cheaper than detecting the end of each
+   * iteration.
+   */
   #untilMs = 0;
   #nextTurn: Promise<void> | undefined;
 
@@ -23,8 +26,8 @@ export class PgLoad {
   }
 
   /**
-   * Called before each message. A client may send 100,000 at once, and statements that find everything in memory wait for nothing: without this
-   * they would all be done in one turn. undefined: there is time.
+   * Called before each message. A client may pipeline 100,000, and statements served from memory never yield: without
+   * this they would all run in one event-loop iteration. undefined: there is time left.
    */
   turn(): Promise<void> | undefined {
     return this.hasTime() ? undefined : this.#wait();
@@ -42,6 +45,6 @@ export class PgLoad {
         resolve();
       });
     }));
-    await this.turn(); // others may have used that turn up
+    await this.turn(); // other clients may have used up that iteration
   }
 }

@@ -25,14 +25,17 @@ export class PgServer {
     return this.#connections.get(socket)?.isIdle === true;
   }
 
-  /** Closes a connection of this server if its client has not logged in. A session has a state, so it is always in use. */
+  /**
+   * Closes a connection of this server if its client has not authenticated. A session has state, so it is always in
+   * use.
+   */
   closeIfIdle(socket: Duplex): boolean {
     if (this.#connections.get(socket)?.isAdmitted !== false) return false;
     socket.destroy();
     return true;
   }
 
-  /** Clients hear that the node stops. Their transactions are rolled back. */
+  /** Notifies clients that the node is shutting down, and rolls back their transactions. */
   async close(): Promise<void> {
     await Promise.all([...this.#connections.values()].map((connection) => connection.shutDown()));
   }

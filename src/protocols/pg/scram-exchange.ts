@@ -1,9 +1,9 @@
 /**
- * Checks a password without hearing it.
+ * Verifies a password without receiving it.
  * Source  RFC 5802, sections 3, 5 and 7 (SCRAM); RFC 7677 (SHA-256); PostgreSQL's documentation, section 55.3.1.
  *
- *     client   n,,n=,r=abc                            a random text
- *     server   r=abcXYZ,s=<salt>,i=4096               with one of its own behind it
+ *     client   n,,n=,r=abc                            a random nonce
+ *     server   r=abcXYZ,s=<salt>,i=4096               with its own nonce appended
  *     client   c=biws,r=abcXYZ,p=<proof>
  *     server   v=<signature>                          proves that it knows the password too
  */
@@ -27,7 +27,7 @@ interface Verifier {
 export class ScramExchange {
   readonly #kernels: Kernels;
   readonly #random: Random;
-  /** undefined: there is no such user. The exchange goes on, so that nobody learns which names exist. */
+  /** undefined: there is no such user. The exchange continues, to prevent user enumeration. */
   readonly #verifier: Verifier | undefined;
   readonly #user: string;
   readonly #secret: Uint8Array;
@@ -40,7 +40,7 @@ export class ScramExchange {
     readonly verifier: string | undefined;
     readonly kernels: Kernels;
     readonly random: Random;
-    /** Of this node, so that nobody can compute the salt of a name that does not exist. */
+    /** This node's secret, so that a client cannot compute the mock salt of a nonexistent user. */
     readonly secret: Uint8Array;
   }) {
     this.#secret = options.secret;
@@ -66,7 +66,7 @@ export class ScramExchange {
     return utf8(this.#serverFirst);
   }
 
-  /** The same for each question about a name that does not exist. */
+  /** The mock salt of a nonexistent user, which is the same on every attempt. */
   #madeUpSalt(): string {
     return toBase64(this.#kernels.hmacSha256(this.#secret, utf8(this.#user)).subarray(0, 16));
   }

@@ -1,5 +1,5 @@
 /**
- * Messages to PostgreSQL clients, written one behind the other into one buffer.
+ * Messages to PostgreSQL clients, appended to one buffer.
  * Source  PostgreSQL's documentation, section 55.7 (message formats) and 55.8 (fields of errors).
  */
 import { BYTE_WORK } from "../../sql/budget/budget.ts";
@@ -10,11 +10,11 @@ import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import type { ResultColumn, SqlNotice, SqlRow } from "../../sql/values/sql-row.ts";
 
 const FIRST_BYTES = 2_048;
-/** A row may be larger, but no second one is made. */
+/** One row may exceed this, but no further row is written. */
 const FULL_BYTES = 64 * 1024;
 const SHORT_TEXT = 24;
 
-/** Counting costs more than the room, except for long texts. */
+/** Computing the exact length costs more than overallocating, except for long strings. */
 const bytesMaxOf = (text: string): number => (text.length < 4_096 ? text.length * 3 : Buffer.byteLength(text));
 
 const code = (letter: string): number => letter.charCodeAt(0);
@@ -22,24 +22,24 @@ const code = (letter: string): number => letter.charCodeAt(0);
 export class MessageWriter {
   #buffer = Buffer.allocUnsafe(FIRST_BYTES);
   #length = 0;
-  /** Where the length of the message in progress stands. 0: there is none. */
+  /** The offset of the length field of the message in progress. 0: there is none. */
   #start = 0;
-  /** Where the last BindComplete stands, if no more than the description of its portal has followed. */
+  /** The offset of the last BindComplete, if at most its portal's description has followed. */
   #bound: number | undefined;
 
   get length(): number {
     return this.#length;
   }
 
-  /** The client should take this before more is written. */
+  /** The caller should flush before it writes more. */
   get isFull(): boolean {
     return this.#length > FULL_BYTES;
   }
 
-  /** What was written since the last call. The writer does not touch it again. */
+  /** Returns the bytes written since the last call. The writer does not modify them again. */
   take(): Buffer {
     const taken = this.#buffer.subarray(0, this.#length);
-    // Most answers have a few dozen bytes, so many share a buffer.
+    // Most responses have a few dozen bytes, so many share a buffer.
     const hasRoom = this.#buffer.length <= FIRST_BYTES && this.#buffer.length - this.#length >= FIRST_BYTES / 8;
     this.#buffer = hasRoom ? this.#buffer.subarray(this.#length) : Buffer.allocUnsafe(FIRST_BYTES);
     this.#length = 0;
@@ -47,7 +47,7 @@ export class MessageWriter {
     return taken;
   }
 
-  /** If it has not been sent. The error that follows is then one of Bind. */
+  /** Retracts BindComplete if it has not been sent. The error that follows then belongs to Bind. */
   takeBackBind(): void {
     this.#length = this.#bound ?? this.#length;
   }
@@ -59,7 +59,7 @@ export class MessageWriter {
     this.#buffer = larger;
   }
 
-  /** A message that was not ended goes: a value in it could not be written, and what comes now is the error. */
+  /** Discards an unfinished message: one of its values could not be encoded, and the new message is the error. */
   #begin(letter: string): this {
     if (this.#start > 0) this.#length = this.#start - 1;
     if (letter !== "T" && letter !== "n") this.#bound = letter === "2" ? this.#length : undefined;
@@ -101,7 +101,10 @@ export class MessageWriter {
     return this;
   }
 
-  /** There is room. Returns the number of bytes. Tags, names and numbers are copied here: calling the encoder would take longer. */
+  /**
+   * The caller has reserved space. Returns the number of bytes. Tags, names and numbers are copied in a loop, which is
+   * faster than calling the encoder.
+   */
   #write(text: string, at: number): number {
     const buffer = this.#buffer;
     if (text.length > SHORT_TEXT) return buffer.write(text, at, "utf8");
@@ -121,7 +124,7 @@ export class MessageWriter {
     return this;
   }
 
-  /** Its length in front. */
+  /** Prefixed with its length. */
   #value(text: string): this {
     this.#room(bytesMaxOf(text) + 4);
     const bytes = this.#write(text, this.#length + 4);
@@ -135,7 +138,7 @@ export class MessageWriter {
     this.#begin(letter).#end();
   }
 
-  /** The answer to a request for it: one letter, and no length. */
+  /** Declines an encryption request: one letter, and no length. */
   noEncryption(): void {
     this.#u8(code("N"));
   }
@@ -152,7 +155,7 @@ export class MessageWriter {
     this.#begin("K").#u32(processId).#u32(key).#end();
   }
 
-  /** The newest minor version that we speak, and the options that we do not know. */
+  /** The newest supported minor version, and the unrecognized options. */
   negotiateVersion(minor: number, options: readonly string[]): void {
     this.#begin("v").#u32(minor).#u32(options.length);
     for (const option of options) this.#text(option);

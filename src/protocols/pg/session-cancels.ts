@@ -1,9 +1,9 @@
 /**
- * Cancel requests for sessions of other nodes: behind a load balancer a client does not know which node has its session.
- * Source  PostgreSQL's documentation, section 55.2.8: nobody hears whether a cancel request has found anything.
+ * Forwards cancel requests to other nodes: behind a load balancer a client does not know which node has its session.
+ * Source  PostgreSQL's documentation, section 55.2.8: the client is not told whether a cancel request had any effect.
  *
- * A session's number begins with some bits of its node's id (`sql/session/sql-server.ts`), so the request goes to the nodes that it fits, and the key
- * decides.
+ * A session's process id begins with some bits of its node's id (`sql/session/sql-server.ts`), so the request goes to
+ * the matching nodes, and the key selects the session.
  */
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";

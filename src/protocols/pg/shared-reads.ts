@@ -1,7 +1,8 @@
 /**
- * Reads sockets into one buffer. By default Node.js takes 64 KiB from the system for each read, makes a buffer of the right length from it, and passes that
- * through a stream: for a message of fifty bytes this costs more than finding a row. Its option `onread` avoids all that, but cannot be given for a socket
- * that a server accepts. So this module sets what that option sets. If a version of Node.js has other fields, the socket stays as it is.
+ * Reads sockets into one shared buffer. By default Node.js allocates 64 KiB for each read, creates a buffer of the
+ * right length from it, and passes that through a stream: for a fifty-byte message this costs more than a row lookup.
+ * The `onread` option avoids all that, but is not available for accepted sockets. So this module sets the same internal
+ * fields. If a version of Node.js has different fields, the socket is left unchanged.
  */
 import type { Duplex } from "node:stream";
 
@@ -13,7 +14,10 @@ interface Internals {
 const READ_BYTES = 64 * 1024;
 let shared: Buffer | undefined;
 
-/** From now on `take` gets what would be the socket's `data` events. It has to copy the first `length` bytes at once. False: nothing has changed. */
+/**
+ * After this call `take` replaces the socket's `data` events. It must copy the first `length` bytes synchronously.
+ * False: nothing has changed.
+ */
 export function readIntoShared(socket: Duplex, take: (bytes: Buffer, length: number) => void): boolean {
   const internals = socket as unknown as Internals; // each part is checked
   const fields = Object.getOwnPropertySymbols(socket);

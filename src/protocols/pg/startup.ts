@@ -1,13 +1,14 @@
 /**
- * The beginning of a connection, before the first message with a letter.
- * Source  PostgreSQL's documentation, sections 55.2.1 and 55.2.11 (encryption requests), 55.7 (StartupMessage, CancelRequest).
+ * The startup phase of a connection, before the first message with a type byte.
+ * Source  PostgreSQL's documentation, sections 55.2.1 and 55.2.11 (encryption requests), 55.7 (StartupMessage,
+ *         CancelRequest).
  */
 import { SqlError } from "../../sql/sql-error.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
 
 export type Startup =
   | { readonly type: "incomplete" }
-  /** For TLS or GSSAPI: we have neither yet, and the client may go on without. */
+  /** A request for TLS or GSSAPI. Neither is supported yet, and the client may continue unencrypted. */
   | { readonly type: "encryption"; readonly consumed: number }
   | { readonly type: "cancel"; readonly processId: number; readonly key: number }
   | {
@@ -44,7 +45,7 @@ export function readStartup(head: Buffer): Startup {
   return { type: "start", consumed: length, minor: code & 0xffff, parameters: parametersOf(head.subarray(8, length)) };
 }
 
-/** Pairs of texts, and an empty one at the end. */
+/** Pairs of strings, terminated by an empty string. */
 function parametersOf(bytes: Buffer): ReadonlyMap<string, string> {
   const parameters = new Map<string, string>();
   const invalid = (): SqlError =>

@@ -1,8 +1,9 @@
 /**
- * Parse, Bind, Describe, Execute and Sync at once, as `pg` sends each statement with parameters.
+ * Fast path for Parse, Bind, Describe, Execute and Sync in one batch, as `pg` sends each statement with parameters.
  *
- * Parse has to read the version of the catalog, which on most nodes is a call to another one. Execute reads it again with its first rows. So if all of these
- * messages are here, Parse guesses that the node's catalog is the newest, and nothing is answered until Execute has shown that the types were right.
+ * Parse has to read the catalog version, which on most nodes is a remote call. Execute reads it again with its first
+ * rows. So if all these messages have arrived, Parse optimistically assumes that the node's catalog is current, and no
+ * response is sent until Execute has confirmed the types.
  */
 import type { SqlResult, SqlSession, StatementDescription } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
@@ -24,8 +25,9 @@ export function unnamedCall(parse: Message<"parse">, stream: ClientStream): Mess
 }
 
 /**
- * Only outside of a transaction, because a wrong guess ends it. Writes the answers that come before the result. undefined: the guess may have been wrong,
- * and nothing has happened; each message has its turn then, which is also how the errors of Parse and Bind are told.
+ * Only outside a transaction, because a wrong guess aborts it. Writes the responses that precede the result. undefined:
+ * the guess may have been wrong, and nothing has happened. Each message is then handled separately, which is also how
+ * the errors of Parse and Bind are reported.
  */
 export async function runGuessing(
   { parse, bind }: { readonly parse: Message<"parse">; readonly bind: Message<"bind"> },

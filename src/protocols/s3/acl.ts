@@ -1,6 +1,6 @@
 /**
- * Canned access control lists. Other grants are refused, as Amazon S3 itself does by default today: rights of users and bucket policies say
- * everything that they could.
+ * Canned access control lists. Other grants are rejected, as Amazon S3 itself does by default today: user permissions
+ * and bucket policies can express all of them.
  * Source  "Access control list (ACL) overview" of the Amazon S3 user guide.
  */
 import { S3Error } from "../aws/s3-error.ts";
@@ -11,7 +11,7 @@ import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
 type Permission = "READ" | "WRITE";
 type Group = "AllUsers" | "AuthenticatedUsers";
 
-/** What each one grants beyond the owner's full control. */
+/** The grants of each canned ACL beyond the owner's full control. */
 const canned: Readonly<Record<string, readonly (readonly [Group, Permission])[]>> = {
   private: [],
   "bucket-owner-read": [],
@@ -52,7 +52,7 @@ export function ownerXml(owner: string, name = "Owner"): Xml {
   return element(name, nameFields(owner));
 }
 
-/** Buckets that were made without credentials have no owner, but clients expect one. */
+/** Buckets created without credentials have no owner, but clients expect one. */
 export const ownerId = (owner: string): string => (owner === "" ? "nobody" : owner);
 
 const nameFields = (owner: string): readonly Xml[] => ["ID", "DisplayName"].map((name) => field(name, ownerId(owner)));

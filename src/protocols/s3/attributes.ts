@@ -1,4 +1,4 @@
-/** The attributes of objects in headers: what a request gives an object, and what an answer says of one. */
+/** Converts between object attributes and the headers of requests and responses. */
 import type { ObjectAttributes, ObjectInfo } from "../../fs/objects/object-store.ts";
 import { cannedAcl } from "./acl.ts";
 import { checksumHeaders } from "./checksums.ts";
@@ -7,7 +7,7 @@ import { S3Error } from "../aws/s3-error.ts";
 import { headerBytes, type S3Request, versionText } from "./s3-request.ts";
 import { checkTags } from "./tags.ts";
 
-/** S3 keeps these headers and sends them again with the object. */
+/** S3 stores these headers and returns them with the object. */
 const keptHeaders = [
   "content-type",
   "cache-control",
@@ -35,7 +35,7 @@ export function attributesOf({ headers }: Pick<S3Request, "headers">): ObjectAtt
     if (!name.startsWith(METADATA_PREFIX)) continue;
     const value = headers[name] ?? "";
     const key = name.slice(METADATA_PREFIX.length);
-    bytes += key.length + value.length; // Node.js reads headers as one character a byte
+    bytes += key.length + value.length; // Node.js decodes headers as one character per byte
     metadata[key] = value;
   }
   if (bytes > METADATA_BYTES_MAX) throw new S3Error("MetadataTooLarge");
@@ -48,7 +48,7 @@ export function attributesOf({ headers }: Pick<S3Request, "headers">): ObjectAtt
   };
 }
 
-/** `aws-chunked` tells how the body was sent, not what the object is. */
+/** `aws-chunked` describes the transfer of the body, not the object. */
 function withoutChunks(encoding: string | undefined): string | undefined {
   return encoding
     ?.split(",")
@@ -63,7 +63,7 @@ function tagsOfHeader(text: string | undefined): Readonly<Record<string, string>
     : checkTags([...new URLSearchParams(Buffer.from(text, "latin1").toString())], "object");
 }
 
-/** The parameters of GetObject that replace headers of the answer. */
+/** The parameters of GetObject that override response headers. */
 export const responseOverrides: readonly (readonly [string, string])[] = keptHeaders.map(
   (name) => [`response-${name}`, name] as const,
 );
@@ -103,7 +103,7 @@ export function objectHeaders(info: ObjectInfo, request: S3Request): Record<stri
     : out;
 }
 
-/** Other protocols write attributes that HTTP's headers cannot have. S3 sends them as RFC 2047 says. */
+/** Other protocols can write attributes that are invalid in HTTP headers. S3 encodes them as in RFC 2047. */
 export function headerText(value: string): string {
   if (/^[\t\x20-\x7e\x80-\xff]*$/.test(value)) return value;
   return `=?UTF-8?B?${Buffer.from(value).toString("base64")}?=`;

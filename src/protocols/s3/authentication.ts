@@ -1,4 +1,4 @@
-/** Who sends a request: the user whose key has signed it, by header, URL or form; or a stranger. */
+/** Identifies the sender of a request: the user whose key signed it, by header, URL or form, or an anonymous client. */
 import type { Users } from "../../access/users.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
@@ -10,13 +10,13 @@ import { readOldClaim, verifyOldText, verifyOldUrl } from "./signature-v2.ts";
 
 export interface Sender {
   readonly caller: Caller;
-  /** What signs the chunks of the body, if they are signed. */
+  /** The signer of the body's chunks, if they are signed. */
   readonly signer: ChunkSigner | undefined;
 }
 
 /**
- * S3 of `s3-service.ts`. `identify` says who has sent a request, and fails with S3's errors. It is asked once this node is current, and once more after the
- * node has caught up if it finds no such key, or no users at all.
+ * Rule S3 of `s3-service.ts`. `identify` returns the sender of a request, and fails with S3's errors. It is called once
+ * this node is current, and retried after the node has caught up if it finds no such key, or no users at all.
  */
 export function whenCaughtUp<Who>(users: Users, identify: () => Who): Who | Promise<Who> {
   try {
@@ -36,7 +36,7 @@ export class Authentication {
     this.#verifier = new SignatureVerifier(kernels);
   }
 
-  /** Fails with S3's errors of signatures. */
+  /** Fails with S3's signature errors. */
   senderOf(
     request: SignedRequest & { readonly isLocal: boolean },
     target: { readonly query: ReadonlyMap<string, string>; readonly bucketInHost: string | undefined },
@@ -65,7 +65,7 @@ export class Authentication {
     return { caller, signer: undefined };
   }
 
-  /** A form is signed in its fields. `sender`: who has sent the request itself. */
+  /** A form is signed in its fields. `sender`: the caller of the HTTP request itself. */
   callerOfForm(sender: Caller, fields: ReadonlyMap<string, string>): Caller {
     if (sender.type !== "anonymous") return sender;
     const policy = fields.get("policy") ?? "";

@@ -1,13 +1,15 @@
 /**
- * The digests of a body on its way into the store: its MD5, which is the ETag, and what the client has announced. For a large body they take as much
- * processor time as everything else, so another thread computes them, and the node's own goes on with receiving and sending.
+ * Computes the digests of a body while it is stored: its MD5, which is the ETag, and those that the client has
+ * announced. For a large body they take as much CPU time as everything else, so a worker thread computes them while the
+ * node's thread continues with I/O.
  *
- * U1. A digest covers all parts in their order, whichever thread computes it.
- * U2. At most `BUFFERS` buffers of a body wait for the thread. Then the body has to wait, and so has its client. All bodies together have at most
- *     `MEMORY_BYTES_MAX`, however many and however slow they are (M1–M3 of `fs/contents/body-memory.ts`).
- * U3. If the thread ends, the bodies under way fail, and the next one gets a new thread.
- * U4. The thread checks the signatures of a large body in signed chunks, because they cover a digest of each chunk. Such a body has digests only if all
- *     its signatures are right.
+ * U1. A digest covers all parts in order, whichever thread computes it.
+ * U2. At most `BUFFERS` buffers of a body are queued for the thread. Beyond that, backpressure pauses the body and its
+ *     client. All bodies together use at most `MEMORY_BYTES_MAX`, however many and however slow they are (M1–M3 of
+ *     `fs/contents/body-memory.ts`).
+ * U3. If the thread exits, the bodies in progress fail, and the next body gets a new thread.
+ * U4. The thread verifies the signatures of a large body in signed chunks, because they cover a digest of each chunk.
+ *     Such a body gets digests only if all its signatures are valid.
  */
 import { Worker } from "node:worker_threads";
 import { Deferred } from "../../base/deferred.ts";
@@ -21,28 +23,30 @@ import type { DigestReply, DigestRequest, SignedChunks } from "./digest-thread.t
 import { S3Error } from "../aws/s3-error.ts";
 
 export interface BodyDigests {
-  /** Takes the next part, which may be changed afterwards. Undefined: the next one may come at once. */
+  /** Adds the next part, which may be modified afterwards. Undefined: the next one may follow immediately. */
   update(part: Uint8Array): Promise<void> | undefined;
-  /** In the order of the algorithms. Called once, at the end. Fails with CLOSED (U3), and as `ChunkedBody` does (U4). */
+  /**
+   * In the order of the algorithms. Called once, at the end. Fails with CLOSED (U3), and as `ChunkedBody` does (U4).
+   */
   digest(): Promise<readonly Uint8Array[]>;
-  /** The body is not wanted any more. Does nothing after its digests have come. */
+  /** Cancels the computation. No effect after the digests have arrived. */
   abandon(): void;
 }
 
-/** From this size on a body is worth a thread. */
+/** Bodies of at least this size are hashed in the thread. */
 const LARGE_BYTES: number = 1024 * 1024;
-/** Each one costs a message to the thread and another one back. */
+/** Each buffer costs a message to the thread and a reply. */
 const BUFFER_BYTES: number = 512 * 1024;
 /** U2 */
 const BUFFERS = 3;
 const MEMORY_BYTES_MAX: number = 16 * 1024 * 1024;
-/** A thread without work ends after this time. */
+/** An idle thread exits after this time. */
 const IDLE_MS = 30_000;
 
-/** `byteCount`: what the client has declared, or else may send. */
+/** `byteCount`: the length that the client has declared, or else the maximum that it may send. */
 export const isForThread = (byteCount: number): boolean => byteCount >= LARGE_BYTES;
 
-/** U4. `update` takes the body as it comes, and the digests are those of the content in it. */
+/** U4. `update` takes the raw chunked body, and the digests cover the content in it. */
 export function startSignedChunks(algorithms: readonly BodyAlgorithm[], chunks: SignedChunks): BodyDigests {
   return DigestThread.begin(algorithms, chunks);
 }
@@ -63,7 +67,10 @@ export function startDigests(kernels: Kernels, algorithms: readonly BodyAlgorith
 
 const shared = new BodyBuffers(BUFFER_BYTES, (bytes) => new Uint8Array(new SharedArrayBuffer(bytes)));
 const memory = new BodyMemory(shared, MEMORY_BYTES_MAX);
-/** `set` and `copy` write into shared memory byte by byte unless both sides are aligned, which takes four times as long as `fill`. */
+/**
+ * `set` and `copy` write into shared memory byte by byte unless both sides are aligned, which takes four times as long
+ * as `fill`.
+ */
 const copy = (bytes: Uint8Array, page: Uint8Array, at: number): void =>
   void Buffer.from(page.buffer, page.byteOffset + at, bytes.length).fill(bytes);
 
@@ -122,19 +129,19 @@ class DigestThread {
 
 interface ThreadPort {
   readonly post: (request: DigestRequest) => void;
-  /** Nothing more will come about this body. */
+  /** No further message about this body will follow. */
   readonly ended: () => void;
 }
 
 class ThreadDigests implements BodyDigests {
   readonly #body: number;
   readonly #port: ThreadPort;
-  /** Each has one page. The thread has the sent ones, the oldest first. */
+  /** Each buffer has one page. The thread holds the sent ones, oldest first. */
   #filling: PagedBody | undefined;
   #sent: PagedBody[] = [];
-  /** There was no memory for the next one at once. */
+  /** The pending allocation of the next page, if no memory was available immediately. */
   #promised: Promise<Uint8Array> | undefined;
-  /** Waits until the thread has used one. */
+  /** Resolves when the thread has consumed a buffer. */
   #free: Deferred<void> | undefined;
   readonly #result = new Deferred<readonly Uint8Array[]>();
   #hasDigests = false;
@@ -178,7 +185,7 @@ class ThreadDigests implements BodyDigests {
     this.#free = undefined;
   }
 
-  /** The thread may still read the buffers, for digests that nobody wants. */
+  /** The thread may still read the buffers, but its digests are discarded. */
   fail(error: AlthingError | S3Error): void {
     this.#failure = error;
     for (const buffer of this.#sent) memory.free(buffer);
@@ -189,7 +196,7 @@ class ThreadDigests implements BodyDigests {
     this.#result.reject(error);
   }
 
-  /** Copies what fits into free buffers. Returns how many bytes that were. */
+  /** Copies what fits into free buffers. Returns the number of bytes copied. */
   #take(part: Uint8Array): number {
     let at = 0;
     while (at < part.length && this.#hasBuffer()) {
@@ -232,7 +239,7 @@ class ThreadDigests implements BodyDigests {
     this.#filling.extend(page);
   }
 
-  /** Also a buffer that is not full, at the end or when others need memory. */
+  /** Also sends a partial buffer, at the end or when other bodies need memory. */
   #send(): void {
     const buffer = this.#filling;
     const [bytes] = buffer?.parts() ?? [];

@@ -1,9 +1,10 @@
 /**
- * The body of a request on its way into the store: taken out of its chunks, counted, and compared with everything that the client has
- * announced about it.
+ * Streams the body of a request into the store: decodes its chunks, counts its bytes, and verifies everything that the
+ * client has announced about it.
  *
- * B1. `receiveBody` returns only if every announced length, digest and signature is right. Before that nothing may become visible.
- * B2. At most one part of the body is in memory: the next one is read when the sink has taken the last one.
+ * B1. `receiveBody` returns only if every announced length, digest and signature is correct. Nothing may become visible
+ *     before that.
+ * B2. At most one part of the body is in memory: the next one is read when the sink has consumed the previous one.
  */
 import { fromUtf8 } from "../../base/bytes.ts";
 import type { Checksum, ChecksumAlgorithm } from "../../fs/objects/object-store.ts";
@@ -34,15 +35,15 @@ export interface ReceiveOptions {
   readonly bytesMax: number;
   /** Default 0. */
   readonly bytesMin?: number;
-  /** A checksum that is computed also if the client has not announced it. */
+  /** A checksum that is computed even if the client has not announced it. */
   readonly algorithm?: ChecksumAlgorithm | undefined;
 }
 
 type BodyRequest = Pick<S3Request, "headers" | "body" | "signer">;
 
 /**
- * The length that the client has declared, without chunks. Undefined: it does not know it. Fails with MissingContentLength, InvalidArgument,
- * EntityTooLarge.
+ * The length that the client has declared, without chunk framing. Undefined: unknown. Fails with MissingContentLength,
+ * InvalidArgument, EntityTooLarge.
  */
 export function declaredLength({ headers }: Pick<BodyRequest, "headers">, bytesMax: number): number | undefined {
   const isChunked = streamingPayloads.has(headers["x-amz-content-sha256"] ?? "");
@@ -56,7 +57,10 @@ export function declaredLength({ headers }: Pick<BodyRequest, "headers">, bytesM
   return Number(text);
 }
 
-/** Hands the content to `sink` in parts, which are lent until it resolves. Fails with S3's errors, and as `sink` does. */
+/**
+ * Passes the content to `sink` in parts, which are valid only until it resolves. Fails with S3's errors, and as `sink`
+ * does.
+ */
 export async function receiveBody(
   kernels: Kernels,
   request: BodyRequest,
@@ -139,7 +143,9 @@ function checkTrailers(trailers: ReadonlyMap<string, string>, announced: Announc
 const NO_BYTES = new Uint8Array(0);
 const LENGTH_DIFFERS = "You did not provide the number of bytes that you declared";
 
-/** A short body, such as XML or JSON, as text. Fails with MaxMessageLengthExceeded, and as `receiveBody` does. */
+/**
+ * Reads a short body, such as XML or JSON, as a string. Fails with MaxMessageLengthExceeded, and as `receiveBody` does.
+ */
 export async function receiveText(kernels: Kernels, request: BodyRequest, bytesMax: number): Promise<string> {
   const parts: Uint8Array[] = [];
   try {
@@ -153,7 +159,7 @@ export async function receiveText(kernels: Kernels, request: BodyRequest, bytesM
   return fromUtf8(Buffer.concat(parts));
 }
 
-/** The same for an operation whose body is optional. A request without a length has an empty one. */
+/** Like `receiveText`, for an operation whose body is optional. A request without a length has an empty body. */
 export async function receiveOptionalText(kernels: Kernels, request: BodyRequest, bytesMax: number): Promise<string> {
   const { "content-length": length, "transfer-encoding": encoding } = request.headers;
   return (length ?? encoding) === undefined ? "" : await receiveText(kernels, request, bytesMax);
@@ -168,7 +174,10 @@ function signedChunksOf({ signer }: BodyRequest, payload: string): SignedChunks 
   return { claim: signer.claim, secret: signer.secret, trailers: streaming.trailers };
 }
 
-/** Undefined: the body is the content. Fails with NotImplemented, InvalidRequest, and InvalidArgument if nobody could check the body. */
+/**
+ * Undefined: the body is not chunked. Fails with NotImplemented, InvalidRequest, and InvalidArgument if the body cannot
+ * be verified.
+ */
 function chunksOf(
   kernels: Kernels,
   { headers, signer }: Omit<BodyRequest, "body">,

@@ -55,7 +55,7 @@ export async function createBucket({ store, kernels }: S3Parts, request: S3Reque
   const acl = cannedAcl(request);
   const text = await receiveOptionalText(kernels, request, XML_BYTES_MAX);
   const configuration = text === "" ? undefined : await readXml(text, "CreateBucketConfiguration");
-  onlyChildren(configuration, ["LocationConstraint", "Tags"]); // any region is ours
+  onlyChildren(configuration, ["LocationConstraint", "Tags"]); // any region is accepted
   const tagSet = configuration === undefined ? undefined : childOf(configuration, "Tags");
   const tags = tagSet === undefined ? undefined : tagsIn(tagSet, "bucket");
   await store.createBucket(bucket, { owner: nameOf(caller) });
@@ -74,7 +74,7 @@ export async function deleteBucket({ store }: S3Parts, { bucket }: S3Request): P
   return noContent;
 }
 
-/** Clients take an empty text for us-east-1. */
+/** Clients read an empty value as us-east-1. */
 export async function getBucketLocation({ region }: S3Parts): Promise<S3Answer> {
   return xmlAnswer(xmlDocument("LocationConstraint", region === "us-east-1" ? [] : [field("Region", region)]));
 }
@@ -188,7 +188,7 @@ export async function getBucketCors(parts: S3Parts, { bucket }: S3Request): Prom
   return xmlAnswer(await documentIn(parts, bucket, "cors", "NoSuchCORSConfiguration"));
 }
 
-/** What is kept is written anew, so that reading it later cannot fail. */
+/** Stores the rules serialized again, so the stored XML always parses. */
 export async function putBucketCors(parts: S3Parts, request: S3Request): Promise<S3Answer> {
   const rules = await readCors(await receiveText(parts.kernels, request, XML_BYTES_MAX));
   await keepDocument(parts, request.bucket, "cors", corsDocument(rules));

@@ -16,7 +16,8 @@ export const checksumNames: { readonly [Algorithm in ChecksumAlgorithm]: string 
   sha256: "SHA256",
 };
 
-export const checksumAlgorithms = Object.keys(checksumNames) as readonly ChecksumAlgorithm[]; // the keys of the object above
+// The keys of the object above
+export const checksumAlgorithms = Object.keys(checksumNames) as readonly ChecksumAlgorithm[];
 
 const SUPPORTED = Object.values(checksumNames).join(", ");
 
@@ -28,7 +29,7 @@ const byteCounts: { readonly [Algorithm in ChecksumAlgorithm]: number } = {
   sha256: 32,
 };
 
-/** Every upload is asked for all of them, and a name that is put together each time costs more than the question. */
+/** Precomputed: every upload is checked for all these headers, and building a name costs more than the lookup. */
 const headerNames = {
   crc32: "x-amz-checksum-crc32",
   crc32c: "x-amz-checksum-crc32c",
@@ -37,7 +38,7 @@ const headerNames = {
   sha256: "x-amz-checksum-sha256",
 } as const satisfies Readonly<Record<ChecksumAlgorithm, string>>;
 
-/** A checksum that a request promises. Without a value it follows behind the body. */
+/** A checksum that a request announces. Without a value it follows in a trailer. */
 export interface AnnouncedChecksum {
   readonly algorithm: ChecksumAlgorithm;
   readonly value: string | undefined;
@@ -45,7 +46,7 @@ export interface AnnouncedChecksum {
 
 type Headers = Readonly<Record<string, string | undefined>>;
 
-/** Fails with InvalidRequest if there are several, or one that cannot be right. */
+/** Fails with InvalidRequest if there are several, or one is malformed. */
 export function announcedChecksum(headers: Headers): AnnouncedChecksum | undefined {
   const given = checksumAlgorithms.filter((algorithm) => headers[headerNames[algorithm]] !== undefined);
   const trailers = headers["x-amz-trailer"]
@@ -73,7 +74,7 @@ export function announcedChecksum(headers: Headers): AnnouncedChecksum | undefin
   return { algorithm, value };
 }
 
-/** Fails with InvalidRequest if the text is not the base64 of so many bytes. */
+/** Fails with InvalidRequest unless the value is the base64 of a checksum of the algorithm's length. */
 export function checkChecksumText(algorithm: ChecksumAlgorithm, value: string): void {
   const bytes = Buffer.from(value, "base64");
   if (bytes.length === byteCounts[algorithm] && bytes.toString("base64") === value) return;
@@ -89,10 +90,10 @@ export function namedAlgorithm(name: string | undefined): ChecksumAlgorithm | un
   return found;
 }
 
-/** What is computed of a body. MD5 is the ETag. */
+/** The digests that can be computed for a body. MD5 is the ETag. */
 export type BodyAlgorithm = ChecksumAlgorithm | "md5";
 
-/** Begins a digest over bytes that come in parts. */
+/** Starts an incremental digest. */
 export function startDigest(kernels: Kernels, algorithm: BodyAlgorithm): Digest {
   switch (algorithm) {
     case "md5":

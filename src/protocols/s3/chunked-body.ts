@@ -1,18 +1,20 @@
 /**
- * Takes the content out of an `aws-chunked` body. Most SDKs send uploads so, with a checksum behind the content:
+ * Decodes an `aws-chunked` body. Most SDKs send uploads in this encoding, with a checksum after the content:
  *
- *     400;chunk-signature=ad80…⏎      the size in hexadecimal digits; the signature is left out in unsigned bodies
+ *     400;chunk-signature=ad80…⏎      the size in hexadecimal digits; the signature is omitted in unsigned bodies
  *     … 1,024 bytes …⏎
  *     0;chunk-signature=b6c6…⏎
  *     x-amz-checksum-crc32:AAAAAA==⏎  trailers, if the header x-amz-trailer announced them
  *     x-amz-trailer-signature:d81f…⏎
  *     ⏎
  *
- * Source  "Signature calculations for the authorization header: transferring payload in multiple chunks" of the Amazon S3 API reference.
+ * Source  "Signature calculations for the authorization header: transferring payload in multiple chunks" of the Amazon
+ *         S3 API reference.
  *
- * K1. Each signature covers the one before, so chunks cannot be left out, repeated or exchanged. The content of a chunk is handed on before its
- *     signature is known to be right, because a chunk may be large: the caller makes nothing visible before `end` has returned.
- * K2. The text between the chunks has a limit, so an endless line takes no memory.
+ * K1. Each signature covers the previous one, so chunks cannot be omitted, repeated or reordered. The content of a
+ *     chunk is passed on before its signature is verified, because a chunk may be large: the caller makes nothing
+ *     visible before `end` has returned.
+ * K2. The lines between the chunks have a length limit, so an endless line cannot exhaust memory.
  */
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -33,7 +35,7 @@ export const streamingPayloads: ReadonlyMap<string, { readonly signed: boolean; 
   ],
 );
 
-/** What signs the chunks. */
+/** The credentials that sign the chunks. */
 export interface ChunkSigner {
   readonly verifier: SignatureVerifier;
   readonly claim: SignatureClaim;
@@ -59,7 +61,7 @@ export class ChunkedBody {
   #digest: Digest;
   #previous: string;
 
-  /** `signed` without a signer: the chunks have signatures that nobody can check, because the cluster has no users yet. */
+  /** `signed` without a signer: the chunks' signatures cannot be verified, because the cluster has no users yet. */
   constructor(
     kernels: Kernels,
     options: { readonly signed: boolean; readonly signer: ChunkSigner | undefined; readonly trailers: boolean },
@@ -74,8 +76,8 @@ export class ChunkedBody {
   }
 
   /**
-   * Takes the next bytes of the body, cut anywhere. Returns the parts of the content in them, as views. Fails with SignatureDoesNotMatch,
-   * InvalidRequest, MalformedTrailerError.
+   * Takes the next bytes of the body, split anywhere. Returns the content in them, as views. Fails with
+   * SignatureDoesNotMatch, InvalidRequest, MalformedTrailerError.
    */
   push(bytes: Uint8Array): readonly Uint8Array[] {
     const content: Uint8Array[] = [];
@@ -111,7 +113,7 @@ export class ChunkedBody {
   #keep(part: Uint8Array): void {
     this.#lineBytes += part.length;
     if (this.#lineBytes > LINE_BYTES_MAX) throw new S3Error("InvalidRequest", "A line between the chunks is too long");
-    this.#line.push(new Uint8Array(part)); // the caller may reuse its buffer, and a slice of a Buffer is no copy
+    this.#line.push(new Uint8Array(part)); // the caller may reuse its buffer, and `Buffer.slice` does not copy
   }
 
   #takeText(): string {

@@ -8,13 +8,13 @@ import { S3Error } from "../aws/s3-error.ts";
 type Headers = Readonly<Record<string, string | undefined>>;
 
 /**
- * Conditions of a read, or with the prefix `x-amz-copy-source-` those for the source of a copy. An ETag is more exact than a date, so with
- * `If-Match` the header `If-Unmodified-Since` has no meaning, and with `If-None-Match` neither has `If-Modified-Since`.
+ * The conditions of a read or, with the prefix `x-amz-copy-source-`, of the source of a copy. An ETag is more precise
+ * than a date, so `If-Match` overrides `If-Unmodified-Since`, and `If-None-Match` overrides `If-Modified-Since`.
  */
 export function readConditions(headers: Headers, prefix = ""): ReadConditions {
   const any =
     headers["if-match"] ?? headers["if-none-match"] ?? headers["if-modified-since"] ?? headers["if-unmodified-since"];
-  if (prefix === "" && any === undefined) return {}; // as most reads
+  if (prefix === "" && any === undefined) return {}; // the common case
   const ifMatch = etagsOf(headers[`${prefix}if-match`]);
   const ifNoneMatch = etagsOf(headers[`${prefix}if-none-match`]);
   const modified = ifNoneMatch === undefined ? timeOf(headers[`${prefix}if-modified-since`]) : undefined;
@@ -27,10 +27,7 @@ export function readConditions(headers: Headers, prefix = ""): ReadConditions {
   };
 }
 
-/**
- * `If-Modified-Since` has a meaning only for reads (RFC 9110, section 13.1.3). Fails with NotImplemented,
- * InvalidArgument.
- */
+/** `If-Modified-Since` applies only to reads (RFC 9110, section 13.1.3). Fails with NotImplemented, InvalidArgument. */
 export function writeConditions(headers: Headers): { readonly conditions?: WriteConditions } {
   const match = headers["if-match"];
   const noneMatch = headers["if-none-match"];
@@ -81,21 +78,21 @@ function etagsOf(value: string | undefined): readonly string[] | undefined {
   return value?.split(",").map(bareEtag);
 }
 
-/** A date that cannot be read has no meaning (RFC 9110, section 13.1.3). */
+/** An invalid date is ignored (RFC 9110, section 13.1.3). */
 function timeOf(value: string | undefined): number | undefined {
   if (value === undefined) return undefined;
   const ms = Date.parse(value);
   return Number.isNaN(ms) ? undefined : ms;
 }
 
-/** The bytes that an answer has, from `from` up to `to`. Undefined: the whole object. */
+/** The byte range of a response, from `from` up to `to`. Undefined: the whole object. */
 export interface ByteRange {
   readonly from: number;
   readonly to: number;
 }
 
 /**
- * Reads `Range`. Several ranges at once are ignored, as S3 does, and so is everything that is not in bytes. Fails with InvalidRange.
+ * Parses `Range`. Multiple ranges are ignored, as in S3, and so are units other than bytes. Fails with InvalidRange.
  */
 export function rangeOf(
   headers: Headers,
@@ -108,14 +105,14 @@ export function rangeOf(
   const { byteCount } = info;
   const from = first === "" ? Math.max(0, byteCount - Number(last)) : Number(first);
   const to = first === "" || last === "" ? byteCount : Math.min(byteCount, Number(last) + 1);
-  if (first !== "" && last !== "" && Number(last) < Number(first)) return undefined; // not a range at all, says the RFC
+  if (first !== "" && last !== "" && Number(last) < Number(first)) return undefined; // not a valid range, per the RFC
   if (from >= byteCount || (first === "" && Number(last) === 0)) {
     throw new S3Error("InvalidRange", undefined, { "content-range": `bytes */${byteCount}` });
   }
   return { from, to };
 }
 
-/** `If-Range`: the range is wanted only if the object is still this one. */
+/** `If-Range`: the range applies only if the object is unchanged. */
 export function isFresh(value: string | undefined, info: Pick<ObjectInfo, "etag" | "modifiedMs">): boolean {
   if (value === undefined) return true;
   const ms = /^(W\/)?"/.test(value) ? Number.NaN : Date.parse(value);

@@ -1,6 +1,6 @@
 /**
- * Copies. The store shares the bytes, so a copy takes no time and no space. rclone sets times by copying an object onto itself with new metadata,
- * and `s3cmd sync` copies between buckets on the server.
+ * Copies. The store shares the bytes, so a copy takes no time and no space. rclone sets times by copying an object onto
+ * itself with new metadata, and `s3cmd sync` copies between buckets on the server.
  * Source  "CopyObject" and "UploadPartCopy" of the Amazon S3 API reference.
  */
 import type {
@@ -22,7 +22,7 @@ import { S3Error } from "../aws/s3-error.ts";
 import { type S3Answer, type S3Parts, type S3Request, versionOf, versionText, xmlAnswer } from "./s3-request.ts";
 import { field, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 
-/** Another writer may change the source while we look at it; after so many times the client hears of it. */
+/** A concurrent writer may change the source during a copy; after this many attempts the client gets the error. */
 const ATTEMPTS_MAX = 5;
 
 /** The header `x-amz-copy-source`: `/bucket/key?versionId=…`, encoded as in a URL. Fails with InvalidArgument. */
@@ -107,8 +107,8 @@ function directive(headers: S3Request["headers"], name: string): boolean {
 }
 
 /**
- * Reads the source and copies exactly what was read, so that a copy never has the attributes of one version and the bytes of another. `exact`
- * names the source with its ETag; if another writer came between, both are done again.
+ * Reads the source and copies exactly what was read, so that a copy never has the attributes of one version and the
+ * bytes of another. `exact` identifies the source by its ETag; after a concurrent write both steps are retried.
  */
 async function withSource<Result>(
   store: ObjectStore,
@@ -133,7 +133,7 @@ async function withSource<Result>(
   }
 }
 
-/** A condition on the source that is not true is always 412, also where a read would have answered 304. */
+/** A failed condition on the source is always 412, even where a read would return 304. */
 function asSource(error: unknown): never {
   if (error instanceof Refusal && error.reason === "not-modified") throw new S3Error("PreconditionFailed");
   throw error;
@@ -168,7 +168,7 @@ export async function uploadPartCopy({ store }: S3Parts, request: S3Request): Pr
   );
 }
 
-/** Up to and without `to`. */
+/** `to` is exclusive. */
 function sourceRange(text: string | undefined): { readonly from: number; readonly to: number } | undefined {
   if (text === undefined) return undefined;
   const [, first, last] = /^bytes=(\d{1,15})-(\d{1,15})$/.exec(text) ?? [];

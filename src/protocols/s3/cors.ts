@@ -72,7 +72,7 @@ export function corsDocument(rules: readonly CorsRule[]): string {
   );
 }
 
-/** Headers of an answer to a page of `origin`. Undefined: no rule allows it. */
+/** The CORS headers of a response to a page of `origin`. Undefined: no rule allows it. */
 export function corsHeaders(
   rules: readonly CorsRule[],
   request: { readonly origin: string; readonly method: string; readonly headers?: readonly string[] },

@@ -10,7 +10,7 @@ import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
 const KEYS_MAX = 1_000;
 /** 1,000 keys of 1,024 bytes, which XML may make five times as long. */
 const XML_BYTES_MAX = 6 * 1024 * 1024;
-/** Deletes that are under way at once. */
+/** The number of concurrent deletes. */
 const LANES = 16;
 
 export interface DeleteRules {

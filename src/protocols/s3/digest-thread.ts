@@ -1,4 +1,7 @@
-/** The thread that computes the digests of large bodies, and checks the signatures of their chunks (`body-digests.ts`). It imports little, because it is loaded when the first one comes. */
+/**
+ * The thread that computes the digests of large bodies, and verifies the signatures of their chunks
+ * (`body-digests.ts`). It imports little, because it is loaded when the first such body arrives.
+ */
 import { parentPort } from "node:worker_threads";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Digest } from "../../ports/kernels.ts";
@@ -7,12 +10,12 @@ import { ChunkedBody, type ChunkSigner } from "./chunked-body.ts";
 import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
 import { SignatureVerifier } from "../aws/signature.ts";
 
-/** What is needed to check a body in signed chunks. */
+/** The parameters for verifying a body in signed chunks. */
 export interface SignedChunks extends Pick<ChunkSigner, "claim" | "secret"> {
   readonly trailers: boolean;
 }
 
-/** About one body, which is known by a number. They come in order. */
+/** A request about one body, which is identified by a number. Requests arrive in order. */
 export type DigestRequest =
   | {
       readonly type: "begin";
@@ -20,13 +23,13 @@ export type DigestRequest =
       readonly algorithms: readonly BodyAlgorithm[];
       readonly chunks: SignedChunks | undefined;
     }
-  /** The next bytes. They stay as they are until the answer. */
+  /** The next bytes. They are not modified until the reply. */
   | { readonly type: "bytes"; readonly body: number; readonly bytes: Uint8Array }
   | { readonly type: "digest" | "abandon"; readonly body: number };
 
 export type DigestReply =
   | { readonly type: "used"; readonly body: number }
-  /** Its chunks are wrong. Nothing more comes about this body. */
+  /** The body's chunks are invalid. No further reply about it follows. */
   | { readonly type: "refused"; readonly body: number; readonly code: S3ErrorCode; readonly message: string }
   /** In the order of the algorithms. */
   | { readonly type: "digests"; readonly body: number; readonly digests: readonly Uint8Array[] };
@@ -53,7 +56,7 @@ function handle(request: DigestRequest): DigestReply | undefined {
   const { type, body } = request;
   if (type === "begin") return void bodies.set(body, begin(request.algorithms, request.chunks));
   const known = bodies.get(body);
-  if (known === undefined) return undefined; // it was refused
+  if (known === undefined) return undefined; // it was rejected
   const { digests, chunks } = known;
   try {
     if (type === "bytes") {

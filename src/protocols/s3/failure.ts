@@ -1,4 +1,4 @@
-/** Which of S3's errors a failed request has. */
+/** Maps the failure of a request to an S3 error. */
 import { MalformedPolicy } from "../../access/policy/malformed-policy.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { type ErrorCode, isCoreError } from "../../base/errors.ts";
@@ -32,8 +32,9 @@ const codeOfRefusal: { readonly [Reason in RefusalReason]: S3ErrorCode } = {
 };
 
 /**
- * Complete for every `ErrorCode`: a new code does not compile without one here. SDKs repeat a request by themselves after InternalError,
- * ServiceUnavailable and SlowDown. Every request of S3 may be repeated, also after an unknown outcome, so that is what they should do.
+ * Complete for every `ErrorCode`: a new code does not compile without an entry here. SDKs automatically retry after
+ * InternalError, ServiceUnavailable and SlowDown. That is intended: every S3 request may be retried, even after an
+ * unknown outcome.
  */
 const codeOfError: Readonly<Record<ErrorCode, S3ErrorCode>> = {
   GROUP_NO_LEADER: "ServiceUnavailable",
@@ -76,8 +77,8 @@ const codeOfError: Readonly<Record<ErrorCode, S3ErrorCode>> = {
 };
 
 /**
- * A failed assertion is a bug, so it is thrown on and stops the node. The details of other unexpected errors go to the Observer only.
- * `hasVersion`: the request has named a version.
+ * A failed assertion is a bug, so it is rethrown and stops the node. The details of other unexpected errors go only to
+ * the Observer. `hasVersion`: the request names a version.
  */
 export function s3Failure(
   error: unknown,
@@ -96,7 +97,7 @@ export function s3Failure(
   return new S3Error("InternalError");
 }
 
-/** Refusals whose own text says more than S3's, such as which limit it was. */
+/** Errors whose own message is more specific than S3's, for example by naming the limit. */
 const speaking: ReadonlySet<RefusalReason> = new Set(["quota-exceeded", "space-pending", "read-only"]);
 
 function refusalError({ reason, details, message }: Refusal, hasVersion: boolean): S3Error {

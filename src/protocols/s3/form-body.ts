@@ -1,8 +1,8 @@
 /**
- * The body of an HTML form with a file: first the fields, then the file, which is handed on part by part.
+ * Parses the body of an HTML form with a file: first the fields, then the file, which is streamed.
  * Source  RFC 7578 (multipart/form-data); RFC 2046, section 5.1.1 (boundaries).
  *
- * M1. The fields have a limit together, and the file is never in memory as a whole.
+ * M1. The total size of the fields is limited, and the file is never in memory as a whole.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { S3Error } from "../aws/s3-error.ts";
@@ -16,7 +16,7 @@ const malformed = (why: string): S3Error =>
 export class FormBody implements ByteSource {
   readonly #source: ByteSource;
   readonly #delimiter: Buffer;
-  /** What has arrived and is not used yet. It begins as if a line had ended before the first boundary. */
+  /** Received bytes that are not consumed yet. Starts with a line break, as if one preceded the first boundary. */
   #pending: Buffer = Buffer.from("\r\n");
   #isFileOver = false;
 
@@ -52,7 +52,7 @@ export class FormBody implements ByteSource {
     }
   }
 
-  /** The next part of the file. What comes behind the file is not read. */
+  /** The next part of the file. Data after the file is not read. */
   async next(): Promise<Uint8Array | undefined> {
     while (!this.#isFileOver) {
       const at = this.#pending.indexOf(this.#delimiter);
@@ -60,7 +60,7 @@ export class FormBody implements ByteSource {
         this.#isFileOver = true;
         return this.#pending.subarray(0, at);
       }
-      // The end of what has arrived may be the beginning of the boundary.
+      // The last received bytes may be the beginning of the boundary.
       const certain = this.#pending.length - this.#delimiter.length + 1;
       if (certain > 0) {
         const part = this.#pending.subarray(0, certain);
@@ -72,7 +72,7 @@ export class FormBody implements ByteSource {
     return undefined;
   }
 
-  /** M1. The bytes up to `end`, which is taken too. */
+  /** M1. The bytes up to `end`, which is consumed too. */
   async #until(end: Uint8Array, bytesMax: number): Promise<Uint8Array> {
     for (;;) {
       const at = this.#pending.indexOf(end);

@@ -1,18 +1,20 @@
 /**
- * The body of an HTTP request, read part by part. While nobody asks for more, nothing is read from the socket, so the client has to wait too.
+ * Reads the body of an HTTP request part by part, with backpressure: the socket is read only while the caller requests
+ * more.
  *
- * T1. There is no limit on the time of a whole upload. But a client that sends nothing for `idleMs` while we wait for it is given up.
- * T2. A part is freed when the next one is asked for. Left to the garbage collector, the parts of one upload made it mark the whole heap several times.
+ * T1. An upload has no overall timeout, but it is aborted if the client sends nothing for `idleMs` while we wait.
+ * T2. A part is freed when the next one is requested. Left to the garbage collector, the parts of one upload caused
+ *     several full-heap marks.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { freeChunk } from "../../base/sole-memory.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { ByteSource } from "./s3-request.ts";
 
-/** What may wait in memory when the reader is slower than the client. */
+/** The bytes that may be buffered when the reader is slower than the client. */
 const QUEUE_BYTES_MAX = 256 * 1024;
 
-/** The rest of a refused body is read for so long, or the client would lose the answer with the connection. */
+/** The rest of a rejected body is read for this long, or the client would lose the response with the connection. */
 const LINGER_MS = 10_000;
 
 export class HttpBody implements ByteSource {
@@ -70,7 +72,7 @@ export class HttpBody implements ByteSource {
       .on("close", wake);
   }
 
-  /** Resolves when something has happened. T1. */
+  /** Resolves on the next event of the request. T1. */
   async #arrival(): Promise<void> {
     const isLate = await new Promise<boolean>((resolve) => {
       const timer = setTimeout(() => resolve(true), this.#idleMs);
@@ -85,8 +87,8 @@ export class HttpBody implements ByteSource {
 }
 
 /**
- * The request is answered before all of its body has come. `isOver`: nothing more will come, or nobody knows whether it will be the body or the
- * next request, because the client waits for `100 Continue`.
+ * Handles a response that is sent before the whole request body has arrived. `isOver`: nothing more will arrive, or the
+ * next bytes could be either the body or the next request, because the client waits for `100 Continue`.
  */
 export function leave(request: IncomingMessage, response: ServerResponse, isOver: boolean): void {
   if (isOver) {

@@ -8,7 +8,7 @@ const TWO_DIGITS = Array.from({ length: 60 }, (_, number) => String(number).padS
 
 let last = { day: Number.NaN, text: "" };
 
-/** As `toUTCString`, which is slow, and so is asked only for the day. */
+/** Equivalent to `toUTCString`, which is slow and so is called only for the date part. */
 export function httpDate(ms: number): string {
   const seconds = Math.floor(ms / 1_000);
   const day = Math.floor(seconds / DAY_SECONDS);

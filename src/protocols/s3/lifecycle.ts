@@ -1,5 +1,5 @@
 /**
- * Lifecycle rules as XML. The file system carries them out.
+ * Lifecycle rules as XML. The file system executes them.
  * Source  "Lifecycle configuration elements" of the Amazon S3 user guide.
  */
 import { expiryOf } from "../../fs/objects/lifecycle-rules.ts";
@@ -80,7 +80,7 @@ function conditionsOf(rule: XmlElement): XmlElement {
   const conditions = and ?? filter ?? rule;
   const nameOf = (one: XmlElement): string => (one.name === "Tag" ? `Tag ${requiredText(one, "Key")}` : one.name);
   const hasDuplicate = [rule, conditions].some(({ children }) => new Set(children.map(nameOf)).size < children.length);
-  // Some clients write an empty Prefix beside the filter that counts.
+  // Some clients send an empty Prefix in addition to the actual filter.
   const isOutside = (one: XmlElement): boolean =>
     filters.includes(one.name) && (one.text !== "" || one.children.length > 0);
   if (
@@ -169,7 +169,7 @@ export function lifecycleDocument(rules: readonly LifecycleRule[]): string {
 const group = (name: string, fields: readonly Xml[]): readonly Xml[] =>
   fields.some((one) => one !== "") ? [element(name, fields)] : [];
 
-/** Several conditions stand in an `And`. */
+/** Several conditions are wrapped in an `And`. */
 function filterXml(rule: LifecycleRule): Xml {
   const conditions = [
     ...(rule.prefix === "" ? [] : [field("Prefix", rule.prefix)]),

@@ -1,6 +1,7 @@
 /**
  * Listings: objects (both versions of the operation), object versions, and multipart uploads.
- * Source  "ListObjectsV2", "ListObjects", "ListObjectVersions" and "ListMultipartUploads" of the Amazon S3 API reference.
+ * Source  "ListObjectsV2", "ListObjects", "ListObjectVersions" and "ListMultipartUploads" of the Amazon S3 API
+ *         reference.
  *
  * L1. The pages of a listing have each entry once, in the order of UTF-8 bytes, for every page size.
  */
@@ -18,7 +19,7 @@ interface Paging {
   readonly limit: number;
   readonly prefix: string;
   readonly delimiter: string | undefined;
-  /** Keys may have characters that XML does not; with `encoding-type=url` they are sent as in a URL. */
+  /** Keys may contain characters that XML forbids; with `encoding-type=url` they are URL-encoded. */
   readonly encode: (text: string) => string;
   /** Echoes the request. */
   readonly fields: readonly Xml[];
@@ -53,7 +54,7 @@ function urlEncoded(text: string): string {
 const optional = <Name extends string>(name: Name, value: string | undefined): { readonly [Key in Name]?: string } =>
   (value === undefined ? {} : { [name]: value }) as { readonly [Key in Name]?: string }; // the only key is `name`
 
-/** S3 answers `max-keys=0` with an empty listing that is complete. */
+/** S3 responds to `max-keys=0` with an empty listing that is not truncated. */
 const nothing: ObjectPage = { objects: [], prefixes: [], next: undefined };
 
 export async function listObjectsV2({ store }: S3Parts, request: S3Request): Promise<S3Answer> {
@@ -82,7 +83,7 @@ export async function listObjectsV2({ store }: S3Parts, request: S3Request): Pro
   );
 }
 
-/** The token is opaque to clients, and base64 keeps it whole in a URL. */
+/** The token is opaque to clients, and base64 keeps it intact in a URL. */
 export const tokenOf = (next: string): string => Buffer.from(next).toString("base64url");
 
 export function readToken(token: string): string {
@@ -187,7 +188,7 @@ function versionXml(version: ObjectVersion, encode: Paging["encode"], owner: str
   );
 }
 
-/** Where the next page of uploads goes on: behind an upload, or behind a group. */
+/** The marker for the next page of uploads: the last upload, or the last common prefix. */
 function lastOf({
   uploads,
   prefixes,

@@ -1,8 +1,8 @@
 /**
- * Uploads in parts: parts arrive in any order and from several connections, and become one object at the end.
+ * Multipart uploads: parts arrive in any order and over several connections, and become one object at the end.
  * Source  "Uploading and copying objects using multipart upload" of the Amazon S3 user guide.
  *
- * P1. An upload is completed only if the size and checksum that the client announces are those of all chosen parts.
+ * P1. An upload is completed only if the size and checksum that the client announces match the chosen parts.
  */
 import {
   type BucketSettings,
@@ -47,7 +47,7 @@ import { element, field, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.
 /** Enough for 10,000 parts, each with an ETag, a checksum and line breaks. */
 const COMPLETION_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Ours are shorter. A very long one would not fit into a key of the database. */
+/** Our upload ids are shorter. A very long one would not fit into a database key. */
 const UPLOAD_ID_MAX = 128;
 
 const checksumFields = Object.values(checksumNames).map((name) => `Checksum${name}`);
@@ -90,7 +90,7 @@ export async function createMultipartUpload({ store }: S3Parts, request: S3Reque
   );
 }
 
-/** CRCs of parts can be joined, digests such as SHA-256 cannot. */
+/** CRCs of parts can be combined, digests such as SHA-256 cannot. */
 function uploadChecksum(headers: S3Request["headers"]): UploadInfo["checksum"] {
   const algorithm = namedAlgorithm(headers["x-amz-checksum-algorithm"]);
   const type = headers["x-amz-checksum-type"]?.toUpperCase();
@@ -166,7 +166,7 @@ export async function completeMultipartUpload(
     ...writeConditions(headers),
     ...(announced === undefined ? {} : { checksum: announced }),
   });
-  // Only the stored object has the tags and the size that lifecycle rules look at. The header is optional.
+  // Only the stored object has the tags and the size that lifecycle rules filter on. The header is optional.
   const stored = settings?.lifecycle.length === 0 ? undefined : await store.get({ bucket, key }).catch(() => undefined);
   const expiration = stored?.info.etag === result.etag ? expirationOf(stored.info, settings) : undefined;
   return xmlAnswer(
@@ -211,13 +211,16 @@ async function checkSize(
   throw new S3Error("InvalidRequest", "The provided 'x-amz-mp-object-size' header does not match what was computed");
 }
 
-/** The request may be a repeated one, whose upload is completed. The store knows. */
+/** The request may be a retry for an upload that is already completed. The store decides. */
 function whenOver(error: unknown): undefined {
   if (error instanceof Refusal && error.reason === "no-such-upload") return undefined;
   throw error;
 }
 
-/** The checksum of the whole object, if the client has announced one. A composite one ends in `-` and the number of parts. */
+/**
+ * The checksum of the whole object, if the client has announced one. A composite one ends in `-` and the number of
+ * parts.
+ */
 function announcedWhole(headers: S3Request["headers"]): Checksum | undefined {
   const [algorithm, second] = checksumAlgorithms.filter((one) => headers[`x-amz-checksum-${one}`] !== undefined);
   if (second !== undefined) throw new S3Error("InvalidRequest", "Expecting a single x-amz-checksum- header");
@@ -228,7 +231,7 @@ function announcedWhole(headers: S3Request["headers"]): Checksum | undefined {
   return { algorithm, value, type: value === digest ? "full-object" : "composite" };
 }
 
-/** In this request the headers of checksums are about the object, not about the XML. */
+/** In this request the checksum headers describe the object, not the XML body. */
 function withoutChecksums(request: S3Request): S3Request {
   const headers = Object.fromEntries(
     Object.entries(request.headers).filter(([name]) => !name.startsWith("x-amz-checksum-")),

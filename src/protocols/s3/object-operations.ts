@@ -36,13 +36,13 @@ export const PARTS_MAX = 10_000;
 const PARTS_SHOWN_MAX = 1_000;
 const XML_BYTES_MAX = 64 * 1024;
 
-/** Writes a body into the store. Until metadata name the content, nobody sees it. A body that is refused is deleted. */
+/** Writes a body into the store. The content is invisible until metadata refers to it. A rejected body is deleted. */
 export async function storeBody(
   { store, kernels }: S3Parts,
   request: Pick<S3Request, "headers" | "body" | "signer">,
   options: ReceiveOptions & { readonly inline?: boolean },
 ): Promise<{ readonly content: Content; readonly received: ReceivedBody }> {
-  declaredLength(request, options.bytesMax); // fails before anything is begun
+  declaredLength(request, options.bytesMax); // fails before the write starts
   const writer = store.contents.write({ inline: options.inline !== false });
   try {
     const received = await receiveBody(kernels, request, options, (part) => writer.write(part));
@@ -105,13 +105,13 @@ export async function getObject({ store }: S3Parts, request: S3Request, settings
 }
 
 /**
- * An object has the same origin as the console and the HTTP API, which ask for no password. In a sandbox its scripts
+ * An object has the same origin as the console and the HTTP API, which require no password. In a sandbox its scripts
  * run in an opaque origin, which this port rejects. Every object gets it: browsers also render types that do not look
  * like HTML.
  */
 const SANDBOX = "sandbox allow-scripts allow-forms allow-popups allow-downloads";
 
-/** The checksum of the whole object does not fit a range. A part has its own. */
+/** The checksum of the whole object does not apply to a range. A part has its own. */
 function withChecksumOf(
   info: ObjectInfo,
   { part, isWhole }: { readonly part: number | undefined; readonly isWhole: boolean },
@@ -127,7 +127,7 @@ function partChecksum({ checksum, partChecksums }: ObjectInfo, part: number): Ch
   return checksum !== undefined && algorithm === checksum.algorithm ? { ...checksum, value } : undefined;
 }
 
-/** An object that was not uploaded in parts has one. */
+/** An object that was not uploaded in parts has a single part. */
 function partRange({ byteCount, partSizes = [byteCount] }: ObjectInfo, part: number): ByteRange {
   const size = partSizes[part - 1];
   if (size === undefined) throw new S3Error("InvalidRange", "The requested partnumber is not satisfiable");
@@ -147,7 +147,7 @@ export async function deleteObject({ store }: S3Parts, request: S3Request): Prom
   };
 }
 
-/** What a client asks about an object without reading it: `x-amz-object-attributes: ETag,ObjectSize,…`. */
+/** Returns attributes of an object without its content: `x-amz-object-attributes: ETag,ObjectSize,…`. */
 export async function getObjectAttributes({ store }: S3Parts, request: S3Request): Promise<S3Answer> {
   const { bucket, key, query, headers } = request;
   const wanted = new Set((headers["x-amz-object-attributes"] ?? "").split(",").map((name) => name.trim()));
@@ -171,7 +171,7 @@ export async function getObjectAttributes({ store }: S3Parts, request: S3Request
   );
 }
 
-/** Pages of parts, which headers choose. */
+/** One page of parts, selected by headers. */
 function partsXml(info: ObjectInfo, sizes: readonly number[], headers: S3Request["headers"]): Xml {
   const numberOf = (name: string, usual: number): number =>
     numberIn(new Map([[name, headers[name] ?? ""]]), name, { min: 0, max: 2 ** 31 - 1 }) ?? usual;
@@ -227,7 +227,7 @@ export async function putObjectAcl(parts: S3Parts, request: S3Request): Promise<
   return { status: 200, headers: { "x-amz-version-id": versionText(versionId) } };
 }
 
-/** The ACL stands in a header or in the body. */
+/** The ACL is in a header or in the body. */
 export async function aclOfRequest({ store, kernels }: S3Parts, request: S3Request): Promise<string> {
   const canned = cannedAcl(request);
   const text = await receiveOptionalText(kernels, request, XML_BYTES_MAX);

@@ -1,8 +1,9 @@
 /**
- * The operations of S3: which request is which, what it needs, and who carries it out. `docs/reference/s3.md` is written from this table.
+ * The S3 operations, each with its request pattern, required permission and handler. `docs/reference/s3.md` is
+ * generated from this table.
  *
- * The first row that fits a request is its operation: the method, whether it has a bucket and a key, and each named parameter of the query or
- * header. So rows with parameters stand before the one without.
+ * The first row that matches a request is its operation. A row matches on the method, the presence of a bucket and a
+ * key, and each named query parameter or header. So rows with parameters precede the one without.
  */
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import type { S3Action } from "../../access/policy/actions.ts";
@@ -31,7 +32,7 @@ export interface Operation {
   readonly header?: string;
   /** The permission that it needs. */
   readonly action: S3Action;
-  /** Absent: `s3-service.ts` carries it out itself, because it needs to know who may do what. */
+  /** Absent: `s3-service.ts` executes the operation itself, because it involves authorization. */
   readonly run?: (parts: S3Parts, request: S3Request, settings?: BucketSettings) => Promise<S3Answer>;
 }
 
@@ -359,7 +360,7 @@ export const operations: readonly Operation[] = [
   },
 ];
 
-/** Parameters of the query that ask for something we do not have, and what it is. They are answered with NotImplemented. */
+/** Query parameters of unsupported features, and the features' names. They are rejected with NotImplemented. */
 export const laterFeatures: Readonly<Record<string, string>> = {
   "object-lock": "object lock",
   retention: "object lock",
@@ -393,7 +394,7 @@ export const laterFeatures: Readonly<Record<string, string>> = {
   metadataJournalTable: "metadata tables",
 };
 
-/** By method and what they are about: `PUT object`. */
+/** Operations by method, for one kind of resource: `PUT object`. */
 type ByMethod = ReadonlyMap<string, readonly Operation[]>;
 
 function byKind(all: readonly Operation[]): Readonly<Record<Operation["on"], ByMethod>> {
@@ -406,10 +407,10 @@ function byKind(all: readonly Operation[]): Readonly<Record<Operation["on"], ByM
 }
 
 const allOperations = byKind(operations);
-/** Those that a request without a query can mean. */
+/** The operations that a request without a query can match. */
 const plainOperations = byKind(operations.filter(({ query = [] }) => query.length === 0));
 
-/** Fails with MethodNotAllowed. `request-checks.ts` looks at the other parameters. */
+/** Fails with MethodNotAllowed. `request-checks.ts` checks the other parameters. */
 export function operationOf({ method, bucket, key, query, headers }: S3Request): Operation {
   const on = bucket === "" ? "service" : key === "" ? "bucket" : "object";
   const found = (query.size === 0 ? plainOperations : allOperations)[on].get(method)?.find(

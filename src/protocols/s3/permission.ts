@@ -1,9 +1,10 @@
 /**
- * Decides whether a caller may perform an action, from the user's rights, the bucket policy and canned ACLs. S3 and the
- * file API both call it.
+ * Decides whether a caller may perform an action, from the user's permissions, the bucket policy and canned ACLs. S3
+ * and the file API both call it.
  *
- * R1. A request is denied unless a right, a policy or an ACL allows it.
- * R2. A `Deny` in the policy overrides a right. Administrators are exempt, so that they can repair a wrong policy.
+ * R1. A request is denied unless a user permission, a policy or an ACL allows it.
+ * R2. A `Deny` in the policy overrides a user permission. Administrators are exempt, so that they can fix a wrong
+ *     policy.
  * R3. A `Deny` for a file, a listed prefix or the source of a copy also applies in snapshots, which have other paths.
  * R4. A condition sees only values that the action uses. Adding `?prefix=` to a download satisfies no condition.
  * R5. In a bucket that never had versions, `?versionId=null` is the object itself, and does not evade a `Deny` for it.
@@ -19,7 +20,7 @@ import { type BucketPolicy, parsePolicy } from "../../access/policy/policy.ts";
 import type { ConditionKey, PolicyFacts } from "../../access/policy/policy-conditions.ts";
 import type { Caller } from "./s3-request.ts";
 
-/** Who sends a request, and how. */
+/** The caller of a request, and how it was sent. */
 export interface RequestContext extends HttpClient {
   readonly caller: Caller;
   readonly headers: Readonly<Record<string, string | undefined>>;
@@ -40,7 +41,7 @@ export interface Access {
    * too.
    */
   readonly isOfUpload?: boolean;
-  /** The parameters of a listing. The user needs the right only for its prefix. */
+  /** The parameters of a listing. The user needs the permission only for its prefix. */
   readonly listing?: Listing | undefined;
 }
 
@@ -168,7 +169,7 @@ function canonicalSource(header: string | undefined): string | undefined {
 }
 
 const POLICIES_MAX = 200;
-/** Parsed policies by bucket and text, because parsing takes longer than a request should. */
+/** Caches parsed policies by bucket and text, because parsing takes longer than a request should. */
 const policies = new Map<string, BucketPolicy>();
 
 function policyOf(text: string, bucket: string): BucketPolicy {

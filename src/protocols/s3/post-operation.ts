@@ -1,5 +1,6 @@
 /**
- * PostObject: an upload from an HTML form. A server signs a policy, and the browser sends the file to the bucket itself.
+ * PostObject: an upload from an HTML form. A server signs a policy, and the browser sends the file to the bucket
+ * itself.
  * Source  "POST Object" and "Browser-based uploads using POST" of the Amazon S3 API reference.
  */
 import type { BucketSettings } from "../../fs/objects/object-store.ts";

@@ -1,5 +1,5 @@
 /**
- * The policy of a form: what a page may upload with the signature that somebody else has made.
+ * The POST policy of a form, which limits what a page may upload with another party's signature.
  * Source  "Creating a POST policy" of the Amazon S3 API reference.
  *
  * O1. Each field of the form must be allowed by a condition, or the person who fills it in could add one. So must the
@@ -36,7 +36,9 @@ export interface SizeRange {
   readonly max: number;
 }
 
-/** `policy` is the field, in base64. Returns how large the file may be. Fails with AccessDenied, MalformedPOSTRequest. */
+/**
+ * `policy` is the field, in base64. Returns how large the file may be. Fails with AccessDenied, MalformedPOSTRequest.
+ */
 export function checkPostPolicy(
   policy: string,
   fields: ReadonlyMap<string, string>,

@@ -1,8 +1,9 @@
 /**
- * S3 over `node:http`: makes a request out of what came, and sends the answer.
+ * S3 over `node:http`: builds the request, and sends the response.
  *
- * W1. An answer is read from the store no faster than the client takes it.
- * W2. If reading fails half-way, the connection is cut. The client sees fewer bytes than were announced, and never a whole answer with a gap.
+ * W1. A response is read from the store no faster than the client reads it.
+ * W2. If reading fails partway, the connection is aborted. The client sees fewer bytes than were announced, never a
+ *     complete response with a gap.
  */
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -17,9 +18,9 @@ import type { S3Answer } from "./s3-request.ts";
 import { type RawRequest, S3Service, type S3ServiceOptions } from "./s3-service.ts";
 import { errorDocument, field } from "../aws/xml-writer.ts";
 
-/** A client that sends or takes nothing for so long is given up. */
+/** A client that neither sends nor reads for this long is disconnected. */
 const IDLE_MS = 60_000;
-/** How a socket of IPv6 writes an address of IPv4. */
+/** The prefix of IPv4-mapped addresses on an IPv6 socket. */
 const MAPPED = "::ffff:";
 
 /** Paths that the port serves itself, and that are also valid bucket names. */
@@ -30,16 +31,16 @@ export interface S3HttpOptions extends S3ServiceOptions {
   readonly proxies?: TrustedProxies;
   /** For tests of slow clients. */
   readonly idleMs?: number;
-  /** Counts what clients notice. */
+  /** Records the latency and errors that clients observe. */
   readonly traffic?: Traffic;
 }
 
-/** A request as it came. */
+/** A request as it was received. */
 export interface S3HttpRequest extends Pick<RawRequest, "method" | "headers" | "body" | "address"> {
   readonly url: string;
 }
 
-/** What is sent. */
+/** A response as it is sent. */
 export interface S3HttpAnswer extends S3Answer {
   /** For the header `x-amz-request-id`. */
   readonly id: string;
@@ -49,7 +50,7 @@ export interface S3HttpAnswer extends S3Answer {
 /** For the header `server`. */
 export const SERVER = "Althing";
 
-/** What tells requests of S3 from others. */
+/** The fields that distinguish S3 requests from others. */
 interface RequestHead {
   readonly method?: string | undefined;
   readonly url?: string | undefined;
@@ -64,11 +65,11 @@ export class S3Http {
   readonly #service: S3Service;
   readonly #options: S3HttpOptions;
   readonly #proxies: TrustedProxies;
-  /** Ids only have to differ: eight digits of this process, and a count. */
+  /** Request ids only need to be unique: eight digits for this process, and a counter. */
   readonly #idPrefix = randomBytes(4).toString("hex").toUpperCase();
   #requests = 0;
 
-  /** How long a client may send or take nothing. */
+  /** How long a client may neither send nor read. */
   readonly idleMs: number;
 
   constructor(options: S3HttpOptions) {
@@ -78,7 +79,7 @@ export class S3Http {
     this.#service = new S3Service(options);
   }
 
-  /** False: the path belongs to another part of the port, or a person with a browser wants to see the port. */
+  /** False: the path belongs to another protocol of the port, or a browser is opening the root page. */
   wants({ method, url = "", headers }: RequestHead): boolean {
     const path = pathOf(url);
     if (!path.startsWith("/")) return false;
@@ -91,7 +92,7 @@ export class S3Http {
     return !/^\/v3(beta)?(\/|$)/.test(path);
   }
 
-  /** Also an error becomes an answer. Never fails, except by a failed assertion. */
+  /** Errors become responses too. Never fails, except by a failed assertion. */
   async answer({ method, url, headers, body, address }: S3HttpRequest): Promise<S3HttpAnswer> {
     const path = pathOf(url);
     const { traffic } = this.#options;
@@ -186,14 +187,14 @@ async function send(
   }
   response.setHeader("content-length", body.byteCount);
   for await (const part of body.parts) {
-    if (response.destroyed) return; // the client has gone; leaving the loop ends the read
+    if (response.destroyed) return; // the client has disconnected; leaving the loop ends the read
     const taken = (error?: Error | null): void => (error ? undefined : body.sent?.(part));
     if (!response.write(part, taken)) await drained(response, options.idleMs); // W1
   }
   response.end();
 }
 
-/** Resolves when more may be written, or the client is gone. */
+/** Resolves when the socket drains or the client disconnects. */
 function drained(response: ServerResponse, idleMs: number): Promise<void> {
   return new Promise((resolve) => {
     const socket = response.socket;
@@ -206,7 +207,7 @@ function drained(response: ServerResponse, idleMs: number): Promise<void> {
       resolve();
     };
     response.once("drain", done).once("close", done);
-    socket?.setTimeout(idleMs).on("timeout", onTimeout); // each byte that the client takes begins it anew
+    socket?.setTimeout(idleMs).on("timeout", onTimeout); // each byte that the client reads restarts it
   });
 }
 

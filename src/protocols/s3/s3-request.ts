@@ -1,5 +1,6 @@
 /**
- * A request and its answer, as the operations see them: without `node:http`, so that another HTTP server can stand in front of them.
+ * A request and its response as the operations see them. They do not depend on `node:http`, so that another HTTP server
+ * can be put in front.
  */
 import type { User } from "../../access/users.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
@@ -9,12 +10,18 @@ import type { ChunkSigner } from "./chunked-body.ts";
 import { S3Error } from "../aws/s3-error.ts";
 
 export type Caller =
-  /** The cluster has no users yet, so everybody on this machine may do everything. */
+  /** The cluster has no users yet, so every client on this machine has all permissions. */
   { readonly type: "everybody" } | { readonly type: "anonymous" } | { readonly type: "user"; readonly user: User };
 
-/** Bytes that arrive. `next` is called again only when the last bytes are used, and so slows the sender down. */
+/**
+ * A stream of received bytes. `next` is called only after the previous bytes are consumed, which applies backpressure
+ * to the sender.
+ */
 export interface ByteSource {
-  /** The bytes are lent until the next call. Undefined: the end. Fails with IncompleteBody if the client is gone, and with RequestTimeout if it is silent. */
+  /**
+   * The bytes are valid until the next call. Undefined: the end. Fails with IncompleteBody if the client has
+   * disconnected, and with RequestTimeout if it is idle.
+   */
   next(): Promise<Uint8Array | undefined>;
 }
 
@@ -32,7 +39,7 @@ export interface S3Request extends HttpClient {
   readonly caller: Caller;
   readonly nowMs: number;
   readonly body: ByteSource;
-  /** What signs the chunks of the body, if they are signed. */
+  /** The signer of the body's chunks, if they are signed. */
   readonly signer: ChunkSigner | undefined;
 }
 
@@ -45,19 +52,22 @@ export interface S3Answer {
 export interface S3AnswerBody {
   readonly byteCount: number;
   readonly parts: AsyncIterable<Uint8Array>;
-  /** Called with a part that the client's socket has taken whole. Optional: its memory serves the next read. */
+  /**
+   * Called with a part that was completely written to the client's socket, so that the next read can reuse its memory.
+   * Optional.
+   */
   readonly sent?: (part: Uint8Array) => void;
 }
 
-/** What the operations work on. */
+/** The dependencies of the operations. */
 export interface S3Parts {
   readonly store: ObjectStore;
   readonly kernels: Kernels;
-  /** What `?location` says. */
+  /** The region that `?location` returns. */
   readonly region: string;
 }
 
-/** The name under which a caller owns what it makes. */
+/** The owner name for resources that a caller creates. */
 export function nameOf(caller: Caller): string {
   return caller.type === "user" ? caller.user.name : "";
 }
@@ -84,7 +94,7 @@ export function versionText(versionId: string | null | undefined): string | unde
   return versionId === null ? "null" : versionId;
 }
 
-/** What `?versionId=…` asks for. */
+/** The version that `?versionId=…` selects. */
 export function versionOf(
   query: ReadonlyMap<string, string>,
   name = "versionId",
@@ -95,7 +105,7 @@ export function versionOf(
   return { versionId: text === "null" ? null : text };
 }
 
-/** A whole number of the query. Fails with InvalidArgument. */
+/** An integer query parameter. Fails with InvalidArgument. */
 export function numberIn(
   query: ReadonlyMap<string, string>,
   name: string,

@@ -1,7 +1,8 @@
 /**
- * Answers one request of S3: who sent it, what it asks for, whether that is allowed; then the operation has its turn.
+ * Handles one S3 request: authenticates the caller, identifies and authorizes the operation, then runs it.
  *
- * The order of checks decides which error a request with several faults gets, and what strangers can learn from errors:
+ * The order of checks decides which error a request with several faults gets, and what unauthorized clients can learn
+ * from errors:
  *
  * | Step | Errors |
  * |---|---|
@@ -15,10 +16,10 @@
  * | body | IncompleteBody, BadDigest, XAmzContentSHA256Mismatch, MalformedXML, … |
  * | object and conditions | NoSuchKey, NoSuchUpload, PreconditionFailed, NotModified, … |
  *
- * S1. Nothing of a request's body is read before the permission is clear.
- * S2. Whoever may not list a bucket learns nothing about its names: a missing object is AccessDenied to them.
- * S3. The key of a signed request or form is called unknown only after this node has caught up. Clients do not repeat such a request, and a node that has just
- *     started, or a follower, may not have heard of the key yet.
+ * S1. No part of a request's body is read before the request is authorized.
+ * S2. A caller that may not list a bucket learns nothing about its keys: it gets AccessDenied for a missing object.
+ * S3. The access key of a signed request or form is reported as unknown only after this node has caught up. Clients do
+ *     not retry that error, and a follower or a newly started node may not have seen the key yet.
  */
 import type { Users } from "../../access/users.ts";
 import type { BucketInfo, BucketSettings } from "../../fs/objects/object-store.ts";
@@ -54,7 +55,7 @@ export interface S3ServiceOptions extends S3Parts {
   readonly nowMs?: () => number;
 }
 
-/** What came over HTTP. */
+/** The request as it was received over HTTP. */
 export interface RawRequest extends SignedRequest, HttpClient {
   readonly body: ByteSource;
   readonly isLocal: boolean;
@@ -93,7 +94,7 @@ export class S3Service {
     return s3Failure(error, { path, hasVersion, observer: this.#options.observer });
   }
 
-  /** Who sent it. */
+  /** Identifies the caller. */
   #authenticate(raw: RawRequest): S3Request {
     const { nowMs = Date.now } = this.#options;
     const { method, body, address, isSecure } = raw;
@@ -228,7 +229,7 @@ export class S3Service {
     return isAllowed(this.#options.store, request, access, settings);
   }
 
-  /** Here the body has to be read before it is known who sends it. Only the fields are, which have a limit. */
+  /** The body must be read before the caller is known. Only the fields are read, and their size is limited. */
   async #postObject(request: S3Request, operation: Operation, bucket: Bucket | undefined): Promise<S3Answer> {
     if (!isForm(request))
       throw new S3Error("InvalidRequest", "A POST of a bucket needs ?delete, or a form as multipart/form-data");
@@ -251,7 +252,7 @@ export class S3Service {
   #deleteObjects(request: S3Request, settings: BucketSettings | undefined): Promise<S3Answer> {
     const { caller, bucket } = request;
     const action = "s3:DeleteObject";
-    // S1 as far as possible: the keys, which decide, are in the body.
+    // S1 as far as possible: authorization depends on the keys, which are in the body.
     const mayBeOpen =
       settings?.documents["policy"] !== undefined || aclGrants(settings?.documents["acl"], "WRITE", true);
     if (caller.type === "anonymous" && !mayBeOpen) throw denied(caller, action);
@@ -274,7 +275,7 @@ function accessesOf({ name, action, on }: Operation, { bucket, key, query, heade
   const accesses: Access[] = [{ action, bucket, key, versionId, listing }];
   if (name === "GetObjectAttributes") accesses.push({ bucket, key, versionId, action: "s3:GetObject" });
   const { "x-amz-acl": acl, "x-amz-tagging": tags = "" } = headers;
-  // Clients send `private` unasked. It grants nothing, so it needs no permission.
+  // Clients send `private` by default. It grants nothing, so it needs no permission.
   if (acl !== undefined && aclGrants(acl, "READ", false) && creations.has(name)) {
     accesses.push({ action: "s3:PutObjectAcl", bucket, key, isOfUpload: true });
   }

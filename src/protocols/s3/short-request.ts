@@ -1,13 +1,14 @@
 /**
- * Reads a short HTTP/1.1 request that has arrived as a whole.
- * Source  RFC 9112, sections 3 (request line), 5 (fields) and 6.3 (length of the body); section 11.2 for why K1 matters.
+ * Parses a short HTTP/1.1 request that has arrived completely.
+ * Source  RFC 9112, sections 3 (request line), 5 (fields) and 6.3 (length of the body); section 11.2 for why K1
+ *         matters.
  *
- * K1. A request is read here only if nobody could read it in another way: `HTTP/1.1`, one `Host`, no field twice, the length of the body in
- *     digits or no body at all. So this reader never sees another end of a request than a proxy in front of it. Everything else, right or wrong, is
- *     `other`, and `node:http` decides.
+ * K1. A request is parsed here only if it is unambiguous: `HTTP/1.1`, one `Host`, no duplicate field, and a numeric
+ *     body length or no body at all. So this parser never disagrees with a proxy in front of it about where a request
+ *     ends. Everything else, valid or not, is `other` and left to `node:http`.
  *
- *     "GET /photos/a HTTP/1.1", "Host: localhost"               read here
- *     the same with "Content-Length: 5", and 3 bytes behind it    incomplete: two bytes are on their way
+ *     "GET /photos/a HTTP/1.1", "Host: localhost"                 parsed here
+ *     the same with "Content-Length: 5", and 3 bytes after it     incomplete: two bytes are in flight
  *     the same with "Transfer-Encoding: chunked"                  other
  */
 
@@ -18,20 +19,22 @@ export interface ShortRequest {
   /** By their names in lower case. */
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly body: Uint8Array;
-  /** What the request takes of the bytes that have arrived. */
+  /** The number of received bytes that the request consumes. */
   readonly byteCount: number;
 }
 
-/** As `node:http` has it on this port. */
+/** The same limit as for `node:http` on this port. */
 const HEAD_BYTES_MAX: number = 16 * 1024;
 const BODY_BYTES_MAX: number = 16 * 1024;
 /** A longer request is never `incomplete`. */
 export const SHORT_REQUEST_BYTES_MAX: number = HEAD_BYTES_MAX + BODY_BYTES_MAX;
 
 const requestLine = /^(GET|HEAD|PUT|POST|DELETE) (\/[\x21-\x7e]*) HTTP\/1\.1\r\n/;
-/** The white space around a value is a part of it here: two repetitions that match the same would take seconds for 16 KiB of spaces. */
+/**
+ * The value includes its surrounding white space: two overlapping quantifiers would take seconds for 16 KiB of spaces.
+ */
 const fieldLine = /([\w!#$%&'*+.^`|~-]+):([\t\x20-\x7e\x80-\xff]*)\r\n/y;
-/** How the body is sent, or what becomes of the connection. */
+/** Fields that change how the body is sent, or what happens to the connection. */
 const notHere = /\n(?:transfer-encoding|expect|upgrade|trailer|te|proxy-connection):/i;
 const HEAD_END = Buffer.from("\r\n\r\n");
 const NO_BODY = new Uint8Array(0);
@@ -56,7 +59,7 @@ export function readShortRequest(bytes: Buffer): ShortRequest | "incomplete" | "
   return { method: line[1] ?? "", url: line[2] ?? "", headers, body, byteCount };
 }
 
-/** Undefined: a field is there twice, or is not written as it should be. */
+/** Undefined: a field is duplicated or malformed. */
 function fieldsIn(text: string, from: number): Record<string, string | undefined> | undefined {
   const headers: Record<string, string | undefined> = {};
   for (let at = from; at < text.length; at = fieldLine.lastIndex) {
@@ -70,7 +73,7 @@ function fieldsIn(text: string, from: number): Record<string, string | undefined
   return headers;
 }
 
-/** Without spaces and tabs at both ends. `trim()` would take more, such as the byte 0xA0. */
+/** Strips spaces and tabs from both ends. `trim()` would strip more, such as the byte 0xA0. */
 function withoutSpace(value: string): string {
   let from = 0;
   let to = value.length;

@@ -1,16 +1,17 @@
 /**
- * S3 without `node:http`, for short requests over connections that stay open. They come in thousands a second, and `node:http` takes a fifth of the
- * processor time of such a request (ADR 26).
- * Leaves  every other request to `node:http`, with its connection: uploads of more than a few KB, chunks, `Expect: 100-continue`, everything that
- *         is malformed or slow, and other parts of the port.
- * Source  RFC 9112, section 9.3 (connections that stay open, pipelining).
+ * Serves short S3 requests on keep-alive connections without `node:http`. They arrive by the thousands per second, and
+ * `node:http` takes a fifth of the CPU time of such a request (ADR 26).
+ * Leaves  every other request to `node:http`, with its connection: uploads of more than a few KB, chunks, `Expect:
+ *         100-continue`, malformed or slow requests, and other protocols of the port.
+ * Source  RFC 9112, section 9.3 (persistent connections, pipelining).
  *
- * J1. One request at a time is answered, and answers leave in the order of the requests.
- * J2. `node:http` gets a connection between two requests, with every byte that has not been answered, and keeps it.
- * J3. While a request is answered, no more than `UNREAD_BYTES_MAX` and one read of further ones wait in memory.
- * J4. The next request is answered when the client has taken the last answer, except for what fits into the socket's buffer. So a client that sends many
- *     requests and reads nothing costs little memory.
- * J5. The memory of a part is given back only after the socket has taken all of it: until then it still reads there.
+ * J1. Requests are served one at a time, and responses are sent in request order.
+ * J2. `node:http` takes over a connection between two requests, with all unprocessed bytes, and keeps it.
+ * J3. While a request is served, at most `UNREAD_BYTES_MAX` plus one read of further requests are buffered.
+ * J4. The next request is served once the client has read the previous response, except for what fits into the socket's
+ *     buffer. So a client that sends many requests and reads nothing costs little memory.
+ * J5. The memory of a part is released only after the socket has written all of it: until then the socket still reads
+ *     from it.
  */
 import type { Socket } from "node:net";
 import { AssertionError } from "../../base/assert.ts";
@@ -29,22 +30,22 @@ export interface ShortRequestsOptions {
   readonly answer: (request: S3HttpRequest) => Promise<S3HttpAnswer>;
   /** J2 */
   readonly giveAway: (socket: Socket) => void;
-  /** A client that takes nothing for so long is given up. */
+  /** A client that reads nothing for this long is disconnected. */
   readonly idleMs: number;
 }
 
-/** As `node:http` has it on this port (H1 of `http-server.ts`). */
+/** The same as for `node:http` on this port (H1 of `http-server.ts`). */
 const KEEP_ALIVE_MS = 75_000;
-/** An idle connection is closed a second later than the client was told, because its next request may be on the way. */
+/** An idle connection is closed a second later than advertised, because the client's next request may be in flight. */
 const IDLE_CLOSE_MS: number = KEEP_ALIVE_MS + 1_000;
-/** A request that has not arrived after this time is none of the quick ones. `node:http` gives it the time that it may take. */
+/** A request that is incomplete after this time is handed to `node:http`, which applies the full timeout. */
 const ARRIVAL_MS = 500;
 /** J3 */
 const UNREAD_BYTES_MAX: number = SHORT_REQUEST_BYTES_MAX;
-/** An answer up to this size leaves in one write. */
+/** A response up to this size is sent in one write. */
 const ONE_WRITE_BYTES_MAX: number = 64 * 1024;
 const NOTHING = Buffer.alloc(0);
-/** Small answers are put together in one buffer, because a socket nearly always takes them at once. */
+/** Small responses are assembled in one shared buffer, because a socket nearly always accepts them immediately. */
 const SHARED_BYTES: number = 8 * 1024;
 let shared = Buffer.allocUnsafeSlow(SHARED_BYTES);
 
@@ -65,7 +66,7 @@ export class ShortRequests {
     if (this.#isClosing) connection.close();
   }
 
-  /** Closes a connection that is here, unless a request is arriving or being answered on it. */
+  /** Closes a connection of this server, unless a request is arriving or in progress on it. */
   closeIfIdle(socket: Socket): boolean {
     const connection = this.#connections.get(socket);
     if (connection?.isIdle !== true) return false;
@@ -73,7 +74,7 @@ export class ShortRequests {
     return true;
   }
 
-  /** Closes idle connections. The others are closed after their answer. */
+  /** Closes idle connections. The others are closed after their response. */
   close(): void {
     this.#isClosing = true;
     for (const connection of this.#connections.values()) connection.close();
@@ -102,7 +103,7 @@ class Connection {
     socket.on("timeout", this.#onTimeout).on("end", this.#onEnd).on("close", this.#onClose).on("data", this.#onData);
   }
 
-  /** False also while the client still takes the end of an answer (J4). */
+  /** Also false while the client is still reading the end of a response (J4). */
   get isIdle(): boolean {
     return this.#state === "idle" && this.#unread.length === 0 && this.#socket.writableLength === 0;
   }
@@ -132,7 +133,7 @@ class Connection {
     this.onLeft();
   };
 
-  /** What the answer says about the connection. */
+  /** Whether the response announces that the connection closes. */
   get #isLast(): boolean {
     return this.#isClosing || (this.#hasEnded && this.#unread.length === 0);
   }
@@ -160,7 +161,7 @@ class Connection {
   #leave(): void {
     const socket = this.#socket;
     if (this.#hasEnded) {
-      socket.end(); // nobody could read the rest, because the end of the stream has been read
+      socket.end(); // `node:http` could not read the rest, because the stream has already ended
       return;
     }
     socket
@@ -199,7 +200,7 @@ class Connection {
     if (this.#state === "idle" && socket.isPaused()) socket.resume();
   }
 
-  /** Undefined: the next request may be answered at once. */
+  /** Undefined: the next request may be served immediately. */
   #send(answer: S3HttpAnswer, isHead: boolean): Promise<void> | undefined {
     const { status, body = "" } = answer;
     if (typeof body !== "string" && !(body instanceof Uint8Array))
@@ -231,7 +232,7 @@ class Connection {
     if (waiting.length > 0) await this.#write(waiting);
   }
 
-  /** J4. Undefined: more may be written at once. */
+  /** J4. Undefined: more may be written immediately. */
   #write(parts: readonly Uint8Array[]): Promise<void> | undefined {
     let bytes = 0;
     for (const part of parts) bytes += part.length;
@@ -241,10 +242,10 @@ class Connection {
     return mayGoOn ? undefined : this.#drained();
   }
 
-  /** Resolves when more may be written, or the client is gone. */
+  /** Resolves when the socket drains or the client disconnects. */
   async #drained(): Promise<void> {
     const socket = this.#socket;
-    socket.setTimeout(this.#options.idleMs); // each byte that the client takes begins it anew
+    socket.setTimeout(this.#options.idleMs); // each byte that the client reads restarts it
     await new Promise<void>((resolve) => {
       const done = (): void => {
         socket.off("drain", done).off("close", done);
@@ -267,7 +268,7 @@ function sourceOf(body: Uint8Array): ByteSource {
   };
 }
 
-/** `length`: of the body, unless the headers say it. Undefined: the status allows none. */
+/** `length`: the body length, unless the headers specify it. Undefined: the status allows no body. */
 function headOf({ status, headers, id }: S3HttpAnswer, length: number | undefined, isLast: boolean): string {
   let head = `HTTP/1.1 ${status} ${http.STATUS_CODES[status] ?? "Unknown"}\r\nx-amz-request-id: ${id}\r\n`;
   for (const name in headers) {

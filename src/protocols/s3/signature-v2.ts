@@ -1,9 +1,11 @@
 /**
- * Presigned URLs and forms of AWS Signature Version 2. boto3 still makes them by default; for everything else it signs with version 4.
- * Source  "Signing and authenticating REST requests (AWS signature version 2)" of the Amazon S3 user guide; botocore's `HmacV1QueryAuth`.
+ * Presigned URLs and forms of AWS Signature Version 2. boto3 still generates them by default; for everything else it
+ * signs with version 4.
+ * Source  "Signing and authenticating REST requests (AWS signature version 2)" of the Amazon S3 user guide; botocore's
+ *         `HmacV1QueryAuth`.
  *
- * Z1. The signature covers the method, the path, `x-amz-` headers and the parameters of the query that choose an operation or a version. It does
- *     not cover the body or the host, so version 4 is better wherever there is a choice.
+ * Z1. The signature covers the method, the path, `x-amz-` headers and the query parameters that select an operation or
+ *     a version. It does not cover the body or the host, so prefer version 4 wherever there is a choice.
  */
 import { createHmac } from "node:crypto";
 import { S3Error } from "../aws/s3-error.ts";
@@ -46,7 +48,7 @@ export interface OldClaim {
   readonly signature: string;
 }
 
-/** Undefined: the URL is not signed so. Fails with AccessDenied if it has expired. */
+/** Undefined: the URL has no version 2 signature. Fails with AccessDenied if it has expired. */
 export function readOldClaim(query: ReadonlyMap<string, string>, nowMs: number): OldClaim | undefined {
   const [accessKeyId, signature] = [query.get("AWSAccessKeyId"), query.get("Signature")];
   if (accessKeyId === undefined || signature === undefined) return undefined;
@@ -80,7 +82,7 @@ export function verifyOldUrl(
   verifyOldText(Buffer.from(`${lines.join("\n")}\n${amz.join("")}${resource}`, "latin1"), signature, secret);
 }
 
-/** The policy of a form, as it stands in the field. Fails with SignatureDoesNotMatch. */
+/** Verifies the policy field of a form, verbatim. Fails with SignatureDoesNotMatch. */
 export function verifyOldText(text: string | Uint8Array, signature: string, secret: string): void {
   if (equalText(createHmac("sha1", secret).update(text).digest("base64"), signature)) return;
   throw new S3Error("SignatureDoesNotMatch");

@@ -1,5 +1,5 @@
 /**
- * Runs Debian's etcd, to compare with ours: one node on loopback, with its data in a temporary folder that `stop`
+ * Runs Debian's etcd, to compare with ours: one node on loopback, with its data in a temporary directory that `stop`
  * deletes.
  */
 import { spawn } from "node:child_process";
@@ -15,7 +15,7 @@ export interface EtcdProcess {
   stop(): Promise<void>;
 }
 
-/** Starts etcd and waits until it answers. Fails if it is not installed (Debian: etcd-server). */
+/** Starts etcd and waits until it responds. Fails if it is not installed (Debian: etcd-server). */
 export async function startEtcd(): Promise<EtcdProcess> {
   const folder = await mkdtemp(join(tmpdir(), "althing-etcd-oracle-"));
   const [client, peer] = [await freePort(), await freePort()];

@@ -77,7 +77,7 @@ export function memoryEtcd(): MemoryEtcd {
       done(undefined, response);
     });
   };
-  /** A call that is answered with a header and defaults. */
+  /** A call that responds with a header and defaults. */
   const headerOnly =
     <T>(response: { make(fields: { header: m.ResponseHeader }): T }) =>
     async (): Promise<T> => {
@@ -96,7 +96,7 @@ export function memoryEtcd(): MemoryEtcd {
     };
     const stream: WatchStream = {
       request: ({ requestUnion }) => {
-        // Answers to requests do not wait while paused.
+        // Responses to requests are sent even while paused.
         if (requestUnion?.type === "progressRequest")
           onResponse(m.WatchResponse.make({ header: header(), watchId: -1 }));
         if (requestUnion?.type !== "createRequest") return;

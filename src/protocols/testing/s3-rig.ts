@@ -18,7 +18,7 @@ import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { memoryEtcd } from "./memory-etcd.ts";
 
 export interface S3RigOptions extends TestServerOptions {
-  /** False: the cluster has no users, and asks nobody who they are. */
+  /** False: the cluster has no users, and requires no authentication. */
   readonly hasUsers?: boolean;
 }
 
@@ -62,7 +62,7 @@ export class S3Rig {
     this.users = users;
     this.server = server;
     this.events = events;
-    // The database in memory has a clock that stands still by itself.
+    // The clock of the in-memory database does not advance automatically.
     this.#clock = setInterval(() => void world.cluster.link.clock.advance(10), 10);
   }
 
@@ -102,12 +102,13 @@ export class S3Rig {
   }
 }
 
-/** What the SDK's signer wants of a hash. */
+/** The hash interface that the SDK's signer requires. */
 class Sha256 {
   readonly #hash: ReturnType<typeof createHash>;
 
   constructor(secret?: string | Uint8Array) {
-    this.#hash = secret === undefined ? createHash("sha256") : (createHmac("sha256", secret) as never); // the same methods
+    // The same methods
+    this.#hash = secret === undefined ? createHash("sha256") : (createHmac("sha256", secret) as never);
   }
 
   update(data: string | Uint8Array): void {
@@ -182,7 +183,8 @@ export async function rawCall(endpoint: string, call: RawCall): Promise<RawAnswe
       const unsigned = { ...request, headers: { ...given, "X-Amz-Content-Sha256": "UNSIGNED-PAYLOAD" } };
       const unhoistableHeaders = new Set(Object.keys(given));
       const presigned = await signer.presign(unsigned, { signingDate, unhoistableHeaders });
-      url = `${pathname}?${String(new URLSearchParams(presigned.query as Record<string, string>))}`; // no lists were given
+      // No lists were given
+      url = `${pathname}?${String(new URLSearchParams(presigned.query as Record<string, string>))}`;
     } else ({ headers } = await signer.sign(request, { signingDate }));
   }
   const sent = { method, path: url, headers: { ...headers }, body };

@@ -26,7 +26,9 @@ export interface Exchange {
   readonly copy: readonly Buffer[];
 }
 
-/** `fixed` never changes, because PostgreSQL takes the snapshot of a portal at Bind, and Althing at the first Execute. */
+/**
+ * `fixed` never changes, because PostgreSQL takes the snapshot of a portal at Bind, and Althing at the first Execute.
+ */
 export const SCHEMA = `
   create table fixed (id int primary key, name text);
   insert into fixed values (1, 'één'), (2, '二'), (3, null), (4, e'🙂\\t\\n');

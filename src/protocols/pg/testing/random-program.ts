@@ -1,8 +1,9 @@
 /**
- * Plays one random program on PostgreSQL and here, and compares tags, rows and SQLSTATEs, and then the tables, by scan and through each index.
+ * Runs one random program on PostgreSQL and on Althing, and compares tags, rows and SQLSTATEs, and then the tables, by
+ * scan and through each index.
  *
- * SQL leaves open in which order a statement meets its rows. So if rows break several rules, any of these errors is right.
- * ALTER TABLE and EXECUTE are often wrong in two ways, so any refusal is right for them.
+ * SQL does not define the order in which a statement processes its rows. So if rows violate several constraints, any of
+ * these errors is correct. ALTER TABLE and EXECUTE are often invalid in two ways, so any rejection is correct for them.
  */
 import pg from "pg";
 import { Prng } from "../../../base/prng.ts";
@@ -26,7 +27,7 @@ interface Outcome {
   readonly error?: pg.DatabaseError;
 }
 
-/** `pg` lets a query answer the server's wish for the lines of COPY. */
+/** `pg` lets a query respond to the server's request for COPY data. */
 class CopyQuery extends pg.Query {
   lines = "";
 
@@ -57,13 +58,17 @@ async function outcomeOf(client: pg.Client, text: string, lines = ""): Promise<O
   }
 }
 
-/** What PostgreSQL refuses and we may accept. We get another statement that fails in its place, so both transactions stay alike. */
+/**
+ * Statements that PostgreSQL rejects and Althing may accept. Althing gets another failing statement instead, so both
+ * transactions stay in the same state.
+ */
 const ownRefusals: readonly (readonly [sqlState: string, statement: RegExp])[] = [
-  ["23505", /^(with|update|execute|delete)|do update/], // a duplicate in the middle of an UPDATE; we look at the end
+  // A duplicate in the middle of an UPDATE; Althing checks at the end
+  ["23505", /^(with|update|execute|delete)|do update/],
   ["23503", /^with/], // a child that a cascade of the same statement removes later
-  ["55006", /^(alter|create|drop|truncate)/], // it also keeps deferred checks that cannot fail
+  ["55006", /^(alter|create|drop|truncate)/], // PostgreSQL also queues deferred checks that cannot fail
   ["42883", /^alter table .* type /], // a literal in a check or an index keeps the old type of its column
-  ["XX000", /^alter table .* type mood/], // its fault with an enum in a foreign key
+  ["XX000", /^alter table .* type mood/], // PostgreSQL's bug with an enum in a foreign key
 ];
 
 const isAboutRows = ({ error }: Outcome): boolean => /^(2[123]|55000)/.test(error?.code ?? "");
@@ -71,7 +76,7 @@ const isAboutRows = ({ error }: Outcome): boolean => /^(2[123]|55000)/.test(erro
 const isRefusal = ({ error }: Outcome): boolean => error !== undefined && error.code !== "XX000";
 
 export class RandomProgram {
-  /** What has been played, as a script. */
+  /** The statements run so far, as a script. */
   readonly script: string[] = [];
   readonly #ours: pg.Client;
   readonly #theirs: pg.Client;
@@ -122,7 +127,7 @@ export class RandomProgram {
     return theirs.error === undefined;
   }
 
-  /** A look that the script does not need. */
+  /** Compares the results of queries that the script does not need. */
   async #compare(queries: readonly string[]): Promise<void> {
     for (const sql of queries) if (this.#state !== "failed" && (await this.#both(sql))) this.script.pop();
   }
@@ -146,7 +151,7 @@ export class RandomProgram {
     if (this.#state === "failed") return;
     const { rows } = await this.#theirs.query<[string, string]>({ text: SHAPES, rowMode: "array" });
     const of = (kind: string): TableShape[] =>
-      rows.filter((row) => row[1] === kind).map(([json]) => JSON.parse(json) as TableShape); // SHAPES makes them
+      rows.filter((row) => row[1] === kind).map(([json]) => JSON.parse(json) as TableShape); // built by SHAPES
     this.#generator.tables = of("r");
     this.#views = of("v").map(({ name }) => name);
     this.#sequences = of("S").map(({ name }) => name);
@@ -159,7 +164,7 @@ export class RandomProgram {
 
   async #change(): Promise<void> {
     const [random, generator] = [this.#random, this.#generator];
-    // How many numbers a statement has drawn before it fails depends on the order of its work.
+    // How many sequence values a statement consumes before it fails depends on its execution order.
     if (this.#sequences.length > 0)
       await this.#both(
         `select ${this.#sequences.map((name) => `setval('${name}', ${random.between(1, 4)})`).join(", ")}`,

@@ -1,6 +1,6 @@
 /**
- * Random statements that change rows or the schema. They draw on a few names and a few values, so that they meet each other, and many of them fail.
- * The generator keeps no model: it is told what the schema is now.
+ * Random statements that change rows or the schema. They use few names and values, so that they interact, and many of
+ * them fail. The generator keeps no model: the caller supplies the current schema.
  */
 import type { Prng } from "../../../base/prng.ts";
 
@@ -9,7 +9,7 @@ export interface ColumnShape {
   /** As `pg_type` names it. */
   readonly type: string;
   readonly isGenerated: boolean;
-  /** Then the numbers that an UPDATE to its default draws depend on the order of the rows. */
+  /** If so, the values that an UPDATE to its default gets depend on the order of the rows. */
   readonly hasSequence: boolean;
 }
 
@@ -129,7 +129,7 @@ export class StatementGenerator {
 
   #onConflict(table: TableShape): string {
     const keys = table.indexes.filter(({ isUnique }) => isUnique);
-    // PostgreSQL refuses a deferrable arbiter only if no index before it has a conflict.
+    // PostgreSQL rejects a deferrable arbiter only if no index before it has a conflict.
     if (keys.some(({ isDeferrable }) => isDeferrable)) return "";
     if (keys.length === 0 || this.#random.chance(0.3)) return " on conflict do nothing";
     const { name, parts, where } = this.#random.pick(keys);

@@ -1,4 +1,7 @@
-/** A client that sends any bytes, for tests: PostgreSQL's protocol without a driver that would refuse to send nonsense. */
+/**
+ * A test client that sends arbitrary bytes: the PostgreSQL protocol without a driver that would reject invalid
+ * messages.
+ */
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { nodeKernels } from "../../../host/node-kernels.ts";
 import { NodeRandom } from "../../../host/node-random.ts";
@@ -15,7 +18,7 @@ const int32 = (value: number): Buffer => {
   return bytes;
 };
 type Field = string | Uint8Array;
-/** Texts end with a zero byte. */
+/** Strings are null-terminated. */
 const joined = (fields: readonly Field[]): Buffer =>
   Buffer.concat(fields.map((field) => (typeof field === "string" ? Buffer.from(`${field}\0`) : field)));
 
@@ -65,11 +68,11 @@ export const encryptionRequest: Buffer = Buffer.concat([int32(8), int32(80_877_1
 export const cancelRequest = (processId: number, key: number): Buffer =>
   Buffer.concat([int32(16), int32(80_877_102), int32(processId), int32(key)]);
 
-/** SQL over tablets in memory behind a real port. Its time passes by itself. */
+/** SQL over in-memory tablets behind a real port. Its clock advances automatically. */
 export class TestPort {
   readonly memory: MemoryServer = new MemoryServer();
   readonly pg: PgServer;
-  /** Only faults of our own are told. */
+  /** Only internal errors are reported. */
   readonly events: ObservedEvent[] = [];
   readonly #listener: Server;
   readonly #clients: RawClient[] = [];
@@ -162,7 +165,7 @@ export class RawClient {
     this.socket.write(Buffer.concat(messages));
   }
 
-  /** Of an answer that is no message. */
+  /** Reads a single-byte response that is not a message. */
   async byte(): Promise<string> {
     while (this.#bytes.length === 0 && !this.#isClosed) await this.#more();
     const byte = this.#bytes.subarray(0, 1).toString();
@@ -176,7 +179,10 @@ export class RawClient {
     });
   }
 
-  /** The next message as text: its letter, and what is of interest in it. undefined: the server has ended the connection. */
+  /**
+   * The next message as text: its letter, and what is of interest in it. undefined: the server has ended the
+   * connection.
+   */
   async next(): Promise<string | undefined> {
     const bytes = await this.nextBytes();
     return bytes && this.#textOf(bytes);
