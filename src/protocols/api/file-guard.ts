@@ -4,8 +4,8 @@
  *
  * | Request | Result |
  * |---|---|
- * | from the node's own machine, unsigned and not through a proxy | has all permissions, as in the rest of `/_althing/`
- * | | from another machine, unsigned | is rejected |
+ * | from the node's own machine, unsigned and not through a proxy | has all permissions, as elsewhere in `/_althing/` |
+ * | from another machine, unsigned | is rejected |
  * | from anywhere, signed with an access key | has the permissions of the key's user |
  *
  * Source  AWS Signature Version 4, as for S3 (`aws/signature.ts`). So no secret is transmitted, although there is no
