@@ -36,6 +36,7 @@ const quick: readonly string[] = [
 /** Other tests of the full tier: each takes more than about three seconds, or starts a system program. */
 const slow: readonly string[] = [
   "lab/lab.test.ts",
+  "src/cli/commands/completion.test.ts",
   "src/backup/{etcd-file,restored-keyspace,saved-files}.test.ts",
   "src/client/http/api-client.test.ts",
   "src/cli/simulation/kv-scenario.test.ts",

@@ -366,7 +366,9 @@ test("T1 named outputs have what functions write to them, but nothing of a recor
 
   const wrong = job({ input: lines(), map: (line, _, context) => context.write("toString", line) });
   expect(() => runInline(wrong, { input: "a" })).toThrow(/"toString": the job has no such output/);
-  expect(() => job({ input: lines(), outputs: { _bad: text() }, map: () => undefined })).toThrow(/name of a folder/);
+  expect(() => job({ input: lines(), outputs: { _bad: text() }, map: () => undefined })).toThrow(
+    /not a valid directory name/,
+  );
   const named = job({ input: lines(), map: (line, _, context) => context.count(line) });
   expect(() => runInline(named, { input: "a".repeat(201) })).toThrow(/has at most 200 characters/);
 });

@@ -2,7 +2,7 @@
 // it. A plain map serves as the model.
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ByteReader, ByteWriter, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import { logIndex, sessionId, term } from "../../base/ids.ts";
 import { simKernels } from "../../sim/sim-kernels.ts";
@@ -178,56 +178,6 @@ describe("Store, directory", () => {
     await store.restore(slowly());
     snapshot.close();
     expect(seen).toEqual(["a@1=old", "replaced a@1=new b@2=new"]);
-  });
-});
-
-describe("states of a version without a directory", () => {
-  /** The encoding of the previous version, which lacks two numbers in the middle. */
-  function oldState(state: Uint8Array): Uint8Array {
-    const input = new ByteReader(state);
-    expect(input.u8()).toBe(3);
-    const numbers = input.raw(4 * 8); // revision, compacted revision, member id, bound of timestamps
-    input.u53();
-    expect(input.varint()).toBe(0);
-    return new ByteWriter().u8(2).raw(numbers).raw(input.raw(input.remaining)).finish();
-  }
-
-  test("are loaded with an empty directory", async () => {
-    const engine = new MapEngine(simKernels);
-    const store = open(engine);
-    run(store, command(CommandTag.put, PutRequest, { key: utf8("k"), value: utf8("v") }));
-    await store.durable.checkpoint(META);
-    const key = stateKey(0x73);
-    const state = engine.get(key);
-    if (state === undefined) throw new Error("no state");
-    await engine.write([{ type: "put", key, value: oldState(state) }]);
-    const again = open(engine);
-    await again.durable.load();
-    expect([again.keyCount, again.directory.version, content(again)]).toEqual([1, 0, []]);
-    expect(again.hashAll()).toBe(store.hashAll());
-    expect(change(again, { a: "1" }, { a: 0 })).toBe("changed");
-  });
-
-  test("are restored from a snapshot", async () => {
-    const store = open();
-    run(store, command(CommandTag.put, PutRequest, { key: utf8("k"), value: utf8("v") }));
-    const snapshot = store.snapshot();
-    const chunks: Uint8Array[] = [];
-    for await (const chunk of snapshot.chunks()) chunks.push(chunk);
-    snapshot.close();
-    const bytes = concatBytes(chunks);
-    const stateBytes = new ByteReader(bytes, 8).u32();
-    const state = oldState(bytes.subarray(12, 12 + stateBytes));
-    const body = new ByteWriter().raw(bytes.subarray(0, 8)).u32(state.length).raw(state);
-    const old = body.raw(bytes.subarray(12 + stateBytes, bytes.length - 4)).finish();
-    const crc = new ByteWriter().u32(simKernels.crc32(old)).finish();
-    const copy = open();
-    await copy.restore(
-      (async function* () {
-        yield concatBytes([old, crc]);
-      })(),
-    );
-    expect(copy.hashAll()).toBe(store.hashAll());
   });
 });
 

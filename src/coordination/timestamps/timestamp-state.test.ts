@@ -1,7 +1,7 @@
 // The bound of timestamps in the replicated store: it only rises, survives checkpoints and snapshots, and is missing in
 // states of old versions.
 import { describe, expect, test } from "vitest";
-import { ByteWriter, concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
 import { logIndex, sessionId, term } from "../../base/ids.ts";
 import { simKernels } from "../../sim/sim-kernels.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
@@ -108,20 +108,10 @@ describe("encodeState()", () => {
     expect(decodeState(encodeState(state))).toEqual(state);
   });
 
-  test("decodeState() reads a state of the version without timestamps", () => {
-    const old = new ByteWriter().u8(1).u53(9).u53(5).u53(3).varint(1).varint(1).u64(2n).finish();
-    expect(decodeState(old)).toEqual({ ...state, timestampBound: 0, directoryVersion: 0, directoryCount: 0 });
-  });
-
-  test("decodeState() reads a state of the version without a directory", () => {
-    const old = new ByteWriter().u8(2).u53(9).u53(5).u53(3).u53(NOW_US).varint(1).varint(1).u64(2n).finish();
-    expect(decodeState(old)).toEqual({ ...state, directoryVersion: 0, directoryCount: 0 });
-  });
-
   test("decodeState() refuses unknown versions and extra bytes", () => {
     const bytes = encodeState(state);
     expect(() => decodeState(concatBytes([bytes, new Uint8Array(1)]))).toThrow();
-    for (const version of [0, 4]) {
+    for (const version of [0, 1, 2, 4]) {
       const other = bytes.slice();
       other[0] = version;
       expect(() => decodeState(other)).toThrow("version");

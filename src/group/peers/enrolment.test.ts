@@ -259,7 +259,7 @@ describe("with a secret that the operators told the nodes (K3)", () => {
     expect(folders).toEqual([{}, {}, {}]);
     expect(nodes[0]?.refusals).toContainEqual({
       code: "secret-mismatch",
-      why: expect.stringMatching(/node 3 was (told another secret|not told the cluster's secret)/),
+      why: expect.stringMatching(/node 3 (received a different|has not received the cluster's) secret/),
     });
     expect(nodes[2]?.refusals).toContainEqual({
       code: "secret-mismatch",

@@ -66,7 +66,10 @@ describe("readHello()", () => {
 
   test("cuts and cleans the reason of a refusal, because the log and the status repeat it", () => {
     const refused = readHello(encodeRefusal("\u001b[2J".repeat(1_000)), one);
-    expect(refused).toMatchObject({ type: "refused", why: expect.stringMatching(/^[\x20-\x7e]{1,330}$/) });
+    expect(refused).toMatchObject({
+      type: "refused",
+      why: expect.stringMatching(/^the peer rejected the connection: [\x20-\x7e]{1,309}$/),
+    });
   });
 
   test("returns the refusal of a peer", () => {
