@@ -14,7 +14,7 @@ import type { StatusMapper } from "../protocols/grpc/status-mapping.ts";
 export interface ProtocolServerOptions {
   /** `host:port`; port 0 picks a free one. */
   readonly address: string;
-  /** Allows an address that other machines can reach, although there is no encryption and no authentication. */
+  /** Allows an address that other machines can reach, although there is no TLS and most APIs do not authenticate. */
   readonly insecure?: boolean;
   /**
    * Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none.

@@ -263,7 +263,9 @@ describe("with a secret that the operators told the nodes (K3)", () => {
     });
     expect(nodes[2]?.refusals).toContainEqual({
       code: "secret-mismatch",
-      why: expect.stringMatching(/node \d gives us no key: node 3 was (told another|not told)/),
+      why: expect.stringMatching(
+        /node \d gives us no key: node 3 (received a different|has not received the cluster's) secret/,
+      ),
     });
   });
 });

@@ -1,5 +1,5 @@
 /**
- * HTTP/1.1 on the public port: health, metrics and version at fixed paths, and the handlers that `protocol-server.ts`
+ * HTTP/1.1 on the public port: health, metrics and version at fixed paths, and the handlers that `server/protocols.ts`
  * mounts by prefix.
  *
  * H1. Request headers are limited to 16 KiB and 10 s. A whole request may take 60 s; uploads may take longer, as long

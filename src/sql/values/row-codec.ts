@@ -4,8 +4,9 @@
  *
  *     version 1 · flags · number of values · number of NULLs · value ids · NULL ids · value ends · values
  *
- *     (id 1: 7, id 2: NULL, id 3: 'ab')    01 00 | 02 01 | 01 03 | 02 | 01 03 | 07 61 62
+ *     (id 1: 7, id 2: NULL, id 3: 'ab')    01 00 | (2) (1) | 01 03 | 02 | 01 03 | 07 61 62
  *
+ * The two counts, shown in parentheses, have two bytes each.
  * Ids and ends have one byte each, or two or four in rows that need them. A column in neither list was added after the
  * row was written, and has the default that it had when it was added.
  * Source  TiDB's row format, version 2, for the layout.
