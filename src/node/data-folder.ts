@@ -3,10 +3,10 @@
  * Layout  `lock`; `identity` (JSON, this file); `wal/`; `meta/` (the meta group's engine and snapshots); `groups` and
  *         `groups.d/` (groups that are created while the node runs: `group-registry.ts`, `group-host.ts`).
  *
- * F1. If a folder has lost its log, or a part of it and nobody can tell which, it gets a new incarnation and is no
- *     longer an initial member of the cluster. With its old identity the node could vote a second time in the same term
- *     (dragonboat#369). The new incarnation is an odd number (`isReplacement`): the other nodes ignore the folder until
- *     a configuration names it.
+ * F1. If a data directory has lost its log, or an unknown part of it, it gets a new incarnation and is no longer an
+ *     initial member of the cluster. With its old identity the node could vote a second time in the same term
+ *     (dragonboat#369). The new incarnation is an odd number (`isReplacement`): the other nodes ignore the data
+ *     directory until a configuration includes it.
  *
  * F2. The cluster's key (`group/peers/cluster-key.ts`) is written once and never changes.
  *
@@ -27,7 +27,9 @@ import { type ClusterKey, fromHex, IDENTITY_BYTES, SECRET_BYTES, toHex } from ".
 import type { Disk, DiskLock } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
 
-/** The format of everything in the directory, including the rows of the keyspace. Formats 1 and 2 were never released. */
+/**
+ * The format of everything in the directory, including the rows of the keyspace. Formats 1 and 2 were never released.
+ */
 export const DATA_FORMAT = 3;
 const FILE = "identity";
 const FILE_BYTES_MAX = 64 * 1024;
@@ -38,12 +40,9 @@ export interface Identity {
   /** The consensus engine that wrote the log. */
   readonly consensus: ConsensusEngine;
   readonly incarnation: Incarnation;
-  /** The folder of an acceptor: it has a log and no state. */
+  /** The directory belongs to an acceptor: it has a log and no state. */
   readonly acceptor?: true;
-  /**
-   * The folder has the single group of a program that uses `replicate`, and nothing that a node of a cluster could
-   * read.
-   */
+  /** The directory holds the single group of an application that uses `replicate`. A cluster node cannot read it. */
   readonly programGroup?: true;
   /** The node has seen a committed entry. From then on an empty log means that it was lost. */
   readonly joined: boolean;
@@ -51,7 +50,7 @@ export interface Identity {
   readonly key?: ClusterKey;
 }
 
-/** The identity of an open folder. Changes are written one after the other, so that none undoes another. */
+/** The identity of an open data directory. Changes are written sequentially, so that none undoes another. */
 export class StoredIdentity {
   readonly #disk: Disk;
   #current: Identity;
@@ -79,7 +78,7 @@ export class StoredIdentity {
     const change = this.#last.then(async () => {
       this.#current = await write(this.#current);
     });
-    this.#last = change.catch(() => undefined); // the caller hears of it
+    this.#last = change.catch(() => undefined); // the caller gets the error
     return change;
   }
 }
@@ -137,14 +136,14 @@ export async function openDataFolder(
     await writeIdentity(ports.disk, identity);
     return { identity, lock };
   } catch (error) {
-    await lock.close().catch(() => undefined); // the first error says more
+    await lock.close().catch(() => undefined); // the first error is more informative
     throw error;
   }
 }
 
 /**
- * Locks the folder of a stopped node, whichever node that is. Undefined: no node has used the folder, and nothing is
- * written to it. Fails with DATA_LOCKED, DATA_OLDER, DATA_NEWER, DATA_CORRUPT.
+ * Locks the data directory of any stopped node. Returns undefined, and writes nothing, if no node has used the
+ * directory. Fails with DATA_LOCKED, DATA_OLDER, DATA_NEWER, DATA_CORRUPT.
  */
 export async function openStoppedFolder(
   disk: Disk,
@@ -155,14 +154,14 @@ export async function openStoppedFolder(
     const identity = await readIdentity(disk);
     if (identity !== undefined) return { identity, lock };
   } catch (error) {
-    await lock.close().catch(() => undefined); // the first error says more
+    await lock.close().catch(() => undefined); // the first error is more informative
     throw error;
   }
   await lock.close();
   return undefined;
 }
 
-/** The log of a member is gone: from now on this is another data directory, and its incarnation says so (F1). */
+/** Call when a member's log is lost. The new incarnation marks this as another data directory (F1). */
 export async function renewIncarnation(
   ports: { readonly disk: Disk; readonly random: Random },
   identity: Identity,
@@ -178,7 +177,7 @@ export async function markJoined(disk: Disk, identity: Identity): Promise<Identi
   return joined;
 }
 
-/** F2: fails an assertion if the folder has another key. */
+/** F2: fails an assertion if the directory has another key. */
 export async function keepKey(disk: Disk, identity: Identity, key: ClusterKey): Promise<Identity> {
   assert(identity.key === undefined, "F2: a folder gets one key", { node: identity.nodeId });
   const keyed: Identity = { ...identity, key };

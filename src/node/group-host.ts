@@ -1,25 +1,26 @@
 /**
- * Creates, opens and destroys replicas of groups while the node runs: those of tablets.
- * Owns    the folder and the log of each such replica, and what is done about messages for groups that are not open
+ * Creates, opens and destroys group replicas, which are those of tablets, while the node runs.
+ * Owns    the directory and the log of each such replica, and the handling of messages for groups that are not open
  *         here.
  * Leaves  which groups the cluster has to the layers above; the list of replicas on this node to `group-registry.ts`
  *         (V1–V3); the group itself to `group/`.
  *
- * J1. A replica is entered into the registry before anything of it is written to the log or to its folder, and marked
- *     as destroyed there before any of that is deleted. So after a crash at any point the replica exists or does not,
- *     and the next start deletes files that belong to none.
- * J2. A bootstrap configuration names each first member with the id of its data directory. If it names this node with
- *     another folder, the node had a replica and has lost it. Then it does not begin the group again, but waits for the
- *     state from the other members.
- * J3. A replica that was destroyed is created again by an explicit order only. A message from another node is no such
- *     order: that node may not have heard yet that this one was removed.
- * J4. A replica is opened once while the process runs, because its log is read when the node starts.
+ * J1. A replica is registered before any of it is written to the log or to its directory, and marked as destroyed in
+ *     the registry before any of that is deleted. So after a crash at any point the replica either exists or does not,
+ *     and the next startup deletes orphaned files.
+ * J2. A bootstrap configuration lists each initial member with the id of its data directory. If it lists this node with
+ *     another data directory, the node had a replica and has lost it. Then it does not bootstrap the group again, but
+ *     waits for the state from the other members.
+ * J3. A destroyed replica is recreated only on an explicit request. A message from another node is not one: that node
+ *     may not know yet that this one was removed.
+ * J4. A replica is opened once per process, because its log is read when the node starts.
  *
- * Example: a replica is destroyed and created again.
- *   1. Node 3 has acknowledged entry 100 of group 20, in term 7. The group removes node 3, and node 3 destroys its replica.
- *      The registry keeps what was promised: index 100, term 7.
- *   2. Node 2 has not heard of the removal and sends node 3 a message for group 20. Node 3 creates nothing (J3).
- *   3. The group adds node 3 again, and `open` is called with `recreate`. The new replica is empty and has the old promises.
+ * Example: a replica is destroyed and recreated.
+ *   1. Node 3 has acknowledged entry 100 of group 20, in term 7. The group removes node 3, and node 3 destroys its
+ *      replica. The registry retains its promises: index 100, term 7.
+ *   2. Node 2 does not know of the removal and sends node 3 a message for group 20. Node 3 creates nothing (J3).
+ *   3. The group adds node 3 again, and `open` is called with `recreate`. The new replica is empty and has the old
+ *      promises.
  *   4. It does not vote before it has received the log up to entry 100 again (V3).
  * Without step 4: entry 100 may be on nodes 1 and 3 only. The empty replica could help to elect node 2, which does not
  * have entry 100, and a committed entry would be lost.
@@ -53,8 +54,9 @@ const CLEAR_EVERY_MS = 200;
 export interface HostOptions<Result, Query, Answer> {
   readonly machine: StateMachine<Result, Query, Answer>;
   /**
-   * The first members of a new group, each with the id of its data directory (J2). Equal on all of them, as is the state
-   * of the machine at that time, which may be empty. The log begins after index 1. It is passed again after a restart:
+   * The first members of a new group, each with the id of its data directory (J2). Equal on all of them, as is the
+   * state of the machine at that time, which may be empty. The log begins after index 1. It is passed again after a
+   * restart:
    * it completes a bootstrap that a crash interrupted, and is ignored if the replica has anything. Undefined: an empty
    * replica, which waits until a leader sends it the state.
    */
@@ -64,11 +66,11 @@ export interface HostOptions<Result, Query, Answer> {
   /** As in `GroupSettings`. */
   readonly holders?: () => readonly NodeId[];
   readonly mayWaitForTurn?: boolean;
-  /** Called as soon as the group is open: also for groups that the host opens by itself (`onUnknownGroup`). */
+  /** Called as soon as the group is open, including for groups that the host opens automatically (`onUnknownGroup`). */
   opened?(group: Group<Result, Query, Answer>): void;
 }
 
-/** What the host needs of the node. */
+/** The host's dependencies on the node. */
 export interface HostPort {
   readonly ports: Ports;
   readonly wal: NodeLog;
@@ -77,10 +79,10 @@ export interface HostPort {
   readonly awake: AwakeGroups;
   /** The options of a group that are the same for all callers. */
   settings(group: GroupId, folder: string): RecoveryOptions;
-  /** Returns what the log had of a replica when the node started, and forgets it. */
+  /** Returns the log records that a replica had at startup, and releases them. */
   records(log: GroupId): readonly LogRecord[];
   damage(log: GroupId): readonly WalDamage[];
-  /** The ids of all logs of which the WAL had something when the node started. */
+  /** The ids of all logs that had records in the WAL at startup. */
   readonly foundLogs: readonly GroupId[];
   /** The node has lost its log, so states on disk are older than what it acknowledged (F1 of `data-folder.ts`). */
   readonly hasLostLog: boolean;
@@ -95,7 +97,7 @@ interface Open {
   readonly group: AnyGroup;
   readonly log: HostedLog;
   readonly folder: string;
-  /** What the replica had promised before it was opened, by its log. */
+  /** The replica's promises before it was opened, according to its log. */
   readonly before: PastPromises;
 }
 
@@ -106,17 +108,17 @@ export class GroupHost {
   readonly #busy = new Set<GroupId>();
   /** The groups whose log records were handed out already (J4). */
   readonly #wasOpen = new Set<GroupId>();
-  /** What replicas that are not open any more have promised. */
+  /** The promises of replicas that are no longer open. */
   readonly #promises = new Map<GroupId, PastPromises>();
-  /** Groups that `onUnknownGroup` wanted to be opened and a full disk prevented: it is asked again about them. */
+  /** Groups that `onUnknownGroup` accepted but a full disk kept from opening. It is called again for them. */
   readonly #awaitingSpace = new Set<GroupId>();
   readonly #unknown: UnknownGroups;
   readonly #repairTask: BackgroundTask;
   #hasFolder = false;
   #closed = false;
   /**
-   * Asked from time to time while another node sends messages for a group that is not open here. The group is opened
-   * with what it returns, as an empty replica; undefined: this node is not to hold it.
+   * Called periodically while another node sends messages for a group that is not open here. The group is opened as an
+   * empty replica with the returned options; undefined: this node must not host it.
    */
   onUnknownGroup:
     | ((group: GroupId, from: NodeId) => Promise<HostOptions<unknown, never, unknown> | undefined>)
@@ -145,13 +147,13 @@ export class GroupHost {
     for (const log of foundLogs) {
       if (log < FIRST_HOSTED_LOG || logs.has(log)) continue;
       new HostedLog(wal, log).end();
-      this.#port.records(log); // frees the memory: nobody will ask for them
+      this.#port.records(log); // frees the memory: they will never be read
     }
     const left = (await ports.disk.list(FOLDER)).filter((name) => !names.has(name));
     for (const name of left) await this.#removeFolder(`${FOLDER}/${name}`);
   }
 
-  /** The groups of which this node has a replica. Those that are not open are to be opened with `open`. */
+  /** The groups of which this node has a replica. Those that are not open must be opened with `open`. */
   get groups(): readonly GroupId[] {
     const hosted: GroupId[] = [];
     for (const [group, replica] of this.#port.registry.replicas) if (replica.type === "hosted") hosted.push(group);
@@ -233,7 +235,7 @@ export class GroupHost {
     const damage = this.#port.damage(replica.log);
     const before = promisesIn(records, damage);
     if (records.length > 0) {
-      this.#wasOpen.add(group); // also if it fails: the records are read and gone (J4)
+      this.#wasOpen.add(group); // even if it fails: the records have been consumed (J4)
       this.#promises.set(group, before);
     }
     const opened = await Group.open(ports, {
@@ -295,7 +297,7 @@ export class GroupHost {
       if (promises === undefined) {
         promises = promisesIn(this.#port.records(replica.log), this.#port.damage(replica.log));
         this.#promises.set(group, promises);
-        this.#wasOpen.add(group); // its records are gone now: if this fails, it is tried again, or after a restart
+        this.#wasOpen.add(group); // its records are consumed now: a failure is retried, possibly after a restart
       }
       await registry.destroy(group, promises); // V2
       this.#promises.delete(group);
@@ -384,7 +386,7 @@ export class GroupHost {
     }
   }
 
-  /** A failed disk stops the node, whoever called (H3 of `group/group.ts`). */
+  /** A failed disk stops the node, regardless of the caller (H3 of `group/group.ts`). */
   #stopIfDiskFailed(error: unknown): void {
     if (hasCode(error, "DISK_FAILED")) this.#port.fail(error);
   }
@@ -394,13 +396,13 @@ export class GroupHost {
     if (this.#busy.has(group)) throw invalid(`Cannot ${what} group ${group}: it is being opened or closed`);
   }
 
-  /** Files without an owner. If the disk is too full to delete them, the next start does it. */
+  /** Deletes orphaned files. If the disk is too full to delete them, the next startup does it. */
   async #removeFolder(folder: string): Promise<void> {
     const { disk } = this.#port.ports;
-    // A machine that stores its state itself may never have made a folder.
+    // A machine that stores its state itself may never have created a directory.
     if (!(await disk.list(FOLDER)).includes(folder.slice(FOLDER.length + 1))) return;
     for (const name of await disk.list(folder)) await disk.remove(`${folder}/${name}`);
-    await disk.syncDirectory(folder); // so that the folder is empty on the disk before its name goes
+    await disk.syncDirectory(folder); // the directory must be durably empty before it is removed
     await disk.remove(folder);
     await disk.syncDirectory(FOLDER);
   }
@@ -422,11 +424,11 @@ function asDamage(group: GroupId, { index, term: voted }: PastPromises): readonl
     record: { group, kind, index: at, term: voted },
   });
   if (index === 0 && voted === 0) return [];
-  const vote = lost(RecordKind.vote, logIndex(0)); // also if there was no vote: Paxos would wait for it for ever
+  const vote = lost(RecordKind.vote, logIndex(0)); // even if there was no vote: Paxos would wait for it forever
   return index > 0 ? [lost(RecordKind.command, index), vote] : [vote];
 }
 
-/** What a replica has promised, according to its log. */
+/** Returns a replica's promises according to its log. */
 function promisesIn(records: readonly LogRecord[], damage: readonly WalDamage[]): PastPromises {
   let index = 0;
   let reached = 0;

@@ -1,12 +1,12 @@
 /**
- * The replicas that were created on this node while it ran, and those that it has destroyed: the file `groups`.
+ * The registry of the replicas that this node has created at run time or destroyed: the file `groups`.
  * Layout  magic, version, the next log id; then for each group its number, the id of its log, its promises; CRC-32 over
  *         everything. The file is written under another name, synced, and renamed over the old one.
  *
- * V1. Each replica of a group on this node has a log id of its own, and no id is used twice. So log records of a
- *     destroyed replica are never taken for records of a later one.
- * V2. That a replica is destroyed is durable before anything of it is deleted. From then on no message of another node
- *     creates it again.
+ * V1. Each replica of a group on this node has its own log id, and no id is reused. So log records of a destroyed
+ *     replica are never mistaken for records of a later one.
+ * V2. A replica's destruction is durable before any of it is deleted. From then on no message from another node
+ *     recreates it.
  * V3. The promises of a replica outlive it: the highest index that it may have acknowledged, and the highest term in
  *     which it may have voted. A later replica of the same group on this node starts as a damaged one that knows what
  *     it lacks (Alagappan et al. 2018, "PAR"; R7 of Raft, P6 of Paxos): it has no vote until the group has sent it all
@@ -26,7 +26,7 @@ const VERSION = 1;
 /** Four numbers of at least one byte each. */
 const ENTRY_BYTES_LEAST = 4;
 
-/** What destroyed replicas of a group have promised (V3). */
+/** The promises of a group's destroyed replicas (V3). */
 export interface PastPromises {
   readonly index: LogIndex;
   readonly term: Term;
@@ -40,8 +40,8 @@ export type ReplicaRecord =
   | { readonly type: "destroyed"; readonly promises: PastPromises };
 
 /**
- * Log ids of groups that are created while the node runs begin here. A group that the program itself opens has its own
- * number as log id.
+ * The first log id of groups that are created at run time. A group that the program opens itself uses its own number as
+ * its log id.
  */
 export const FIRST_HOSTED_LOG: GroupId = groupId(0x1_0000_0000);
 
@@ -49,7 +49,7 @@ export class GroupRegistry {
   readonly #ports: { readonly disk: Disk; readonly kernels: Kernels };
   readonly #replicas: Map<GroupId, ReplicaRecord>;
   #nextLog: number;
-  /** The write under way, and the next one, which contains all changes that are made meanwhile. */
+  /** The write in progress, and the next one, which contains all changes that are made meanwhile. */
   #writing: Promise<void> | undefined;
   #next: Promise<void> | undefined;
 
@@ -100,7 +100,7 @@ export class GroupRegistry {
     return this.#replicas.get(group);
   }
 
-  /** Enters a new replica, durably. A former one must be destroyed. */
+  /** Durably registers a new replica. A former one must have been destroyed. */
   async create(group: GroupId): Promise<Extract<ReplicaRecord, { type: "hosted" }>> {
     const before = this.#replicas.get(group);
     assert(before?.type !== "hosted", "V1: one replica at a time", { group });
@@ -132,7 +132,7 @@ export class GroupRegistry {
     await this.#change(group, { ...replica, promises: NO_PROMISES });
   }
 
-  /** This is another data directory from now on: the promises of the former one bind nobody (F1 of `data-folder.ts`). */
+  /** Call when this becomes another data directory, which the old promises do not bind (F1 of `data-folder.ts`). */
   async forgetPromises(): Promise<void> {
     for (const [group, replica] of this.#replicas) {
       if (replica.type === "hosted") this.#replicas.set(group, { ...replica, promises: NO_PROMISES });
@@ -143,10 +143,10 @@ export class GroupRegistry {
 
   /** Waits until nothing is being written. */
   async idle(): Promise<void> {
-    await (this.#next ?? this.#writing)?.catch(() => undefined); // its caller has got the error
+    await (this.#next ?? this.#writing)?.catch(() => undefined); // its caller gets the error
   }
 
-  /** If the write fails, nothing has changed, and the caller may try again. */
+  /** If the write fails, nothing has changed, and the caller may retry. */
   async #change(group: GroupId, replica: ReplicaRecord): Promise<void> {
     const before = this.#replicas.get(group);
     this.#replicas.set(group, replica);
@@ -163,7 +163,7 @@ export class GroupRegistry {
   #save(): Promise<void> {
     if (this.#writing === undefined) return this.#start();
     this.#next ??= this.#writing
-      .catch(() => undefined) // its caller has got the error
+      .catch(() => undefined) // its caller gets the error
       .then(() => {
         this.#next = undefined;
         return this.#start();

@@ -1,6 +1,6 @@
 /**
- * What all groups of a node share: the data directory, the write-ahead log, and the connections to other nodes. The same
- * code runs on Node.js and in the simulator, because it reaches the outside only through `ports`.
+ * The resources that all groups of a node share: the data directory, the write-ahead log, and the connections to other
+ * nodes. The same code runs on Node.js and in the simulator, because it reaches the outside only through `ports`.
  */
 import { assert } from "../base/assert.ts";
 import { equalBytes } from "../base/bytes.ts";
@@ -39,7 +39,7 @@ const cores: Readonly<Record<NodeConfig["consensus"], CoreFactory>> = { raft: re
 
 type OpenGroup = Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange" | "applied">;
 
-/** What a data directory is used for. Neither use can read the data of the other. */
+/** The use of a data directory. Neither use can read the data of the other. */
 export type FolderUse = "cluster-node" | "program-group";
 
 export class NodeRuntime {
@@ -49,7 +49,7 @@ export class NodeRuntime {
   readonly wal: Wal;
   /** Groups that are created and destroyed while the node runs. */
   readonly host: GroupHost;
-  /** Resolves with the reason when the node cannot go on. The owner then closes it. */
+  /** Resolves with the reason when the node cannot continue. The owner then closes it. */
   readonly failed: Promise<unknown>;
   /** The reasons that were reported already. */
   readonly #reasons = new Set<string>();
@@ -125,7 +125,7 @@ export class NodeRuntime {
     try {
       return await NodeRuntime.#openIn(scope, ports, config, holds);
     } catch (error) {
-      // a disk that cannot open a file cannot close one either; the first error says more
+      // a disk that cannot open a file cannot close one either; the first error is more informative
       await scope.close().catch(() => undefined);
       throw error;
     }
@@ -165,7 +165,7 @@ export class NodeRuntime {
       else if (registry.replicas.size > 0) await registry.forgetPromises();
     }
     scope.own(wal);
-    await ports.disk.syncDirectory(""); // makes the names of the folders durable
+    await ports.disk.syncDirectory(""); // makes the directory entries durable
     const bootstrap = hasIntactLog ? bootstrapText(config) : undefined;
     const groups: OpenGroup[] = [];
     const stored = new StoredIdentity(ports.disk, identity);
@@ -193,7 +193,7 @@ export class NodeRuntime {
     try {
       await runtime.host.removeLeftovers();
     } catch (error) {
-      await runtime.close().catch(ignoreOperatingError); // the first error says more
+      await runtime.close().catch(ignoreOperatingError); // the first error is more informative
       throw error;
     }
     return runtime;
@@ -299,7 +299,7 @@ export class NodeRuntime {
     this.#marking = this.#keepMarking().catch((error: unknown) => this.fail(error));
   }
 
-  /** Tries again while the disk is full: nothing depends on the mark before the log is lost. */
+  /** Retries while the disk is full: nothing depends on the mark before the log is lost. */
   async #keepMarking(): Promise<void> {
     while (!this.#closing) {
       try {
@@ -311,7 +311,7 @@ export class NodeRuntime {
     }
   }
 
-  /** Reports that the node cannot go on, each reason once. Parts that still work notice it by themselves. */
+  /** Reports that the node cannot continue, once per reason. Components that still work detect it on their own. */
   fail(error: unknown): void {
     const why = error instanceof Error ? error.message : String(error);
     const code = isCoreError(error) ? error.code : undefined;
@@ -362,7 +362,7 @@ function hostedLimits(limits: Limits): Limits {
 }
 
 /**
- * The new cluster that the settings describe, as text that initial members compare (N3 of `group/peers/peers.ts`).
+ * Describes the new cluster in the settings as a string that initial members compare (N3 of `group/peers/peers.ts`).
  * Undefined: the node is to be added to a cluster.
  */
 function bootstrapText({ initialMembers, quorums = { type: "majority" } }: NodeConfig): string | undefined {
@@ -373,7 +373,7 @@ function bootstrapText({ initialMembers, quorums = { type: "majority" } }: NodeC
   return `members ${ids.join(",")}${kinds} with quorums ${formatQuorums(quorums)}`;
 }
 
-/** The group has a committed configuration that names data directorys, so the settings no longer matter. */
+/** The group has a committed configuration that lists data directories, so the settings no longer matter. */
 function hasBootstrapped(group: OpenGroup): boolean {
   const { configuration, configurationIndex, commit } = group.status();
   return configurationIndex <= commit && configuration.members.some((m) => m.incarnation !== 0);
@@ -388,9 +388,9 @@ async function openWal(ports: Ports, config: NodeConfig): Promise<{ wal: Wal; re
 }
 
 /**
- * Opens the list of groups that were created while the node ran. Without it nobody can tell to which group the log's
- * records belong, so its loss counts as the loss of the log (F1). The list is written before the log has anything of a
- * new group (J1 of `group-host.ts`). So if the log knows more groups than the list, the list was lost.
+ * Opens the list of groups that were created at run time. Without it the log's records cannot be mapped to groups, so
+ * its loss counts as the loss of the log (F1). The list is written before the log has any record of a new group (J1 of
+ * `group-host.ts`). So if the log has more groups than the list, the list was lost.
  */
 async function openRegistry(
   ports: Ports,
@@ -408,8 +408,8 @@ async function openRegistry(
 }
 
 /**
- * The reason why this log cannot be used any more, if there is one (F1). Damage that names no record may have destroyed
- * a vote or a promise of any term; and if a file was cut off, nobody knows how much was acknowledged.
+ * The reason why this log can no longer be used, if there is one (F1). Damage that identifies no record may have
+ * destroyed a vote or a promise of any term; and if a file was truncated, it is unknown how much was acknowledged.
  */
 function lossOf(recovery: WalRecovery, identity: Identity): string | undefined {
   const isEmpty = recovery.groups.size === 0 && recovery.damage.length === 0;
@@ -421,9 +421,7 @@ function lossOf(recovery: WalRecovery, identity: Identity): string | undefined {
     : `its log is damaged, and it is unknown which records are lost (${nameless.segment})`;
 }
 
-/**
- * An acceptor has only its log. If the record that says where the log begins is damaged, nobody knows what is missing.
- */
+/** An acceptor has only its log. If the record of the log's start is damaged, it is unknown what is missing. */
 function lostStartOf(recovery: WalRecovery, { acceptor = false }: NodeConfig): string | undefined {
   const lost = acceptor && recovery.damage.some(({ record }) => record?.kind === RecordKind.start);
   return lost ? "the record that says where its log begins is damaged" : undefined;
@@ -432,7 +430,7 @@ function lostStartOf(recovery: WalRecovery, { acceptor = false }: NodeConfig): s
 const hasConfiguration = (kind: RecordKind): boolean =>
   kind === RecordKind.configuration || kind === RecordKind.acceptedConfiguration || kind === RecordKind.start;
 
-/** True if the log names no other voter. Without a configuration in the log, the settings count. */
+/** True if the log lists no other voter. Without a configuration in the log, the settings apply. */
 function isAlone(recovery: WalRecovery, config: NodeConfig): boolean {
   let newest: Configuration | undefined;
   for (const record of recovery.groups.get(META_GROUP) ?? []) {

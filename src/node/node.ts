@@ -52,11 +52,11 @@ export class AlthingNode {
   readonly users: Users | undefined;
   /** The files of the cluster. Undefined on an acceptor. */
   readonly files: NodeFiles | undefined;
-  /** What maps of jobs have emitted. Undefined on an acceptor. */
+  /** The map output of jobs. Undefined on an acceptor. */
   readonly jobRuns: JobRuns | undefined;
   /** The background tasks of this node. */
   readonly tasks: TaskRegistry;
-  /** Resolves with the reason when the node cannot go on. The owner then closes it. */
+  /** Resolves with the reason when the node cannot continue. The owner then closes it. */
   readonly failed: Promise<unknown>;
   readonly #runtime: NodeRuntime;
   readonly #engine: Engine;
@@ -91,9 +91,9 @@ export class AlthingNode {
   }
 
   /**
-   * Resolves when the files are open and the peer port listens. Electing a leader may take a moment longer.
-   * Fails with CONFIG_INVALID, DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, GROUP_DAMAGED, ADDRESS_IN_USE,
-   * DISK_FULL, DISK_FAILED.
+   * Resolves when the files are open and the peer port listens. Electing a leader may take slightly longer.
+   * Fails with CONFIG_INVALID, DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, GROUP_DAMAGED,
+   * ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
    */
   static async open(
     hostPorts: Ports,
@@ -173,7 +173,7 @@ export class AlthingNode {
     return this.#runtime.peers.address ?? this.config.peerListen;
   }
 
-  /** The id of this node's data directory. It is another one after the disk was lost. */
+  /** The id of this node's data directory. It changes after the disk was lost. */
   get incarnation(): Incarnation {
     return this.#runtime.identity.incarnation;
   }
@@ -205,7 +205,7 @@ export class AlthingNode {
     };
   }
 
-  /** Transfers the leadership, answers open requests, writes a checkpoint, and closes the files. */
+  /** Transfers the leadership, completes pending requests, writes a checkpoint, and closes the files. */
   async close(): Promise<void> {
     await this.#scope.close();
   }

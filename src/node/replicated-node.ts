@@ -1,5 +1,5 @@
 /**
- * A node that replicates a single state machine of the embedding program. `althing/raft` and `althing/paxos` publish
+ * A node that replicates a single state machine of the embedding application. `althing/raft` and `althing/paxos` export
  * it.
  */
 import { groupId } from "../base/ids.ts";
@@ -17,7 +17,7 @@ import { bootstrapMember } from "./bootstrap.ts";
 import { NodeRuntime } from "./node-runtime.ts";
 
 export interface PeerOptions {
-  /** From 1. Unique, and never used again for another node. */
+  /** Starts at 1. Unique, and never reused for another node. */
   readonly id: number;
   /** `host:port` where the node listens for the others. */
   readonly address: string;
@@ -37,7 +37,7 @@ export interface ReplicateOptions<Result, Query, Answer> {
   /** Where to listen; default: this node's address in `peers`. */
   readonly listen?: string;
   readonly machine: StateMachine<Result, Query, Answer>;
-  /** This node is an acceptor, and `machine` is not used. Default: what `peers` says of it. */
+  /** This node is an acceptor, and `machine` is not used. Default: its entry in `peers`. */
   readonly acceptor?: boolean;
   /** Connections from nodes with a different cluster name are rejected. Default `althing`. */
   readonly cluster?: string;
@@ -95,14 +95,14 @@ export class ReplicatedNode<Result, Query, Answer> {
   }
 
   /**
-   * Changes which sets of voters are enough (Paxos). `quorums` may name members that do not vote yet. Fails with
+   * Changes which sets of voters form a quorum (Paxos). `quorums` may include members that do not vote yet. Fails with
    * MEMBERSHIP_REFUSED, naming two quorums, if they might not overlap; then nothing has changed.
    */
   changeQuorums(quorums: QuorumSpec): Promise<void> {
     return this.group.changeMembers((members) => members, { quorums });
   }
 
-  /** `quorums`: those after the removal. Default: the present ones, without the removed member. */
+  /** `quorums`: the quorums after the removal. Default: the current ones, without the removed member. */
   removeMember(id: number, options: { readonly quorums?: QuorumSpec } = {}): Promise<void> {
     return this.group.changeMembers((members) => members.filter((m) => m.id !== id), options);
   }
@@ -119,8 +119,8 @@ export class ReplicatedNode<Result, Query, Answer> {
 /**
  * Starts this node of a replicated group. Resolves when its files are open and it listens; a leader may not be elected
  * yet.
- * Fails with AlthingError: CONFIG_INVALID, DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, ADDRESS_IN_USE,
- * DISK_FULL, DISK_FAILED.
+ * Fails with AlthingError: CONFIG_INVALID, DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT,
+ * ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
  */
 export async function openReplicatedNode<Result, Query, Answer>(
   ports: Ports,

@@ -11,7 +11,7 @@ import type { Engine } from "../storage/engine/engine.ts";
 
 const EMPTY = { get: () => undefined, range: () => [] } as const;
 
-/** An engine without content that refuses every write. */
+/** An empty engine that rejects every write. */
 export const noEngine: Engine = {
   ...EMPTY,
   write: () => Promise.reject(new AlthingError("CLOSED", "Cannot write: this node keeps no state")),
@@ -22,7 +22,7 @@ export const noEngine: Engine = {
 };
 
 /**
- * A store that waits for ever for a snapshot, so nobody reads it (S4 of `coordination/store/store.ts`), not even for a
+ * A store that waits forever for a snapshot, so it is never read (S4 of `coordination/store/store.ts`), not even for a
  * checksum.
  */
 export async function statelessStore(ports: { readonly kernels: Kernels; readonly clock: Clock }): Promise<Store> {

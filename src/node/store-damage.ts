@@ -1,11 +1,11 @@
 /**
- * What a node does when it finds its copy of the store damaged while it runs (ADR 9): it reports it, writes a mark into
- * its folder, and stops. The next start deletes the marked engine and gets a new copy from the other nodes. A node
- * without others refuses to start and changes nothing.
+ * Handles damage that a running node finds in its copy of the store (ADR 9): the node reports it, writes a marker file
+ * into its directory, and stops. The next startup deletes the marked engine and gets a new copy from the other nodes. A
+ * node without peers fails to start and changes nothing.
  *
- * K1. An engine that was found damaged is never read again. The mark is durable before the node stops by itself, and is
- *     removed only after the engine was deleted. If the mark cannot be written, only the check at the next opening is
- *     left.
+ * K1. An engine that was found damaged is never read again. The marker is durable before the node stops itself, and is
+ *     removed only after the engine was deleted. If the marker cannot be written, only the check at the next open
+ *     remains.
  */
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
@@ -13,27 +13,27 @@ import { AlthingError } from "../base/errors.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Ports } from "../ports/ports.ts";
 
-/** In the group's folder, next to that of the engine. It has two lines: `alone` or `copies`, and the reason. */
+/** In the group's directory, next to the engine's. It has two lines: `alone` or `copies`, and the reason. */
 const MARK = "damaged";
 const MARK_BYTES_MAX = 4_096;
 const WHY_LENGTH_MAX = 1_000;
-/** The time for telling the cluster. Without a leader that could take for ever. */
+/** The timeout for notifying the cluster. Without a leader that could take forever. */
 const TELL_MS = 1_000;
 
-/** What can be damaged: the store of the meta group, or the engine of all tablets. */
+/** A source of damage reports: the store of the meta group, or the engine of all tablets. */
 export interface DamageSource {
   readonly damage: AlthingError | undefined;
-  /** Calls `listener` when damage is found. Returns a function that stops it. */
+  /** Calls `listener` when damage is found. Returns a function that unsubscribes. */
   onDamage(listener: (error: AlthingError) => void): () => void;
 }
 
 export interface DamageHandlerOptions {
   readonly store: DamageSource;
-  /** The group's folder: the mark is written there. */
+  /** The group's directory, where the marker is written. */
   readonly folder: string;
   /** The cluster has no other copy. */
   readonly isAlone: () => boolean;
-  /** Tells the cluster. Resolves also if that fails. */
+  /** Notifies the cluster. Resolves even if that fails. */
   readonly tell: () => Promise<void>;
   /** Stops the node. */
   readonly fail: (error: AlthingError) => void;
@@ -54,13 +54,13 @@ export class DamageHandler {
     this.#stopListening = options.store.onDamage((error) => this.#damaged(error));
   }
 
-  /** K1: waits for the mark, whatever the node stops for. */
+  /** K1: waits for the marker, regardless of why the node stops. */
   async close(): Promise<void> {
     this.#stopListening();
     this.#isClosed = true;
     this.#closing.resolve();
     const { damage } = this.#options.store;
-    if (damage !== undefined) this.#damaged(damage); // it may have been found in this turn
+    if (damage !== undefined) this.#damaged(damage); // it may have been found in this event-loop iteration
     await this.#marking;
   }
 
@@ -106,7 +106,7 @@ export class DamageHandler {
 
 const NO_OTHER_COPY = "there is no other copy of the store: restore from a backup";
 
-/** The error with which a node without others refuses to open a damaged store. */
+/** The error with which a node without peers fails to open a damaged store. */
 export function noOtherCopy(damage: AlthingError): AlthingError {
   return new AlthingError("DATA_CORRUPT", `${damage.message}; ${NO_OTHER_COPY}`, {
     details: damage.details,
@@ -115,13 +115,13 @@ export function noOtherCopy(damage: AlthingError): AlthingError {
 }
 
 export interface DamageMark {
-  /** Why the engine next to the mark must not be used any more. */
+  /** Why the engine next to the marker must no longer be used. */
   readonly damage: AlthingError;
   /** The node was the only voter when the damage was found. */
   readonly wasAlone: boolean;
 }
 
-/** Undefined if there is no mark. */
+/** Undefined if there is no marker. */
 export async function readDamageMark(disk: Disk, folder: string): Promise<DamageMark | undefined> {
   const file = await disk.open(`${folder}/${MARK}`, { create: false });
   if (file === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Limits the questions about groups that other nodes send messages for and that are not open here. However many such
- * groups there are, and however many messages come for one, the memory and the number of questions stay bounded.
+ * Rate-limits the lookups of groups that other nodes send messages for and that are not open here. However many such
+ * groups there are, and however many messages arrive for one, the memory and the number of lookups stay bounded.
  */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -12,7 +12,7 @@ const ASKING_MAX = 16;
 export class UnknownGroups {
   readonly #clock: Clock;
   readonly #ask: (group: GroupId, from: NodeId) => Promise<void>;
-  /** When each group was asked about last, the oldest first. */
+  /** When each group was last looked up, oldest first. */
   readonly #askedMs = new Map<GroupId, number>();
   readonly #calls = new Set<Promise<void>>();
   #closed = false;

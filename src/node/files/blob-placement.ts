@@ -1,6 +1,6 @@
 /**
- * Which nodes have the blobs of a slot: what the slot table says that tablets use too (`tablets/placement.ts`). The first write of the
- * keyspace makes the table, and a session is written before the first blob.
+ * Blob placement, from the slot table that tablets use too (`tablets/placement.ts`). The first write to the keyspace
+ * creates the table, and a session is written before the first blob.
  */
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
@@ -58,15 +58,15 @@ export class SlotPlacement implements BlobPlacement {
   }
 
   /**
-   * Counts the members, not the owners in the table: the first table may have been made when only one node was known, and one copy would be
-   * too few then.
+   * Counts the members, not the owners in the table: the first table may have been created when only one node was
+   * known, and one replica would be too few.
    */
   get copiesNeeded(): number {
     const places = this.everybody.filter((node) => !nodeRecord(this.#directory, node).drained);
     return Math.floor(Math.min(REPLICAS, Math.max(places.length, 1)) / 2) + 1;
   }
 
-  /** All tables have `BLOB_SLOTS` slots today. With another number, neighbours share one. */
+  /** All tables have `BLOB_SLOTS` slots today. With another number, adjacent slots share one. */
   #slotOf(table: SlotTable, slot: number): number {
     return Math.floor((slot * table.slots) / BLOB_SLOTS);
   }

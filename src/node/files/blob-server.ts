@@ -1,8 +1,9 @@
 /**
- * Answers other nodes about the blobs of this one: the other side of `peer-blobs.ts`.
+ * Serves other nodes' requests for the blobs of this node: the server side of `peer-blobs.ts`.
  *
- * Q3. A blob that comes as a stream has its place in memory before more than the stream's window is taken. Until then the sender waits.
- * Q5. Such a blob is cold: only the node that got it from the client keeps its copy in the page cache (ADR 34).
+ * Q3. Memory is reserved for a streamed blob before more than the stream's window is accepted. Until then the sender
+ *     waits.
+ * Q5. Such a blob is cold: only the node that received it from the client keeps its replica in the page cache (ADR 34).
  */
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -30,7 +31,7 @@ import { refusalText } from "./peer-blobs.ts";
 export interface BlobServerOptions {
   readonly calls: PeerCalls;
   readonly local: LocalBlobs;
-  /** Does what a request asks for on this node. */
+  /** Executes requests on this node. */
   readonly nodes: BlobNodes & UpkeepNodes;
   readonly fail: (error: unknown) => void;
 }
@@ -85,7 +86,7 @@ async function store(local: LocalBlobs, header: BlobHeader, parts: readonly Uint
   }
 }
 
-/** Q1 of `peer-blobs.ts`: the last byte counts as used when the blob is synced. */
+/** Q1 of `peer-blobs.ts`: the last byte counts as consumed when the blob is synced. */
 function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void {
   let header: BlobHeader;
   try {
@@ -97,7 +98,7 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
   }
   const { bodyBytes, checksums, ...named } = header;
   const { bodies, memory } = local;
-  /** Pieces that came before there was memory for the whole blob (Q3). */
+  /** Chunks that arrived before there was memory for the whole blob (Q3). */
   let early: Uint8Array[] = [];
   let body = new PagedBody();
   let receivedBytes = 0;
@@ -150,7 +151,7 @@ function receive({ local, fail }: BlobServerOptions, reader: StreamReader): void
       return refuse(new AlthingError("REQUEST_INVALID", "Cannot store a blob: it is longer than announced"));
     }
     if (hasMemory) keep(bytes);
-    else early.push(bytes.slice()); // they are only lent
+    else early.push(bytes.slice()); // the buffer is only borrowed
     goOn();
   };
   reader.onEnd = end;

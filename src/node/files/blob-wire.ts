@@ -1,5 +1,6 @@
 /**
- * Requests about blobs between nodes, as bytes. Small blobs travel in a call, larger ones as a stream, whose header is here too.
+ * The wire format of blob requests between nodes. Small blobs are sent in a call, larger ones as a stream, whose header
+ * is defined here too.
  * Never change a number, because nodes of different versions call each other.
  */
 import { ByteReader, BytesError, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -13,7 +14,7 @@ export interface BlobHeader {
   readonly slot: number;
   readonly replaces: boolean;
   readonly bodyBytes: number;
-  /** Of a stream: as `NewBlob` has them. Absent: the receiver computes them. */
+  /** For a stream: as in `NewBlob`. Absent: the receiver computes them. */
   readonly checksums?: readonly number[] | undefined;
 }
 
@@ -115,11 +116,12 @@ export function decodeBlobHeader(bytes: Uint8Array): BlobHeader {
   return { ...header, checksums };
 }
 
-/** The first byte of an answer to `read`. The other errors of a node have codes that calls pass on. */
+/** The first byte of a response to `read`. A node's other errors have codes that calls pass on. */
 export const ReadAnswer = { bytes: 0, damaged: 1 } as const;
 
 export const encodeState = (state: UpkeepState): Uint8Array => utf8(JSON.stringify(state));
-export const decodeState = (bytes: Uint8Array): UpkeepState => JSON.parse(fromUtf8(bytes)) as UpkeepState; // from `encodeState`
+// From `encodeState`
+export const decodeState = (bytes: Uint8Array): UpkeepState => JSON.parse(fromUtf8(bytes)) as UpkeepState;
 
 export const encodeProgress = (progress: readonly SessionProgress[]): Uint8Array => utf8(JSON.stringify(progress));
 export const decodeProgress = (bytes: Uint8Array): readonly SessionProgress[] =>

@@ -1,19 +1,20 @@
 /**
- * The blobs on this node's disk. The folder is made when the first blob comes, so a node without files has none.
+ * The blobs on this node's disk. The directory is created when the first blob arrives, so a node without files has
+ * none.
  * Owns    opening the store, the memory for bodies that wait for the disk, and deleting in small steps.
  *
- * X1. A blob that was released does not come back: for a while the ids are remembered, and late copies of them are refused. They come when one node
- *     fetches a copy while another one deletes it.
+ * X1. A released blob does not reappear: its id is remembered for a while, and late replicas are rejected. They arrive
+ *     when one node fetches a replica while another one deletes it.
  *
- * X2. The log goes first: while one of its writes has waited for long, no new blob is given to the disk. Otherwise a large upload to a slow disk
- *     would keep the log from being synced in time, and leaders would resign.
+ * X2. The log has priority: while one of its writes has been waiting for long, no new blob is written. Otherwise a
+ *     large upload to a slow disk would delay the log's sync, and leaders would step down.
  *
- * X3. Reads take at most five eighths of what the disk works on at once, so that the log always finds a thread for its sync. That are 10 of 16 in a node
- *     that `cli/main.ts` starts, and 2 of 4 in a program that embeds one.
+ * X3. Reads take at most five eighths of the concurrent disk operations, so that the log always finds a thread for its
+ *     sync. That is 10 of 16 in a node that `cli/main.ts` starts, and 2 of 4 in an application that embeds one.
  *
  * X4. On a full disk a blob waits for the compaction that its rejection starts, for a few seconds at most.
  *
- * A failed disk ends the node, as it does for the log: a later success would prove nothing (`ports/disk.ts`).
+ * A failed disk stops the node, as it does for the log: a later success would prove nothing (`ports/disk.ts`).
  */
 import type { BufferPool } from "../../base/buffer-pool.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -28,7 +29,7 @@ import { BlobStore, type BlobStoreOptions, type NewBlob, newReadBuffers } from "
 
 export interface LocalBlobsOptions {
   readonly ports: Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random" | "tasks">;
-  /** True if the disk has room for so many bytes more. The reserve is shared with the log. */
+  /** True if the disk has free space for this many more bytes. The reserve is shared with the log. */
   readonly hasRoomFor: (bytes: number) => boolean;
   /** How long the oldest write of the log has waited for the disk. */
   readonly logWaitsMs: () => number;
@@ -38,11 +39,14 @@ export interface LocalBlobsOptions {
 
 /** In the data directory. */
 export const BLOBS_FOLDER = "blobs";
-/** Bodies of blobs that arrive or wait for the disk. */
+/** Memory limit for bodies that are arriving or waiting for the disk. */
 const MEMORY_BYTES_MAX: number = 64 * 1024 * 1024;
-/** Of the store. It counts headers and what compaction copies too, and must not refuse a blob for which there was memory. */
+/**
+ * The store's limit. It also counts headers and compaction copies, and must not reject a blob for which there was
+ * memory.
+ */
 const PENDING_BYTES_MAX: number = 2 * MEMORY_BYTES_MAX;
-/** X2: a quarter of the time after which a leader resigns. A blob waits for a second at most. */
+/** X2: a quarter of the time after which a leader steps down. A blob waits for a second at most. */
 const LOG_WAITS_MS = 100;
 const LOG_PAUSE_MS = 10;
 const LOG_PAUSES = 100;
@@ -55,20 +59,20 @@ const FULL_PAUSES = 60;
 const PAUSES_AFTER_COMPACTION = 3;
 /** X1. */
 const RELEASED_MAX = 10_000;
-/** Looked up or deleted in one turn. */
+/** Blobs that are looked up or deleted in one event-loop iteration. */
 const STEP = 500;
 
 export class LocalBlobs {
   readonly #options: LocalBlobsOptions;
   /** Bodies that come from other nodes or are being written. */
   readonly memory: Semaphore = new Semaphore(MEMORY_BYTES_MAX);
-  /** For bodies that arrive in pieces, and for those that are written here. */
+  /** For bodies that arrive in chunks, and for those that are written here. */
   readonly bodies: BodyBuffers = new BodyBuffers();
   /** For what `read` returns. */
   readonly readBuffers: BufferPool = newReadBuffers();
   /** X3 */
   readonly #reads: Semaphore;
-  /** X1: what was deleted, by the run that it belongs to. The oldest is first. */
+  /** X1: the deleted blobs, by run, oldest first. */
   readonly #released = new Map<string, readonly BlobRun[]>();
   #store: Promise<BlobStore> | undefined;
   #isClosed = false;
@@ -92,7 +96,7 @@ export class LocalBlobs {
     return await this.#store;
   }
 
-  /** The caller has taken memory for the body. Fails as `BlobStore.put` does. */
+  /** The caller has reserved memory for the body. Fails as `BlobStore.put` does. */
   async put(blob: NewBlob): Promise<void> {
     const { ports, logWaitsMs } = this.#options;
     for (let i = 0; i < LOG_PAUSES && logWaitsMs() > LOG_WAITS_MS; i++) await sleep(ports.clock, LOG_PAUSE_MS); // X2
@@ -111,7 +115,7 @@ export class LocalBlobs {
   async #put(blob: NewBlob): Promise<void> {
     await this.#watched(async () => {
       const store = await this.#opened();
-      // X1: asked in the turn in which the store hears of the blob. A deletion that comes later waits for it there.
+      // X1: checked synchronously with the put into the store. A later deletion waits for the blob there.
       if (!this.#isReleased(blob.id)) return await store.put(blob);
       throw new AlthingError("NOT_FOUND", `Cannot store blob ${blobIdText(blob.id)}: it was deleted meanwhile`);
     });
@@ -175,7 +179,7 @@ export class LocalBlobs {
     });
     this.#store = opened;
     opened.catch(() => {
-      if (this.#store === opened) this.#store = undefined; // a full disk may have room again
+      if (this.#store === opened) this.#store = undefined; // a full disk may have free space again
     });
     return opened;
   }

@@ -1,6 +1,6 @@
 /**
- * Files on one node: its blobs, the way to those of other nodes, and the contents of files on top.
- * Owns    connecting the parts. `fs/README.md` says what each does.
+ * The file system on one node: its blobs, access to the blobs of other nodes, and file contents on top.
+ * Owns    wiring the components. `fs/README.md` describes each.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -54,7 +54,7 @@ export class NodeFiles implements BlobExport {
   readonly contents: ContentStore;
   /** Buckets and objects. */
   readonly objects: ObjectStore;
-  /** The copies on this node's disk. */
+  /** The replicas on this node's disk. */
   readonly local: LocalBlobs;
   readonly #upkeep: Upkeep;
   readonly #reporter: FilesReporter;
@@ -172,21 +172,22 @@ export class NodeFiles implements BlobExport {
     serveBlobs({ calls, local, nodes, fail: (error) => runtime.fail(error) });
   }
 
-  /** The copies on this node. */
+  /** The state of the replicas on this node. */
   state(): Promise<UpkeepState> {
     return this.#upkeep.state();
   }
 
   async hold(): Promise<Hold> {
     if (await this.#mayHaveBlobs()) return await this.#holds.begin();
-    throw new AlthingError("NOT_FOUND", "Cannot keep the contents of files: there were none when this began"); // no write, which would make a keyspace
+    // No write, which would create the keyspace
+    throw new AlthingError("NOT_FOUND", "Cannot keep the contents of files: there were none when this began");
   }
 
   readBlob(id: BlobId): AsyncIterable<Uint8Array> {
     return this.#readBlob(id);
   }
 
-  /** Fails with MEMBERSHIP_REFUSED while files would lose copies with the node. */
+  /** Fails with MEMBERSHIP_REFUSED while files would lose replicas with the node. */
   checkRemovable(node: NodeId): Promise<void> {
     return this.#reporter.checkRemovable(node);
   }

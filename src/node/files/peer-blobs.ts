@@ -1,11 +1,11 @@
 /**
- * The blobs of all nodes, as `fs/contents/` uses them: this node's disk directly, the others over their connections.
+ * Access to the blobs of all nodes for `fs/contents/`: this node's disk directly, the others over their connections.
  * Source  ADR 19 (streams), ADR 34 (bulk connections), and `group/peers/node-calls.ts`.
- * Owns    the choice between a call and a stream, and taking turns for streams.
+ * Owns    the choice between a call and a stream, and queueing for streams.
  *
- * Q1. A put has succeeded only if the blob is synced there: the other node answers a call, or uses up the last byte of a stream, after its
- *     sync.
- * Q2. At most `STREAMS_MAX` blobs travel to a node at once, so that a snapshot always finds a free stream.
+ * Q1. A put succeeds only when the blob is synced on the other node, which responds to a call, or consumes the last
+ *     byte of a stream, after its sync.
+ * Q2. At most `STREAMS_MAX` blobs are streamed to a node concurrently, so that a snapshot always finds a free stream.
  */
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -37,7 +37,7 @@ export interface PeerBlobsOptions {
   readonly local: LocalBlobs;
   readonly calls: PeerCalls;
   readonly isConnected: (node: NodeId) => boolean;
-  /** What this node's clients read, and its fetching of copies. */
+  /** This node's open reads, and its fetching of replicas. */
   readonly here: () => LocalAnswers;
 }
 
@@ -48,7 +48,7 @@ export interface LocalAnswers {
   progress(): readonly SessionProgress[];
 }
 
-/** A blob up to this size travels as one call. */
+/** A blob up to this size is sent as one call. */
 export const CALL_BODY_BYTES_MAX: number = 64 * 1024;
 /** Q2. */
 const STREAMS_MAX = 12;
@@ -152,14 +152,14 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes {
   }
 }
 
-/** Q1. Resolves when the reader has used every byte. */
+/** Q1. Resolves when the reader has consumed every byte. */
 function send(
   writer: StreamWriter,
   { parts, checksums }: Pick<NewBlob, "parts"> & Pick<BlobHeader, "checksums">,
   signal: AbortSignal,
   node: NodeId,
 ): Promise<void> {
-  const sums = checksums?.length === parts.length ? checksums : []; // else a part is no block
+  const sums = checksums?.length === parts.length ? checksums : []; // otherwise parts are not blocks
   return new Promise((resolve, reject) => {
     let next = 0;
     const giveUp = (): void => {
@@ -186,10 +186,10 @@ function send(
 const givenUp = (node: NodeId): AlthingError =>
   new AlthingError("ABORTED", `Cannot store a blob on node ${node}: it took too long`);
 
-/** The reason for which a node refuses a blob: the code of its error, and its text. */
+/** The reason for which a node rejects a blob: the code and the message of its error. */
 export const refusalText = (error: AlthingError): string => `${error.code} ${error.message}`;
 
-/** What matters to the writer. Everything else means that this node does not have the blob. */
+/** The codes that matter to the writer. Everything else means that the node does not have the blob. */
 const passedOn: ReadonlySet<string> = new Set<ErrorCode>([
   "DISK_FULL",
   "GROUP_OVERLOADED",

@@ -1,6 +1,6 @@
-/** Where a node has the files of jobs, in its data directory. */
+/** The directories for the files of jobs, in a node's data directory. */
 
-/** What maps have left for reduces. */
+/** Map output, for the reduce tasks. */
 export const RUNS_FOLDER = "jobs/runs";
-/** What tasks need while they run. */
+/** Scratch files of running tasks. */
 export const WORK_FOLDER = "jobs/work";

@@ -1,13 +1,15 @@
 /**
- * What the maps of jobs have emitted, between nodes. It stays on the disk of the node that made it, and reduces on other nodes read it over the
- * connections that nodes have. Tasks write these files, and `jobs/cluster/` removes them; a node only reads.
+ * The shuffle service: transfers map output between nodes. The output stays on the disk of the node that produced it,
+ * and reduce tasks on other nodes read it over the peer connections. Tasks write these files, and `jobs/cluster/`
+ * removes them; a node only reads.
  * Source  Dean & Ghemawat 2004, section 3.1; the shuffle service of Hadoop, which outlives tasks.
  *
- * U1. Each reader has credit for `AHEAD` pieces, and all readers of a node together for `MEMORY_BYTES_MAX`. So a slow task holds up nobody else. Pieces are
- *     answers to calls, which let heartbeats and votes pass (C4 of `group/peers/node-calls.ts`).
- * U2. A reader gets the bytes that it has asked for, in order, or an error: NOT_FOUND if they are gone, UNREACHABLE if their node has not responded for
- *     `PATIENCE_MS`. A node that only starts again takes less.
- * U3. A disk that cannot read a run stops no node. The run counts as gone, and its map runs again.
+ * U1. Each reader has credit for `AHEAD` chunks, and all readers of a node together for `MEMORY_BYTES_MAX`. So a slow
+ *     task blocks no other. Chunks are responses to calls, which let heartbeats and votes pass (C4 of
+ *     `group/peers/node-calls.ts`).
+ * U2. A reader gets the requested bytes, in order, or an error: NOT_FOUND if they are gone, UNREACHABLE if their node
+ *     has not responded for `PATIENCE_MS`. A restart of a node takes less.
+ * U3. A disk error while reading a run does not stop the node. The run counts as lost, and its map task is rerun.
  */
 import { AssertionError } from "../../base/assert.ts";
 import { constantDelay } from "../../base/backoff.ts";
@@ -22,7 +24,7 @@ import type { Disk } from "../../ports/disk.ts";
 import { Retries } from "../../ports/retry.ts";
 import { RUNS_FOLDER } from "./job-folders.ts";
 
-/** The bytes `[from, to)` of a file that a map has left. */
+/** The bytes `[from, to)` of a map output file. */
 export interface RunRange {
   readonly job: string;
   readonly attempt: string;
@@ -53,7 +55,7 @@ export class JobRuns {
     options.calls.handle(CallService.jobRuns, async (bytes) => await this.#readHere(decodeRequest(bytes)));
   }
 
-  /** U1, U2. The ranges one after the other, from that node, which may be this one. Short ones travel together. */
+  /** U1, U2. Yields the ranges in order, from that node, which may be this one. Short ranges are batched. */
   async *read(node: NodeId, ranges: readonly RunRange[]): AsyncGenerator<Uint8Array, void, undefined> {
     checkRanges(ranges);
     const pieces = piecesOf(ranges);
@@ -64,7 +66,7 @@ export class JobRuns {
           const piece = pieces.next();
           if (piece.done === true) break;
           const bytes = this.#piece(node, piece.value);
-          bytes.catch(() => undefined); // whoever gets there hears of it
+          bytes.catch(() => undefined); // the reader gets the error when it reaches this chunk
           ahead.push({ size: sizeOf(piece.value), bytes });
         }
         const next = ahead[0];
@@ -81,7 +83,7 @@ export class JobRuns {
     }
   }
 
-  /** Its memory is given back by the reader. */
+  /** The reader releases the chunk's memory. */
   async #piece(node: NodeId, ranges: readonly RunRange[]): Promise<Uint8Array> {
     await this.#memory.acquire(sizeOf(ranges));
     const { self, calls, clock } = this.#options;
@@ -130,7 +132,7 @@ export class JobRuns {
   }
 }
 
-/** Of the node, the connection or its load. Everything else would be the same again. */
+/** Transient errors of the node, the connection or its load. Any other error would recur on a retry. */
 const mayPass: ReadonlySet<ErrorCode> = new Set([
   "UNREACHABLE",
   "OUTCOME_UNKNOWN",
@@ -149,7 +151,7 @@ const sizeOf = (ranges: readonly RunRange[]): number => ranges.reduce((sum, { fr
 const gone = (ranges: readonly RunRange[], why: string): AlthingError =>
   new AlthingError("NOT_FOUND", `Cannot read ${namesOf(ranges)}: ${why}`);
 
-/** What each call asks for. */
+/** Splits the ranges into one request per call. */
 function* piecesOf(ranges: readonly RunRange[]): Generator<readonly RunRange[], void, undefined> {
   let piece: RunRange[] = [];
   let room = PIECE_BYTES;

@@ -1,7 +1,7 @@
 /**
- * Answers operators' requests about the keyspace, on any node. What is declared comes from the directory; the present
- * state comes from each tablet's leader.
- * Owns    sending questions to the leaders, combining their answers, and waiting until a declared change is complete.
+ * Serves operators' requests about the keyspace, on any node. The declared state comes from the tablet directory; the
+ * current state comes from each tablet's leader.
+ * Owns    querying the leaders, combining their responses, and waiting until a declared change is complete.
  * Leaves  the changes themselves to the controllers. The keyspace works without this file.
  *
  * A1. A change is declared only if the directory records that it was decided from are unchanged (M3 of
@@ -40,7 +40,7 @@ export interface AdminServiceOptions {
 }
 
 const LOOK_MS = 1_000;
-/** More would wait for each other until their time is over. */
+/** More concurrent calls would queue until they time out. */
 const LOOKS_AT_ONCE = 256;
 const SETTLE_MS = 5_000;
 const DONE_MS = 15_000;
@@ -157,18 +157,19 @@ export class AdminService implements KeyspaceAdmin {
     const { directory, nodes } = this.#options;
     const other = eligibleNodes(directory, nodes()).find(({ id }) => id !== String(node));
     if (drained && other === undefined) throw invalid(`Cannot drain node ${node}: no other node may hold tablets`);
-    // A1: when two operators drain the last two nodes at once, each relies on the other node
+    // A1: when two operators drain the last two nodes concurrently, each relies on the other node
     const unchanged = drained && other !== undefined ? [nodeId(Number(other.id))] : [];
     await this.#changeRecord("drain", node, (record) => ({ ...record, drained }), unchanged);
   }
 
   /**
-   * Fails with MEMBERSHIP_REFUSED while the node has a replica of a tablet, or nobody can say whether it has: data that
-   * only this node has would be lost, and a node that was removed from the cluster cannot lead a group.
+   * Fails with MEMBERSHIP_REFUSED while the node has a replica of a tablet, or while that is unknown: data that only
+   * this node has would be lost, and a node that was removed from the cluster cannot lead a group.
    */
   async checkRemovable(node: NodeId): Promise<void> {
     await this.#options.directory.refresh(); // an old map may lack tablets that the node has
-    // The directory may name other nodes already while the replicas are still moving. The leaders know.
+    // The directory may already list other nodes while the replicas are still moving. The leaders have the current
+    // state.
     const held = (await this.tablets()).filter(({ replicas, leading }) => {
       return replicas.includes(node) || leading === undefined || leading.members.some(({ id }) => id === node);
     });
@@ -230,7 +231,7 @@ export class AdminService implements KeyspaceAdmin {
     return [...found.values()].sort((a, b) => compareAges(a.transaction, b.transaction)).slice(0, limit);
   }
 
-  /** Each node is asked once, because a call to each of 10,000 leaders is too much for a page that asks again and again. */
+  /** Each node is called once, because a call to each of 10,000 leaders is too expensive for a page that polls. */
   async #busyTablets(): Promise<readonly TabletDescriptor[]> {
     const { calls, map, nodes } = this.#options;
     const answers = await Promise.all(nodes().map(({ id }) => calls.busyTablets(id, LOOK_MS)));
@@ -243,7 +244,7 @@ export class AdminService implements KeyspaceAdmin {
     const all = await this.transactions({ limit: Number.MAX_SAFE_INTEGER });
     const known = all.find(({ transaction }) => transaction === id);
     if (known !== undefined) return known;
-    // A transaction that has only locks is known through those that wait for it.
+    // A transaction that has only locks is known through its waiters.
     const isHeld = all.some(({ waitsFor }) => waitsFor.some(({ transaction }) => transaction === id));
     return isHeld ? { ...originOf(id), state: "open", anchor: undefined, keys: [], waitsFor: [] } : undefined;
   }
@@ -269,7 +270,7 @@ export class AdminService implements KeyspaceAdmin {
     return decodeSettled(bytes)?.type ?? "forgotten";
   }
 
-  /** Undefined: no leader of the tablet has answered in time. */
+  /** Undefined: no leader of the tablet has responded in time. */
   #callLeader({ replicas }: TabletDescriptor, call: TabletCall, timeoutMs: number): Promise<Uint8Array | undefined> {
     return this.#options.calls.call(replicas, call, timeoutMs);
   }

@@ -1,16 +1,20 @@
 /**
- * What transactions may do while a node's disk has no room for new rows: read and delete. This holds on all nodes: a
- * follower with a full disk could not keep up with the others.
+ * Restricts transactions to reads and deletions while a node's disk has no space for new rows. This applies on all
+ * nodes: a follower with a full disk could not keep up with the others.
  * Source  etcd's alarm NOSPACE; ADR 39.
- * Owns    this node's reasons for the alarms about rows, and the error, which comes before anything is sent. A tablet's
- *         leader with a full disk refuses writes too, but the gateway tries again for a moment, and cannot name the node.
- * Leaves  measuring to `storage/wal/free-space-monitor.ts`; which writes count as deletions to `keyspace/making-room.ts`.
+ * Owns    this node's conditions for the row alarms, and the error, which is raised before anything is sent. A tablet's
+ *         leader with a full disk rejects writes too, but the gateway retries briefly, and cannot name the node.
+ * Leaves  measuring to `storage/wal/free-space-monitor.ts`; which writes count as deletions to
+ *         `keyspace/making-room.ts`.
  *
- * A deleted row stays as an old version, and a checkpoint writes it once more. So deleting needs room before it gives some:
- *   1. A disk is full (`isFull`). New rows are refused. Deletions use up to half of the reserve.
- *   2. Its node has rows that garbage collection has not passed (`hasGarbage`). The cluster now keeps only seconds of history.
- *   3. If the half is used up (`isExhausted`), deletions are refused too, until the horizon has passed those that were made.
- *   4. The old versions are removed. Their pages count as room, and the alarms end.
+ * A deleted row stays as an old MVCC version, and a checkpoint writes it once more. So a deletion needs space before it
+ * frees any:
+ *   1. A disk is full (`isFull`). New rows are rejected. Deletions use up to half of the reserve.
+ *   2. Its node has rows that garbage collection has not passed (`hasGarbage`). The cluster now retains only seconds of
+ *      history.
+ *   3. If that half is used up (`isExhausted`), deletions are rejected too, until the horizon has passed the earlier
+ *      ones.
+ *   4. The old versions are removed. Their pages count as free space, and the alarms clear.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { listed } from "../../group/members/majority.ts";
@@ -19,18 +23,18 @@ import type { WriteAheadLog } from "../../storage/wal/write-ahead-log.ts";
 import type { PlainTransaction, PlainWrite, TransactionStep } from "../../txn/transaction-service.ts";
 import type { TabletReplica } from "./tablet-replicas.ts";
 
-/** Space is short below this many times the reserve, besides the reserve itself. */
+/** Space is low below this many times the reserve, in addition to the reserve itself. */
 const SHORT_RESERVES = 7;
 
 export interface RowRoomOptions {
   readonly wal: Pick<WriteAheadLog, "hasRoom" | "hasRoomFor" | "isRoomWanted">;
   readonly reserveBytes: number;
-  /** Room inside the file of the tablets. */
+  /** Free space inside the tablets' file. */
   readonly reusableBytes: () => number;
   readonly replicas: () => Iterable<TabletReplica>;
 }
 
-/** The room for rows on this node. */
+/** The free space for rows on this node. */
 export class RowRoom {
   readonly #options: RowRoomOptions;
 
@@ -38,28 +42,30 @@ export class RowRoom {
     this.#options = options;
   }
 
-  /** Neither the disk nor the file of the tablets has room for new rows, or a checkpoint found no space. */
+  /** Neither the disk nor the tablets' file has space for new rows, or a checkpoint found no space. */
   get isFull(): boolean {
     const { wal, reserveBytes, reusableBytes } = this.#options;
     if (!wal.hasRoom && !wal.hasRoomFor(0, reusableBytes())) return true;
     if (this.#some(({ store }) => store.lacksRoom)) return true;
-    if (wal.hasRoomFor(SHORT_RESERVES * reserveBytes, 0)) return false; // asking all groups takes time
+    if (wal.hasRoomFor(SHORT_RESERVES * reserveBytes, 0)) return false; // checking all groups takes time
     return this.#some(({ group }) => group.status().diskFull);
   }
 
-  /** There is no room for deletions either. The last quarter of the reserve is for the log and for garbage collection. */
+  /**
+   * There is no space for deletions either. The last quarter of the reserve is for the log and for garbage collection.
+   */
   get isExhausted(): boolean {
     const { wal, reserveBytes, reusableBytes } = this.#options;
     if (this.#some(({ store }) => store.lacksRoom)) return true;
     return !wal.hasRoom && !wal.hasRoomFor(-0.75 * reserveBytes, reusableBytes());
   }
 
-  /** The disk is full or too full for a recent write (U4 of `store-room.ts`), and a higher horizon may make room. */
+  /** The disk is full or too full for a recent write (U4 of `store-room.ts`), and a higher horizon may free space. */
   get hasGarbage(): boolean {
     return (this.#options.wal.isRoomWanted || this.isFull) && this.#some(({ store }) => store.newest > store.horizon);
   }
 
-  /** Whether checkpoints may write so many bytes for rows that were deleted. */
+  /** Whether checkpoints may write this many bytes for deleted rows. */
   hasRoomForDeleted(bytes: number): boolean {
     const { wal, reserveBytes, reusableBytes } = this.#options;
     return bytes <= reusableBytes() || wal.hasRoomFor(bytes - reserveBytes / 2, reusableBytes());
@@ -77,7 +83,7 @@ export interface FullNodes {
   readonly exhausted: () => readonly number[];
 }
 
-/** `nodes` are asked before each call, so a transaction goes on when there is room again. */
+/** `nodes` are checked before each call, so a transaction can continue when there is free space again. */
 export function refusingWrites(inner: PlainTransaction, nodes: FullNodes): PlainTransaction {
   const refusal = (earlier: readonly PlainWrite[], step?: TransactionStep): AlthingError | undefined => {
     const writes = step?.type === "write" ? [...earlier, ...step.writes] : earlier;

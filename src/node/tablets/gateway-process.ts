@@ -1,7 +1,7 @@
 /**
- * The process number of a gateway, which is part of the ids of its transactions (`txn/transaction-id.ts`). It begins
- * with the node's id, so that everybody knows which node to ask. The rest is a new random number for each process, so that
- * others notice when the gateway's process has restarted.
+ * The process number of a gateway, which is part of the ids of its transactions (`txn/transaction-id.ts`). It starts
+ * with the node's id, so that any node knows where to reach the gateway. The rest is a new random number for each
+ * process, so that other nodes detect when the gateway's process has restarted.
  */
 import { assert } from "../../base/assert.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";

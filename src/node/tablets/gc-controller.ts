@@ -36,7 +36,7 @@ const ROUNDS = 2;
 const BATCH_SIZE = 16;
 /** The pause between two batches, because each call wakes its tablet. */
 const PAUSE_MS = 100;
-/** While a full disk waits for garbage to be removed: the history that is kept, and the time between two rounds. */
+/** While a full disk waits for garbage collection: the history that is retained, and the interval between rounds. */
 const HURRIED_HISTORY_MS = 10_000;
 const HURRIED_ROUND_MS = 1_000;
 
@@ -94,8 +94,9 @@ export class GcController {
   }
 
   /**
-   * The holds may be in a tablet that was just split off. That one waits for a checkpoint, and on a full disk the checkpoint
-   * waits for the horizon. No hold can be renewed on a full disk, so after `HOLD_TTL_MS` all have ended, read or not.
+   * The holds may be in a tablet that was just split off. That one waits for a checkpoint, and on a full disk the
+   * checkpoint waits for the horizon. No hold can be renewed on a full disk, so after `HOLD_TTL_MS` all have ended,
+   * read or not.
    */
   async #oldestHeld(isHurried: boolean): Promise<Timestamp | undefined> {
     const { held, ports } = this.#options;

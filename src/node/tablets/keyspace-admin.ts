@@ -1,6 +1,6 @@
 /**
- * What operators can ask and change in the keyspace, on any node: for the commands `tablet`, `tx` and `ring`, and the
- * HTTP API behind them. Types only; `admin-service.ts` implements them.
+ * The keyspace operations for operators, on any node: for the commands `tablet`, `tx` and `ring`, and the HTTP API
+ * behind them. Types only; `admin-service.ts` implements them.
  * Source  the questions that operators ask of other systems: which node has this range, which transaction blocks this
  *         one.
  */
@@ -18,7 +18,7 @@ export interface TabletInfo {
   readonly replicas: readonly NodeId[];
   readonly pinned: boolean;
   readonly change: TabletChange | undefined;
-  /** What its leader says. Undefined: no leader could be reached. */
+  /** The leader's report. Undefined: no leader could be reached. */
   readonly leading: TabletLeaderInfo | undefined;
 }
 
@@ -29,7 +29,7 @@ export interface TabletPage {
 
 export interface TabletLeaderInfo {
   readonly node: NodeId;
-  /** The present members of the group. */
+  /** The current members of the group. */
   readonly members: readonly { readonly id: NodeId; readonly role: "voter" | "learner" }[];
   readonly sizeBytes: number;
   /** In the last second. */
@@ -46,7 +46,7 @@ export interface NodeInfo {
   readonly zone: string;
   readonly weight: number;
   readonly drained: boolean;
-  /** The number of tablets whose descriptors name the node. */
+  /** The number of tablets whose descriptors list the node. */
   readonly tablets: number;
 }
 
@@ -69,20 +69,20 @@ export interface TransactionInfo {
 export interface KeyspaceAdmin {
   /** In key order. Empty before the keyspace was created. */
   tablets(): Promise<readonly TabletInfo[]>;
-  /** Some of them, so that a page over many tablets does not ask all of their leaders. */
+  /** One page of tablets, so that a view of many tablets does not query all their leaders. */
   tabletPage(page: TabletPage): Promise<{ readonly tablets: readonly TabletInfo[]; readonly total: number }>;
   nodes(): readonly NodeInfo[];
   /**
    * Splits a tablet; `at` becomes the first key of the new one. Undefined: at the key that halves it. Resolves when the
    * split is complete. Fails with NOT_FOUND (no such tablet), REQUEST_INVALID (the key is outside or is the tablet's
-   * first key, or the tablet has fewer than two keys), CONFLICT (another change of it is under way), TIMEOUT.
+   * first key, or the tablet has fewer than two keys), CONFLICT (another change of it is in progress), TIMEOUT.
    */
   split(tablet: GroupId, at: Uint8Array | undefined): Promise<{ readonly right: GroupId }>;
   /** Merges a tablet with its right neighbour. Fails as `split` does, and with REQUEST_TOO_LARGE. */
   merge(tablet: GroupId): Promise<void>;
   /**
-   * Names the nodes that are to hold the tablet, and pins it there. An empty list gives it back to the slot table.
-   * Resolves when it is declared.
+   * Sets the nodes that are to hold the tablet, and pins it there. An empty list returns it to the slot table. Resolves
+   * when it is declared.
    */
   move(tablet: GroupId, to: readonly NodeId[]): Promise<void>;
   /** Moves all tablets away from a node, or allows it to hold some again. Resolves when it is declared. */
@@ -91,11 +91,11 @@ export interface KeyspaceAdmin {
 
   /** Transactions that block others or wait: prepared, staging or waiting. The oldest first. */
   transactions(options?: { readonly limit?: number }): Promise<readonly TransactionInfo[]>;
-  /** What the tablets know of one transaction. Undefined: nothing, because it has ended or never existed. */
+  /** Returns the tablets' view of one transaction, or undefined if it has ended or never existed. */
   transaction(id: TransactionId): Promise<TransactionInfo | undefined>;
   /**
-   * Settles a transaction whose gateway is silent, without waiting for the timeout. Fails with CONFLICT if the gateway
-   * is alive.
+   * Resolves a transaction whose gateway is unresponsive, without waiting for the timeout. Fails with CONFLICT if the
+   * gateway is alive.
    */
   resolve(id: TransactionId): Promise<"committed" | "aborted" | "forgotten">;
 }

@@ -1,12 +1,11 @@
 /**
- * The keyspace on one node: its replicas of tablets, the way to all other tablets, and this node's gateway for
- * transactions.
- * Owns    connecting the parts, and creating the keyspace when it is needed for the first time.
- * Leaves  each part to its own file; the meta group and the node's runtime to `node.ts`.
+ * The keyspace on one node: its tablet replicas, routing to all other tablets, and this node's transaction gateway.
+ * Owns    wiring the components, and creating the keyspace on first use.
+ * Leaves  each component to its own file; the meta group and the node's runtime to `node.ts`.
  *
- * F2. The keyspace is created once. The first node that needs it declares the first tablet in the directory, with the
- *     data directorys of its first members. If two nodes do so at once, one update is rejected, and that node uses what
- *     the other one declared.
+ * F2. The keyspace is created once. The first node that needs it declares the first tablet in the tablet directory,
+ *     with the data directories of its initial members. If two nodes do so concurrently, one update is rejected, and
+ *     that node uses what the other one declared.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
@@ -57,7 +56,7 @@ import { TabletService } from "./tablet-service.ts";
 export interface MetaGroup {
   readonly members: readonly Member[];
   readonly isReadyLeader: boolean;
-  /** `missing`: the voters that do not answer, if there is no majority without them. */
+  /** `missing`: the voters that do not respond, if there is no majority without them. */
   status(): { readonly missing: readonly NodeId[] };
   onChange(listener: () => void): () => void;
 }
@@ -67,9 +66,12 @@ export interface KeyspaceTuning {
   readonly controller?: Partial<TabletControllerLimits>;
   /** How this node's gateway commits a transaction over several tablets. Default `staged`: in one round. */
   readonly commitForm?: CoordinatorOptions["form"];
-  /** The most rows in one page of a scan. */
+  /** Maximum number of rows in one page of a scan. */
   readonly pageRowsMax?: number;
-  /** Puts something between this node's transactions and the tablets, which sees each request and its answer. For the laboratory. */
+  /**
+   * Wraps the link between this node's transactions and the tablets, to observe each request and response. For the
+   * laboratory.
+   */
   readonly watchedLink?: (link: TabletLink) => TabletLink;
 }
 
@@ -79,7 +81,7 @@ export interface KeyspaceOptions extends KeyspaceTuning {
   readonly directory: Directory;
   readonly timestamps: Timestamps;
   readonly meta: MetaGroup;
-  /** The members that have raised one of `RowAlarm`, as far as this node has heard. */
+  /** The members that have raised one of `RowAlarm`, as far as this node knows. */
   readonly alarmed: (alarm: number) => readonly number[];
 }
 
@@ -252,7 +254,7 @@ export class Keyspace {
     };
   }
 
-  /** The alarms that this node raises about its room for rows, and what it does about those of all members. */
+  /** The alarms that this node raises about its space for rows, and its reaction to the alarms of all members. */
   get alarms(): readonly AlarmKind[] {
     const room = this.#room;
     return [
@@ -287,7 +289,7 @@ export class Keyspace {
     return this.#engine.size();
   }
 
-  /** The descriptors in key order, as far as this node has heard. */
+  /** The descriptors in key order, as far as this node knows. */
   get descriptors(): readonly TabletDescriptor[] {
     return this.#map.descriptors;
   }
@@ -301,7 +303,7 @@ export class Keyspace {
     return this.#replicas.open;
   }
 
-  /** How many transactions of this node's gateway have ended in which way. */
+  /** The number of this gateway's transactions by outcome. */
   get transactionOutcomes(): Readonly<Record<TransactionOutcome["type"], number>> {
     return this.#gateway.outcomes;
   }
@@ -339,7 +341,7 @@ export class Keyspace {
       } else await this.#membersKnown();
       this.#refreshMap();
     }
-    // No other node could answer meanwhile, and a request that finds no replica is repeated after ever longer pauses.
+    // No other node could respond meanwhile, and a request that finds no replica is retried with increasing backoff.
     if (meta.members.length === 1) await this.#replicas.reconciled();
   }
 
@@ -404,7 +406,7 @@ export class Keyspace {
   }
 
   /**
-   * Whether the tablet was merged into another one: its id was given out, no split is about to create it, and it has no
+   * Whether the tablet was merged into another one: its id was allocated, no split is about to create it, and it has no
    * descriptor.
    */
   #isMergedAway(tablet: GroupId): boolean {

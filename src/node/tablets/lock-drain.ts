@@ -1,39 +1,40 @@
 /**
- * Brings about a moment in which a tablet has no row locks that a planned change would lose (S5 of `tablet-controller.ts`).
+ * Drains the row locks that a planned change of a tablet would lose (S5 of `tablet-controller.ts`).
  * Owns    when the tablet's `LockGate` is closed.
- * Leaves  the change, and how long it may wait at most, to the controller.
+ * Leaves  the change, and its maximum wait, to the controller.
  *
- * A tablet in use has no such moment by itself. So for up to a second only those transactions get locks that have one there already.
- * That is not tried while a long transaction has one of the locks, because all others would wait in vain.
+ * A busy tablet is never free of locks on its own. So for up to a second only transactions that already hold a lock
+ * there get new ones. This is not attempted while a long transaction holds one of the locks, because all others would
+ * wait in vain.
  *
  * Example: a tablet is to be split at "m".
- *     0.00 s  T1 has a lock of "p". It may be a long transaction, so nothing happens.
- *     2.00 s  T1 has ended, and T2 has a lock of "q". The gate closes for all but T2. T3 asks for "r", and is told to ask again.
+ *     0.00 s  T1 holds a lock on "p". It may be a long transaction, so nothing happens.
+ *     2.00 s  T1 has ended, and T2 holds "q". The gate closes for all but T2. T3 requests "r", and is told to retry.
  *     2.05 s  T2 has committed. The gate closes for all, and the tablet is split. T3 gets its lock from the new tablet.
  */
 import type { Clock } from "../../ports/clock.ts";
 import type { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 
-/** A transaction that has locks at two looks so far apart is long. */
+/** A transaction that holds locks at two checks this far apart counts as long. */
 const LONG_MS = 2_000;
 const DRAIN_MS = 1_000;
-/** After a try that has failed. So writers wait for a tenth of the time at most. */
+/** The backoff after a failed attempt, so that writers are blocked for at most a tenth of the time. */
 const PAUSE_MS = 10_000;
-/** The change takes some rounds between the nodes. If it has not happened by then, locks are granted again. */
+/** The change takes a few round trips. If it has not happened by then, locks are granted again. */
 const CHANGE_MS = 1_000;
-/** Short transactions that did not end in any try lose their locks after this time. */
+/** Short transactions that did not end in any attempt lose their locks after this time. */
 const SHORT_WAIT_MS = 60_000;
 
 /**
- * `go`: make the change now. `draining`: ask again soon. `locked`: ask again within seconds; heartbeats and the commit of a holder are requests, which wake the
- * controller.
+ * `go`: make the change now. `draining`: check again soon. `locked`: check again within seconds; a holder's heartbeats
+ * and commit are requests, which wake the controller.
  */
 export type DrainVerdict = "go" | "draining" | "locked";
 
 interface Wait {
   readonly sinceMs: number;
-  /** Who had locks at the last look. */
+  /** The lock holders at the last check. */
   seen: ReadonlySet<TransactionId>;
   seenMs: number;
   triedMs: number;
@@ -49,7 +50,7 @@ export class LockDrain {
     this.#clock = clock;
   }
 
-  /** How long the present change has waited. */
+  /** How long the current change has waited. */
   get waitedMs(): number {
     return this.#wait === undefined ? 0 : this.#clock.monotonicMs() - this.#wait.sinceMs;
   }
@@ -68,18 +69,18 @@ export class LockDrain {
     if (hasLong || nowMs - wait.triedMs < PAUSE_MS) return "locked";
     if (nowMs - wait.sinceMs >= SHORT_WAIT_MS && wait.triedMs > nowMs - 2 * PAUSE_MS) return this.#go();
     wait.triedMs = nowMs;
-    // Also holders of other keys may go on: those that are waited for may wait for them.
+    // Holders of other keys may continue too: the transactions being drained may wait for them.
     server.lockGate.close(new Set(server.lockHolders()), nowMs + DRAIN_MS);
     return "draining";
   }
 
-  /** For a change that has no hurry. True: nothing is locked, and nothing will be while the change is made. */
+  /** For a change that is not urgent. True: nothing is locked, and nothing will be while the change is made. */
   closeIfFree(): boolean {
     const [holder] = this.#server.lockHolders();
     return holder === undefined && this.#go() === "go";
   }
 
-  /** The change is over, or no longer wanted. */
+  /** Call when the change is complete or no longer wanted. */
   forget(): void {
     this.#wait = undefined;
   }

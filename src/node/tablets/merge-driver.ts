@@ -1,8 +1,8 @@
 /**
  * Merges a tablet with its right neighbour when the directory declares it: the driver of `txn/tablet/merge-steps.ts`.
- * Each call does one step. The two tablets and the directory say how far the merge has come, so a new leader can
- * continue it. Only the time since the last progress is kept in memory.
- * Owns    asking the neighbour, proposing commands in both tablets, and completing or cancelling the merge in the
+ * Each call does one step. The two tablets and the directory record the merge's progress, so a new leader can resume
+ * it. Only the time since the last progress is kept in memory.
+ * Owns    querying the neighbour, proposing commands in both tablets, and completing or cancelling the merge in the
  *         directory.
  * Leaves  why each step is safe to `txn/tablet/tablet-merge.ts`; which tablets are merged to `tablet-controller.ts` and
  *         to operators.
@@ -41,7 +41,7 @@ const TIMEOUT_MS = 2_000;
 
 export class MergeDriver {
   readonly #options: MergeDriverOptions;
-  /** How far the present merge has come, and since when. A repeated command is no progress. */
+  /** The progress of the current merge, and when it last changed. A retried command is not progress. */
   #progress: { readonly mark: string; readonly atMs: number } | undefined;
 
   constructor(options: MergeDriverOptions) {
@@ -67,7 +67,7 @@ export class MergeDriver {
     return true;
   }
 
-  /** Undefined: no replica has answered. */
+  /** Undefined: no replica has responded. */
   async #reportOf(tablet: GroupId): Promise<MergeReport | undefined> {
     const bytes = await this.#callRight(tablet, { type: "merge", tablet });
     return bytes === undefined ? undefined : decodeMergeReport(bytes);

@@ -1,6 +1,6 @@
 /**
- * The directory's records of the cluster's nodes, as places for tablets: their zone, their share of the tablets, and
- * whether they are drained. A node without a record has the defaults.
+ * The directory's placement records for the cluster's nodes: their zone, their share of the tablets, and whether they
+ * are drained. A node without a record has the defaults.
  * Source  weights and failure domains of devices: Weil et al. 2006 (CRUSH), section 3.1.
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
@@ -29,13 +29,13 @@ export function nodeRecord(directory: Pick<Directory, "get">, node: NodeId): Nod
   return entry === undefined ? defaultNodeRecord : decode(entry.bytes);
 }
 
-/** What an update has to expect if it relies on the present record of a node. */
+/** The precondition of an update that relies on the current record of a node. */
 export function expectNodeRecord(directory: Directory, node: NodeId): DirectoryUpdate["expect"][number] {
   const name = nameOf(node);
   return { name, version: directory.get(name)?.version ?? 0 };
 }
 
-/** An update that replaces a node's record. It is rejected if somebody else has changed the record meanwhile. */
+/** An update that replaces a node's record. It is rejected if the record has changed concurrently. */
 export function nodeRecordUpdate(directory: Directory, node: NodeId, record: NodeRecord): DirectoryUpdate {
   const bytes = new ByteWriter(32).u8(VERSION).u8(record.drained ? 1 : 0);
   bytes.varint(record.weight).text(record.zone);

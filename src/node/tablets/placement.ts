@@ -4,12 +4,12 @@
  * Source  Garage's layout (deuxfleurs, *Optimal data placement*, 2022): a table that all nodes agree on, and that
  *         changes by moving as little as possible.
  *
- * - The hash of a tablet's id names a slot, and the slot names the nodes. The first one is preferred as leader.
+ * - The hash of a tablet's id selects a slot, and the slot lists the nodes. The first one is the preferred leader.
  * - A tablet that an operator has placed stays where it is, as long as its nodes may hold tablets.
  *
  * Example: four nodes and 1,024 slots with three nodes each.
  *     tablet 1000 → slot 137 → nodes 2, 4, 1      so it has replicas on 2, 4 and 1, and node 2 should lead
- * Node 5 joins. The next table gives it a fifth of all places, and leaves the others as they are:
+ * Node 5 joins. The next table gives it a fifth of all assignments, and leaves the others as they are:
  *     slot 137 → nodes 2, 5, 1                    one of its three replicas has to move
  *     slot 138 → nodes 3, 1, 2                    as before
  * The placement controller writes 2, 5, 1 into the descriptor of tablet 1000. The tablet's controller adds node 5 to
@@ -47,7 +47,7 @@ export function firstSlotTable(places: readonly NodeSpec[]): SlotTable | undefin
 export const nodesFor = (table: SlotTable, tablet: GroupId): readonly NodeId[] =>
   table.ownerIds(table.slotOf(table.hash(`tablet/${tablet}`))).map((id) => nodeId(Number(id)));
 
-/** The table for the present nodes. Returns the same object if nothing has to change. */
+/** The table for the current nodes. Returns the same object if nothing has to change. */
 export function nextSlotTable(table: SlotTable, places: readonly NodeSpec[]): SlotTable {
   if (places.length === 0) return table; // no other node can take the tablets, so they stay
   const replicas = Math.min(REPLICAS, places.length);

@@ -1,5 +1,5 @@
 /**
- * Declares the splits that operators ask this node for. Those that come while an update is under way share the next one.
+ * Declares the splits that operators request on this node. Requests that arrive during an update share the next one.
  * Leaves  the update to `keyspace/tablet-map.ts`, and the splits themselves to the tablets' controllers.
  */
 import { Deferred } from "../../base/deferred.ts";
@@ -7,9 +7,9 @@ import type { GroupId } from "../../base/ids.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import { declareSplits, type WantedSplit } from "../../keyspace/tablet-map.ts";
 
-/** The directory takes 256 changes at once. */
+/** The directory accepts 256 changes per update. */
 const SPLITS_AT_ONCE = 128;
-/** Each try that fails has lost the counter of ids to a split of another node. */
+/** Each failed attempt has lost the race for the id counter to a split on another node. */
 const TRIES_MAX = 64;
 
 export class SplitDeclarer {
@@ -21,7 +21,10 @@ export class SplitDeclarer {
     this.#directory = directory;
   }
 
-  /** The id of the new tablet. Undefined: another change came first, and nothing was declared. Fails as `Directory.update` does. */
+  /**
+   * The id of the new tablet. Undefined: another change came first, and nothing was declared. Fails as
+   * `Directory.update` does.
+   */
   declare(wanted: WantedSplit): Promise<GroupId | undefined> {
     const child = new Deferred<GroupId | undefined>();
     this.#waiting.push({ ...wanted, child });
@@ -43,7 +46,10 @@ export class SplitDeclarer {
     this.#isDeclaring = false;
   }
 
-  /** An update that another split or a change of one of its tablets has overtaken is made again from the present records. */
+  /**
+   * An update that conflicts with another split, or with a change of one of its tablets, is rebuilt from the current
+   * records.
+   */
   async #update(batch: readonly WantedSplit[]): Promise<readonly (GroupId | undefined)[]> {
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       const { update, children } = declareSplits(this.#directory, batch);

@@ -1,10 +1,10 @@
 /**
  * Calls the replicas of a tablet, on whatever nodes they are.
- * Owns    finding a replica that can answer. Leaves the encoding to `tablet-call-wire.ts` and the answers to
+ * Owns    finding a replica that can respond. Leaves the encoding to `tablet-call-wire.ts` and the responses to
  *         `tablet-call-server.ts`.
  * Source  Birrell & Nelson 1984, section 3, as `group/peers/node-calls.ts`.
  *
- * Every call may be sent twice: a command that `propose` repeats notices that it was applied already.
+ * Every call is idempotent: a command that `propose` retries detects that it was already applied.
  */
 import { ByteReader } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -28,8 +28,8 @@ export class TabletCallClient {
   }
 
   /**
-   * Asks one replica after the other until one can answer. `replicas`: those in the tablet's descriptor. Undefined:
-   * none has answered in time. Fails with CLOSED.
+   * Tries the replicas in order until one can respond. `replicas`: those in the tablet's descriptor. Undefined: none
+   * has responded in time. Fails with CLOSED.
    */
   async call(replicas: readonly NodeId[], call: TabletCall, timeoutMs: number): Promise<Uint8Array | undefined> {
     const { calls, clock, leaderOf } = this.#options;

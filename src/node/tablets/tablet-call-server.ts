@@ -1,6 +1,6 @@
 /**
- * Answers calls of other nodes about the tablets of this node: the other side of `tablet-call-client.ts`.
- * Owns    which calls only the leader answers.
+ * Serves other nodes' calls about the tablets of this node: the server side of `tablet-call-client.ts`.
+ * Owns    which calls only the leader serves.
  * Source  the calls of `tablet-call-wire.ts`.
  */
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
@@ -44,7 +44,7 @@ export function serveTabletCalls(calls: NodeCalls, { nodeId, here, all }: Tablet
   });
 }
 
-/** The answer. Undefined: the caller has to try another replica. */
+/** Returns the response, or undefined if the caller has to try another replica. */
 async function bodyOf(call: TabletCall, work: TabletService, self: NodeId): Promise<Uint8Array | undefined> {
   const { replica, server } = work;
   const { machine } = replica;

@@ -1,6 +1,6 @@
 /**
- * The calls between nodes about their tablets, and the answers, as bytes. They serve operators (`admin-service.ts`),
- * merges (`merge-driver.ts`) and garbage collection (`gc-controller.ts`).
+ * The wire format of the calls between nodes about their tablets, and of the responses. They serve operators
+ * (`admin-service.ts`), merges (`merge-driver.ts`) and garbage collection (`gc-controller.ts`).
  * Source  what `keyspace-admin.ts` offers, and the steps of a merge (`txn/tablet/merge-steps.ts`).
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
@@ -19,7 +19,7 @@ import { decodeTransactionId, encodeTransactionId } from "../../txn/transaction-
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
 
 export type TabletCall =
-  /** The content of a sealed tablet. Any replica can answer this call. */
+  /** The content of a sealed tablet. Any replica can serve this call. */
   | {
       readonly type: "content";
       readonly tablet: GroupId;
@@ -27,17 +27,17 @@ export type TabletCall =
       readonly offset: number;
       readonly bytesMax: number;
     }
-  // Only the leader answers the other calls.
+  // Only the leader serves the other calls.
   | { readonly type: "propose"; readonly tablet: GroupId; readonly command: FreeCommand }
-  /** How far a merge has come. */
+  /** The progress of a merge. */
   | { readonly type: "merge"; readonly tablet: GroupId }
   | { readonly type: "look"; readonly tablet: GroupId }
-  /** Before a planned merge. One byte, 1: the tablet has no locks, and grants none for a moment. */
+  /** Before a planned merge. One byte, 1: the tablet has no locks, and briefly grants none. */
   | { readonly type: "close-locks"; readonly tablet: GroupId }
   /** The key at which a split would halve the tablet. Empty: it has fewer than two keys. */
   | { readonly type: "middle"; readonly tablet: GroupId }
   | { readonly type: "transactions"; readonly tablet: GroupId; readonly limit: number }
-  /** Finds out how a transaction ends, or ends it. For the tablet with the transaction's record. */
+  /** Determines the outcome of a transaction, or ends it. For the tablet with the transaction's record. */
   | {
       readonly type: "settle";
       readonly tablet: GroupId;
@@ -46,7 +46,7 @@ export type TabletCall =
       readonly keys: readonly Uint8Array[];
     };
 
-/** The first byte of each answer. */
+/** The first byte of each response. */
 export const ANSWERED = 0;
 export const NOT_HERE = 1;
 
@@ -58,8 +58,8 @@ const leftMerges = ["open", "grown", "called-off"] as const satisfies readonly L
 const rightMerges = ["open", "sealed", "dissolved"] as const satisfies readonly RightMerge["type"][];
 
 /**
- * The one call about all tablets that a node leads: in which of them do transactions wait, or have prepared? It has the
- * form of the others, with a tag far from theirs.
+ * The only call about all tablets that a node leads: it lists those with waiting or prepared transactions. It has the
+ * same format as the others, with a tag far from theirs.
  */
 export const BUSY_TABLETS_CALL: Uint8Array = Uint8Array.of(VERSION, 255, 1);
 

@@ -1,30 +1,31 @@
 /**
- * Runs on the leader of a tablet and brings the tablet to what the directory declares: it changes the group's members,
- * carries out splits and merges, and declares a split when the tablet has become too large.
- * Owns    the next step for one tablet. Each step may be repeated, also by the next leader (ADR 15).
+ * Runs on the leader of a tablet and reconciles the tablet with what the directory declares: it changes the group's
+ * members, executes splits and merges, and declares a split when the tablet has become too large.
+ * Owns    the next step for one tablet. Each step may be retried, including by the next leader (ADR 15).
  * Leaves  what the steps do to the state to `txn/tablet/participant.ts`; where replicas should be to `placement.ts`.
  *
  * S1. Nothing is done that the directory does not declare. A declaration is removed only after the tablet's group has
  *     committed the change.
  * S2. One member changes at a time. Before a member is removed, all that remain must be voters, have the state, and
- *     have answered since the removal was considered.
+ *     have responded since the removal was considered.
  * S3. A quiescent tablet has no timer here. Only a request, a change of the directory or a change of the group wakes
  *     its controller.
- * S4. A split is complete in the directory only when the new tablet has a leader that has committed an entry. Then most of
- *     its members have its keys on their own disks. Until then they may be only in the logs of the old tablet, so that one is
- *     neither merged nor moved.
- * S5. Row locks are lost with a leader, and when their keys go to another tablet; their transactions fail. So a change of the leader, and a
- *     split or merge that the cluster has planned, waits for a moment without such locks (`lock-drain.ts`). For a long transaction a move waits
- *     ten minutes at most, and a split until the tablet has 16 times its size (ADR 51).
+ * S4. A split is complete in the directory only when the new tablet has a leader that has committed an entry. Then a
+ *     majority of its members have its keys on their own disks. Until then the keys may be only in the logs of the old
+ *     tablet, so that tablet is neither merged nor moved.
+ * S5. Row locks are lost with a leader, and when their keys move to another tablet; their transactions fail. So a
+ *     leadership transfer, and a split or merge that the cluster has planned, waits until no such locks are held
+ *     (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split until the tablet has 16
+ *     times its size (ADR 51).
  *
- * Example for S4: tablet 1000 takes in its neighbour, and is split again at "m". Node 3 has the new tablet 1001, and nodes 1
- * and 2 have both changes in their logs only. All three restart. If the directory named 1001 already, nodes 1 and 2 would begin it
- * empty when node 3 speaks of it, because their old checkpoints of 1000 end before "m". When they come to the split in their
- * logs, they find a tablet 1001 and drop its keys. Now node 3 has the only copy.
+ * Example for S4: tablet 1000 absorbs its neighbour, and is split again at "m". Node 3 has the new tablet 1001, and
+ * nodes 1 and 2 have both changes only in their logs. All three restart. If the directory already listed 1001, nodes 1
+ * and 2 would create it empty when node 3 sends a message for it, because their old checkpoints of 1000 end before "m".
+ * When they reach the split in their logs, they find a tablet 1001 and drop its keys. Now node 3 has the only copy.
  *
- * Example for S2: the members are nodes 1, 2 and 3, and the directory names 1 and 2. Node 2 has lost its disk a moment
- * ago, and the group does not know it yet. If node 3 were removed now, nodes 1 and 2 would need each other for a
- * majority. But node 2 cannot vote before it gets the state from a leader, and without its vote there is no leader.
+ * Example for S2: the members are nodes 1, 2 and 3, and the directory lists 1 and 2. Node 2 has just lost its disk, and
+ * the group does not know it yet. If node 3 were removed now, nodes 1 and 2 would need each other for a majority. But
+ * node 2 cannot vote before it gets the state from a leader, and without its vote there is no leader.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
@@ -51,7 +52,7 @@ export interface TabletControllerLimits {
   readonly splitRequestsPerSecond: number;
   /** Two neighbours that are smaller than this together are merged. */
   readonly mergeBytes: number;
-  /** How long overwritten versions can still be read. A transaction that takes longer has to run again. */
+  /** How long overwritten versions can still be read. A transaction that takes longer must be retried. */
   readonly historyMs: number;
 }
 
@@ -68,13 +69,13 @@ export interface TabletControllerOptions extends Omit<MergeDriverOptions, "clock
   readonly server: TabletServer;
   readonly directory: Directory;
   readonly map: () => TabletMap;
-  /** The cluster's nodes with their data directorys and addresses: the members of the meta group. */
+  /** The cluster's nodes with their data directories and addresses: the members of the meta group. */
   readonly nodes: () => readonly Member[];
   readonly load: TabletLoad;
   readonly limits: TabletControllerLimits;
 }
 
-/** Between two steps of a change, and between two looks at a tablet that is in use. */
+/** The delays between two steps of a change, and between two checks of a tablet that is in use. */
 const STEP_MS = 50;
 const LOOK_MS = 2_000;
 /** A new leader keeps its role for this time before it is moved to the preferred node. */
@@ -92,20 +93,20 @@ export class TabletController {
   #timer: Timer | undefined;
   #working: Promise<void> | undefined;
   /**
-   * Something has changed since the present step began. The step may not have seen it, and nothing else would wake a
+   * Something has changed since the current step began. The step may not have seen it, and nothing else would wake a
    * quiescent tablet.
    */
   #isOutdated = false;
   /**
-   * The preferred leader at the last look; undefined after a request or a change of the group. While it stays the same, the
-   * tablet is not woken only to move its leadership.
+   * The preferred leader at the last check; undefined after a request or a change of the group. While it stays the
+   * same, the tablet is not woken only to move its leadership.
    */
   #lastPreferred: NodeId | undefined;
   #leadsSinceMs: number | undefined;
   /** S5 */
   readonly #beforeHandOver: LockDrain;
   readonly #beforeSplit: LockDrain;
-  /** Of a split that waits for locks. To find it takes a look at all rows. */
+  /** The key of a split that waits for locks. Finding it takes a scan of all rows. */
   #splitKey: Uint8Array | undefined;
   /** Since when the tablet has been small and without much load. */
   #smallSinceMs: number | undefined;
@@ -197,8 +198,7 @@ export class TabletController {
       case "merge":
         return await this.#mergeDriver.step(descriptor, change.right);
       case "merged":
-        // The leader of the left neighbour carries out the merge, and calls this tablet on the nodes that its
-        // descriptor names.
+        // The leader of the left neighbour executes the merge, and calls this tablet on the nodes in its descriptor.
         return await this.#reconcileMembers(descriptor);
       case undefined:
         return (
@@ -233,7 +233,7 @@ export class TabletController {
       return false;
     }
     this.#removingSinceMs ??= ports.clock.monotonicMs();
-    await confirmLeadership(group); // a quiescent group has no fresh answers
+    await confirmLeadership(group); // a quiescent group has no recent responses
     const upToDate = this.#upToDate(this.#removingSinceMs);
     if (extra.id === group.nodeId) {
       const successor = replicas.find((id) => upToDate.has(id));
@@ -248,7 +248,7 @@ export class TabletController {
     return true;
   }
 
-  /** The members that have the state, according to answers that came after `sinceMs`. */
+  /** The members that have the state, according to responses that arrived after `sinceMs`. */
   #upToDate(sinceMs: number): ReadonlySet<NodeId> {
     const { group } = this.#options.replica;
     const { peers, configurationIndex } = group.status();
@@ -269,7 +269,8 @@ export class TabletController {
     const verdict = this.#beforeHandOver.step(); // S5
     if (verdict === "draining") this.#lastPreferred = undefined;
     if (verdict !== "go") return verdict === "draining";
-    this.#leadsSinceMs = ports.clock.monotonicMs(); // if the other node does not take over, it is asked again later
+    // If the other node does not take over, the transfer is retried later
+    this.#leadsSinceMs = ports.clock.monotonicMs();
     await this.#handOver(preferred);
     return false;
   }
@@ -351,8 +352,8 @@ export class TabletController {
       if (outcome.type === "committed") server.lockGate.open();
       return outcome.type !== "committed" || outcome.result.type === "done";
     }
-    // This node gets a replica of the new tablet too, which soon knows its leader. To ask one member after the other could
-    // take long, because some may not answer.
+    // This node gets a replica of the new tablet too, which soon knows its leader. Querying the members one by one
+    // could take long, because some may not respond.
     const leader = await calls.call([replica.group.nodeId], { type: "look", tablet: child }, LOOK_MS);
     if (leader === undefined) return true; // S4
     const table = slotTable(directory);
@@ -369,8 +370,8 @@ const confirmLeadership = (group: TabletGroup): Promise<void> =>
 const withoutQuorums = ({ members }: Configuration): Configuration => ({ members, outgoing: [] });
 
 /**
- * Returns true if the controller should look again. If the update was rejected, somebody else has changed the
- * directory, and the change arrives by itself.
+ * Returns true if the controller should check again. If the update was rejected, the directory has changed
+ * concurrently, and that change arrives automatically.
  */
 async function update(directory: Directory, change: DirectoryUpdate | undefined): Promise<boolean> {
   if (change === undefined) return false;

@@ -75,7 +75,7 @@ export class TabletEngine implements DamageSource {
   }
 
   async close(): Promise<void> {
-    await this.#opening?.catch(() => undefined); // the caller of `open` has got the error
+    await this.#opening?.catch(() => undefined); // the caller of `open` gets the error
     this.readers?.close();
     await this.#damageHandler?.close();
     await this.#engine?.close();

@@ -44,7 +44,7 @@ export class TabletLoad {
     this.#closeWindow();
   }
 
-  /** The load that has lasted for some seconds: the least of the last windows. */
+  /** The sustained load over some seconds: the minimum of the last windows. */
   get requestsPerSecond(): number {
     this.#closeWindow();
     return this.#rates.length < WINDOWS ? 0 : Math.min(...this.#rates);

@@ -1,23 +1,23 @@
 /**
  * The replicas of tablets on this node: which ones it should have, opening and destroying them.
- * Owns    the way from the descriptors in the directory to open groups with a store and a service each.
+ * Owns    turning the descriptors in the directory into open groups, each with a store and a service.
  * Leaves  groups and their logs to `group-host.ts`; what a leader does for its tablet to `tablet-controller.ts`.
  *
  * P1. A tablet is opened on this node in four cases: the node had a replica before; the tablet's bootstrap
- *     configuration names this data directory; a durable split on this node has created the tablet; its leader sends this
- *     node a message, and the directory names this node. While a split is not complete, the directory names the new
- *     tablet only as a part of the old one.
- * P2. A replica is destroyed in three cases: its group has removed this node, and the directory does not name it; it is
- *     empty, and nobody will send it a state (an old map had named this node); the tablet was merged into its left
+ *     configuration lists this data directory; a durable split on this node has created the tablet; its leader sends
+ *     this node a message, and the directory lists this node. While a split is not complete, the directory lists the
+ *     new tablet only as a part of the old one.
+ * P2. A replica is destroyed in three cases: its group has removed this node, and the directory does not list it; it is
+ *     empty, and no leader will send it a state (an old map had listed this node); the tablet was merged into its left
  *     neighbour. Its log is deleted before its rows, so a crash in between leaves garbage and not a replica that votes
  *     with half of its state.
- * P3. One replica is created or destroyed at a time; only the children of splits are opened together. What fails for one
- *     tablet is tried again later and does not delay the others.
+ * P3. One replica is created or destroyed at a time; only the children of splits are opened together. A failure for one
+ *     tablet is retried later and does not delay the others.
  * P4. A replica that exists from the tablet's beginning is never opened empty. If a majority of them were empty, they
- *     would wait for a leader for ever. So a node ignores messages for a tablet while it is to bootstrap it, has split
+ *     would wait for a leader forever. So a node ignores messages for a tablet while it is to bootstrap it, has split
  *     it off, or still has its keys as a part of the parent.
- * P5. The work after a change does not grow with the number of tablets. A tablet is looked at from the moment in which its
- *     descriptor or its replica changes until the two agree.
+ * P5. The work after a change does not grow with the number of tablets. A tablet is checked only from a change of its
+ *     descriptor or its replica until the two agree.
  */
 import { assert } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
@@ -49,7 +49,9 @@ export interface TabletReplica {
 
 /** Serves a replica while it is open. */
 export interface ReplicaService {
-  /** The directory has changed. Of other descriptors than its own it may hear late, and once for many changes. */
+  /**
+   * Called when the directory has changed. Changes of other tablets' descriptors may be reported late, and coalesced.
+   */
   directoryChanged(): void;
   close(): Promise<void>;
 }
@@ -72,7 +74,7 @@ export interface TabletReplicasOptions<Service extends ReplicaService> {
 type Prepared = Required<Pick<HostOptions<TabletResult, TabletQuery, TabletReport>, "machine" | "opened" | "holders">>;
 
 const RETRY_MS = 500;
-/** So many services hear of `directoryChanged` at once, and the next ones after a pause. */
+/** The number of services that get `directoryChanged` in one batch. A pause follows each batch. */
 const TOLD_AT_ONCE = 128;
 const TELL_PAUSE_MS = 500;
 
@@ -88,7 +90,7 @@ export class TabletReplicas<Service extends ReplicaService> {
   readonly #destroying = new Set<GroupId>();
   /** P5. */
   readonly #unsettled = new Set<GroupId>();
-  /** The tablets that have not heard of a change of the directory yet, and whether there was another one since. */
+  /** The tablets that have not been notified of a directory change yet, and whether there was another one since. */
   #untold: GroupId[] = [];
   #isChangedAgain = false;
   #tellTimer: Timer | undefined;
@@ -146,7 +148,7 @@ export class TabletReplicas<Service extends ReplicaService> {
     for (const tablet of hosted) if (held.has(tablet)) await this.#open(tablet, { mayWaitForTurn: true });
   }
 
-  /** `changed`: the tablets whose descriptors are other ones now. */
+  /** `changed`: the tablets whose descriptors have changed. */
   directoryChanged(changed: readonly GroupId[]): void {
     for (const tablet of changed) {
       this.#unsettled.add(tablet);
@@ -179,7 +181,7 @@ export class TabletReplicas<Service extends ReplicaService> {
     if (this.#isStarted) this.#task.wake();
   }
 
-  /** Resolves when the comparison that is under way has ended. */
+  /** Resolves when the reconciliation in progress has ended. */
   reconciled(): Promise<void> {
     return this.#task.settled();
   }
@@ -215,13 +217,13 @@ export class TabletReplicas<Service extends ReplicaService> {
     for (const tablet of unsettled) {
       const replica = this.#replicas.get(tablet)?.replica;
       if (replica === undefined) {
-        // A replica that has lost its state, and whose tablet was merged meanwhile, is never opened. Its records would keep
-        // the node's log from being trimmed.
+        // A replica that has lost its state, and whose tablet was merged meanwhile, is never opened. Its records would
+        // keep the node's log from being trimmed.
         if (host.has(tablet) && isMergedAway(tablet)) await this.#attempt(tablet, () => host.destroy(tablet));
       } else if (this.#destroying.has(tablet) || this.#isObsolete(replica, known)) {
         await this.#attempt(tablet, () => this.#destroy(tablet));
       }
-      // Somebody waits for a split or a merge.
+      // A split or a merge is waiting for this tablet.
       if ((known.descriptorOf(tablet) ?? known.parentOf(tablet))?.change !== undefined) replica?.group.hurry();
       else if (this.#isSettled(tablet)) this.#unsettled.delete(tablet);
     }
@@ -270,8 +272,8 @@ export class TabletReplicas<Service extends ReplicaService> {
   }
 
   /**
-   * The bootstrap configuration, if it names this data directory. Undefined: this node does not begin the tablet, and a
-   * leader will send it messages.
+   * The bootstrap configuration, if it lists this data directory. Undefined: this node does not bootstrap the tablet,
+   * and a leader will send it messages.
    */
   #bootstrapHere({ bootstrap }: TabletDescriptor): Configuration | undefined {
     const { incarnation, nodeId } = this.#options;
@@ -300,14 +302,14 @@ export class TabletReplicas<Service extends ReplicaService> {
   }
 
   /**
-   * P4: the new half of a split that is not complete in the directory, if this node cannot make it any more. It got the
-   * state of the old tablet as of after the split, in a snapshot. Then the other members have to send it the new half.
+   * P4: the new half of a split that is not complete in the directory, if this node can no longer create it because it
+   * got the old tablet's post-split state in a snapshot. Then the other members have to send it the new half.
    */
   #missedChild(tablet: GroupId): TabletDescriptor | undefined {
     const parent = this.#options.map().parentOf(tablet);
     if (parent?.change?.type !== "split") return undefined;
     const facts = this.#replicas.get(parent.tablet)?.replica.machine.query({ type: "facts" });
-    if (facts?.type !== "facts" || facts.epoch <= parent.epoch) return undefined; // it will come to the split
+    if (facts?.type !== "facts" || facts.epoch <= parent.epoch) return undefined; // it will reach the split
     const range = { from: parent.change.at, to: parent.range.to };
     return { ...parent, tablet, range, bootstrap: undefined, change: undefined };
   }
@@ -367,9 +369,9 @@ export class TabletReplicas<Service extends ReplicaService> {
     this.#destroying.add(tablet);
     await open.service.close();
     await this.#options.host.destroy(tablet);
-    await open.replica.store.destroy(); // if the disk is full, all of this is repeated
+    await open.replica.store.destroy(); // if the disk is full, all of this is retried
     this.#replicas.delete(tablet);
     this.#destroying.delete(tablet);
-    this.#task.wake(); // the directory may name this node again by now
+    this.#task.wake(); // the directory may list this node again by now
   }
 }

@@ -1,13 +1,14 @@
 /**
- * Sends each request to the leader of the tablet that holds its key, on whatever node that is, and returns the answer.
+ * Sends each request to the leader of the tablet that holds its key, on whatever node that is, and returns the
+ * response.
  * Owns    the encoding of requests between nodes, and what this node knows about the tablets' leaders.
  * Leaves  retries to the callers (`txn/retried-request.ts`), and connections to `group/peers/node-calls.ts`.
  * Source  Birrell & Nelson 1984, section 3 (at most once); leader hints as in Ongaro 2014, section 6.2.
  *
- * R1. A request goes to another replica only if the previous one has certainly done nothing: it could not be reached,
- *     or it answered that it does not lead. In all other cases the answer is `unknown`.
+ * R1. A request goes to another replica only if the previous one has certainly done nothing: it was unreachable, or it
+ *     responded that it is not the leader. In all other cases the response is `unknown`.
  *
- * Example for R1: node 2 gets a commit and applies it, and the connection breaks before the answer arrives. If the
+ * Example for R1: node 2 gets a commit and applies it, and the connection breaks before the response arrives. If the
  * commit were sent to node 3 now, it could be applied twice.
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
@@ -29,7 +30,7 @@ import {
 } from "../../txn/tablet-wire.ts";
 import { nodeOfProcess } from "./gateway-process.ts";
 
-/** The part of a tablet's replica on this node that answers requests. */
+/** The part of a tablet's replica on this node that serves requests. */
 export interface LocalTablet {
   /** The leader, as far as this replica knows. */
   readonly leader: NodeId | undefined;
@@ -44,15 +45,15 @@ export interface TabletRouterOptions {
   readonly calls: NodeCalls;
   readonly map: () => TabletMap;
   readonly local: (tablet: GroupId) => LocalTablet | undefined;
-  /** Gets the deadlock messages for gateways of this node. */
+  /** Receives the deadlock messages for gateways of this node. */
   readonly deliver: (process: number, message: DeadlockMessage) => void;
 }
 
 const ANSWERED = 0;
 const NOT_HERE = 1;
-/** The extra time for an answer over the network. */
+/** The extra time for a response over the network. */
 const NETWORK_MS = 50;
-/** The most replicas that are asked before the caller hears that there is no leader. */
+/** Maximum number of replicas that are tried before the caller is told that there is no leader. */
 const REPLICAS_MAX = 4;
 const UNKNOWN: TabletAnswer = { type: "unknown" };
 const NOT_CREATED: TabletAnswer = { type: "unavailable", why: "the keyspace was not created yet" };

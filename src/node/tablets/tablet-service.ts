@@ -1,5 +1,5 @@
 /**
- * Everything that one replica of a tablet does while it is open: it answers requests, and on the leader its controller
+ * Everything that one replica of a tablet does while it is open: it serves requests, and on the leader its controller
  * runs.
  * Owns    starting and closing these parts together.
  * Source  the tablet server of Chang et al. 2006 (Bigtable), section 5.
@@ -32,12 +32,12 @@ import { TabletController, type TabletControllerLimits } from "./tablet-controll
 import { TabletLoad } from "./tablet-load.ts";
 import type { TabletReplica } from "./tablet-replicas.ts";
 
-/** What all tablets of a node share. */
+/** The services that all tablets of a node share. */
 export interface SharedTabletServices {
   readonly ports: Ports;
   readonly directory: Directory;
   readonly map: () => TabletMap;
-  /** The cluster's nodes, with their data directorys and addresses. */
+  /** The cluster's nodes, with their data directories and addresses. */
   readonly nodes: () => readonly Member[];
   readonly timestamps: Timestamps;
   readonly link: TabletLink;
@@ -90,7 +90,7 @@ export class TabletService {
   /** As `TabletServer.lockNow`. */
   lockNow(request: LockingRequest): TabletAnswer | undefined {
     const answer = this.server.lockNow(request);
-    if (answer !== undefined) this.#count(request); // otherwise it comes to `handle`
+    if (answer !== undefined) this.#count(request); // otherwise `handle` counts it
     return answer;
   }
 
@@ -106,7 +106,10 @@ export class TabletService {
     if (this.load.count()) this.load.sample(keyOf(request));
   }
 
-  /** The leader settles the range, and answers `done`. Then the program runs, if this node has a thread for it. */
+  /**
+   * The leader settles the range, and responds `done`. Then the pushed-down plan runs, if this node has a thread for
+   * it.
+   */
   #compute(request: ComputeRequest, timeoutMs: number, done: (answer: TabletAnswer) => void): () => void {
     let timer: Timer | undefined;
     let isWanted = true;
@@ -133,7 +136,7 @@ export class TabletService {
     };
   }
 
-  /** What the leader reports about the tablet to operators. */
+  /** The leader's report on the tablet, for operators. */
   leaderInfo(node: NodeId): TabletLeaderInfo {
     const { group, store } = this.replica;
     const { locks, waiting, intents } = this.server.status();

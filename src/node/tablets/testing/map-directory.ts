@@ -32,6 +32,6 @@ export class MapDirectory implements Directory {
   }
 
   async refresh(): Promise<void> {
-    // Nobody else changes it.
+    // No other process changes it.
   }
 }
