@@ -1,4 +1,4 @@
-/** Which run the code of a step belongs to, also after an `await`: so a step that waits for its own run is found. */
+/** Tracks which run a step's code belongs to, across `await`, to detect a step that waits for its own run. */
 import { AsyncLocalStorage } from "node:async_hooks";
 
 const runs = new AsyncLocalStorage<string>();

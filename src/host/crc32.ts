@@ -1,8 +1,8 @@
-/** CRC-32 as zlib has it. */
+/** CRC-32, compatible with zlib. */
 import { crc32 as native } from "node:zlib";
 import { CRC32_POLYNOMIAL, crc32With } from "../base/crc.ts";
 
-/** Up to here the call into zlib costs more than the whole sum in JavaScript. */
+/** Up to this length the call into zlib costs more than the whole checksum in JavaScript. */
 const SHORT_BYTES = 96;
 const plain = crc32With(CRC32_POLYNOMIAL);
 

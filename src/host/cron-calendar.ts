@@ -1,4 +1,4 @@
-/** Cron patterns, by the library `croner`. This is the only module that imports it. */
+/** Cron patterns, with the library `croner`. This is the only module that imports it. */
 import { Cron } from "croner";
 import { AlthingError } from "../base/errors.ts";
 import type { Calendar } from "../ports/calendar.ts";

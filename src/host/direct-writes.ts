@@ -1,17 +1,20 @@
 /**
- * Writes past the page cache, with Linux's `O_DIRECT` (ADR 34). The kernel then takes no pages for the data, copies nothing, and pushes nothing out of the
- * cache. Only `fdatasync` makes such data durable, as with other writes: the device has a cache too, and the file's length is in the journal.
+ * Writes that bypass the page cache, with Linux's `O_DIRECT` (ADR 34). The kernel then allocates no pages for the data,
+ * copies nothing, and evicts nothing from the cache. Only `fdatasync` makes such data durable, as with other writes:
+ * the device has a cache too, and the file's length is in the journal.
  *
- * O1. Only whole pages are written so. What comes before the first one and after the last one goes through the page cache, so no page is written in both ways.
- * O2. If the system, the file system or the device does not take such writes, all go through the page cache from then on.
+ * O1. Only whole pages are written directly. The bytes before the first and after the last one go through the page
+ *     cache, so no page is written in both ways.
+ * O2. If the system, the file system or the device rejects direct writes, all writes go through the page cache from
+ *     then on.
  */
 import { close, constants, open, write } from "node:fs";
 import { promisify } from "node:util";
 import { errnoOf } from "./disk-error.ts";
 
-/** O1: the largest page of the usual kernels, and a multiple of the sectors of all usual disks. */
+/** O1: the largest page size of common kernels, and a multiple of the sector size of all common disks. */
 const PAGE_BYTES: number = 64 * 1024;
-/** Less is not worth another descriptor and waiting for the device twice. */
+/** A smaller write is not worth another descriptor and waiting for the device twice. */
 const BYTES_LEAST: number = 1024 * 1024;
 const BUFFER_BYTES: number = 8 * 1024 * 1024;
 
@@ -25,8 +28,8 @@ export class DirectWrites {
   #idle: WeakRef<Uint8Array> | undefined;
 
   /**
-   * Writes a beginning of the buffers, which have `length` bytes, at `offset` of the file. Returns how many bytes that were. Undefined: none, the caller has to
-   * write them as usual. Fails with the system's error.
+   * Writes a prefix of the buffers, which have `length` bytes, at `offset` of the file. Returns the number of bytes
+   * written, or undefined if the caller has to write them normally. Fails with the system's error.
    */
   async write(fd: number, buffers: readonly Uint8Array[], offset: number, length: number): Promise<number | undefined> {
     if (!this.#isPossible || length < BYTES_LEAST) return undefined;
@@ -46,7 +49,7 @@ export class DirectWrites {
   async #writePages(fd: number, bytes: Uint8Array, offset: number): Promise<number | undefined> {
     let direct: number | undefined;
     try {
-      // By its descriptor, because the name may belong to another file by now.
+      // Reopened by its descriptor, because the name may belong to another file by now.
       direct = await openFd(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_DIRECT);
       return (await writeFd(direct, bytes, 0, bytes.length, offset)).bytesWritten;
     } catch (error) {
@@ -60,7 +63,7 @@ export class DirectWrites {
   }
 }
 
-/** V8 takes a buffer that can grow from the system directly, so it begins at a page. If that changes, O2 holds. */
+/** V8 allocates a resizable buffer directly from the system, so it is page-aligned. If that changes, O2 applies. */
 const alignedMemory = (): Uint8Array =>
   new Uint8Array(new ArrayBuffer(BUFFER_BYTES, { maxByteLength: BUFFER_BYTES }), 0, BUFFER_BYTES);
 

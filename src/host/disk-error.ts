@@ -1,13 +1,13 @@
 /**
- * Maps errors of the operating system to the two kinds that a disk has: the disk is full, which passes, or it has
- * failed, which does not.
+ * Maps operating system errors to the two kinds of disk errors: the disk is full, which is transient, or it has failed,
+ * which is permanent.
  */
 import { AlthingError } from "../base/errors.ts";
 
 /** No space, no quota, or the file-size limit of the process: nothing is broken. */
 const FULL = new Set(["ENOSPC", "EDQUOT", "EFBIG"]);
 
-/** The name of the errno. The message of an error that has none. */
+/** The name of the errno, or the message of an error that has none. */
 export function errnoOf(error: unknown): string {
   if (error instanceof Error) {
     return "code" in error && typeof error.code === "string" ? error.code : error.message;

@@ -1,7 +1,7 @@
 /**
- * The end of a turn of the event loop. After the input of the turn was handled, the callbacks of `Clock.afterTurn` run.
- * Then each socket writes what was sent meanwhile, in one write. Clock and network share one `EventLoopTurn`, so that a
- * frame that is sent from an `afterTurn` callback still leaves in the same turn.
+ * The end of an event-loop iteration (a turn). After the iteration's input is handled, the callbacks of
+ * `Clock.afterTurn` run. Then each socket flushes what was sent meanwhile, in one write. Clock and network share one
+ * `EventLoopTurn`, so that a frame that is sent from an `afterTurn` callback still leaves in the same iteration.
  */
 import type { TurnWatch } from "./turn-watch.ts";
 
@@ -11,26 +11,26 @@ export class EventLoopTurn {
   #ends: (() => void)[] = [];
   #scheduled = false;
 
-  /** `watch` reports turns that take too long. */
+  /** `watch` reports iterations that take too long. */
   constructor(watch?: TurnWatch) {
     this.#watch = watch;
   }
 
-  /** Does `work`, which the report of a long turn names. */
+  /** Runs `work`. The report of a long iteration names it as `cause`. */
   during<T>(cause: string, work: () => T): T {
     return this.#watch === undefined ? work() : this.#watch.during(cause, work);
   }
 
   /**
-   * Calls back once, after the present input. A callback that is added by a callback waits for the next turn, so that
-   * input and output go on.
+   * Calls back once, after the current input. A callback that is added by a callback waits for the next iteration, so
+   * that I/O is not starved.
    */
   after(callback: () => void): void {
     this.#callbacks.push(callback);
     this.#schedule();
   }
 
-  /** Calls back once after the `after` callbacks of this turn. */
+  /** Calls back once after the `after` callbacks of this iteration. */
   atEnd(callback: () => void): void {
     this.#ends.push(callback);
     this.#schedule();

@@ -2,7 +2,7 @@
  * Keeps specific errors from ending the process as unhandled rejections. A library cannot attach a handler to promises
  * that its caller derives from its own, for example with an async function, so this uses the process's event.
  *
- * The listener exists only until the next turn of the event loop. A permanent one would disable the default handling
+ * The listener exists only until the next event-loop iteration. A permanent one would disable the default handling
  * of Node.js and of test runners. Other rejections that it intercepts are raised again after it is removed.
  */
 const CAUSES_MAX = 16;
@@ -11,7 +11,7 @@ const expected = new WeakSet<Error>();
 const intercepted: unknown[] = [];
 let isListening = false;
 
-/** Call it in the same turn of the event loop in which a promise is rejected with `error`. */
+/** Call it in the same event-loop iteration in which a promise is rejected with `error`. */
 export function expectRejection(error: Error): void {
   expected.add(error);
   if (isListening) return;

@@ -1,11 +1,11 @@
 /**
- * A lock file that at most one living process holds.
+ * A lock file that at most one live process holds.
  *
  * Node.js has no `flock`, but its SQLite has file locks that were tested for decades: an exclusive transaction on an
  * empty database takes POSIX record locks on the file. The kernel releases them when the process ends, however it dies.
- * So there are no stale locks, no process ids that are used again, and no race between two processes that find the file
- * of a dead one. The lock also works between containers that share the folder, and within one process, because SQLite
- * keeps a list of its own locks.
+ * So there are no stale locks, no reused process ids, and no race between two processes that find the file of a dead
+ * one. The lock also works between containers that share the directory, and within one process, because SQLite keeps a
+ * list of its own locks.
  *
  * L1. Nothing else in this process opens the lock file: closing any descriptor of a file releases all record locks of
  *     the process on it. So the holder's name is in a second file, which has no influence on the lock.

@@ -1,22 +1,22 @@
 /**
- * Makes folders that are missing, one level at a time. Node's own recursive `mkdir` never returns where a folder exists
- * but nothing can be made in it, as in /proc.
+ * Creates missing directories, one level at a time. Node's own recursive `mkdir` never returns where a directory exists
+ * but nothing can be created in it, as in /proc.
  */
 import { mkdir, stat } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import { errnoOf } from "./disk-error.ts";
 
-/** Why a folder could not be made. */
+/** Why a directory could not be created. */
 export interface FolderTrouble {
-  /** The absolute path that could not be made, or that is not a folder. */
+  /** The absolute path that could not be created, or that is not a directory. */
   readonly at: string;
-  /** ENOTDIR: `at` is not a folder. */
+  /** ENOTDIR: `at` is not a directory. */
   readonly errno: string;
   readonly cause: unknown;
 }
 
-/** Makes `folder` and its missing parents, each with `mode`. Returns undefined if the folder exists now. */
+/** Creates `folder` and its missing parents, each with `mode`. Returns undefined if the directory exists now. */
 export async function tryMakeFolder(folder: string, mode: number): Promise<FolderTrouble | undefined> {
   const missing: string[] = [];
   for (let at = resolve(folder); ; at = dirname(at)) {
@@ -30,15 +30,15 @@ export async function tryMakeFolder(folder: string, mode: number): Promise<Folde
       await mkdir(at, { mode });
     } catch (cause) {
       const errno = errnoOf(cause);
-      if (errno !== "EEXIST") return { at, errno, cause }; // EEXIST: another process made it meanwhile
+      if (errno !== "EEXIST") return { at, errno, cause }; // EEXIST: another process created it concurrently
     }
   }
   return undefined;
 }
 
 /**
- * Makes a folder that an operator named. Fails with CONFIG_INVALID, whose details name the folder and the errno. If a
- * file is in the way, nothing is made.
+ * Creates a directory that an operator specified. Fails with CONFIG_INVALID, whose details have the directory and the
+ * errno. If a file is in the way, nothing is created.
  */
 export async function makeFolder(folder: string, options: { readonly mode: number }): Promise<void> {
   const trouble = await tryMakeFolder(folder, options.mode);

@@ -1,6 +1,7 @@
 /**
- * A disk in memory, for nodes that need not survive their process: tests of applications, benchmarks of what nodes compute. Nothing is durable.
- * Source  the rules of `ports/disk.ts`; `lock` always succeeds, because nobody else can see these files.
+ * An in-memory disk, for nodes that need not survive their process: application tests and CPU benchmarks. Nothing is
+ * durable.
+ * Source  the rules of `ports/disk.ts`; `lock` always succeeds, because no other process can see these files.
  */
 import { totalmem } from "node:os";
 import { AlthingError } from "../base/errors.ts";
@@ -121,7 +122,7 @@ export class MemoryDisk implements Disk {
     return { close: async () => undefined };
   }
 
-  /** The machine's memory without these files. */
+  /** The machine's memory minus these files. */
   async freeBytes(): Promise<number> {
     let heldBytes = 0;
     for (const file of this.#files.values()) heldBytes += file.heldBytes;

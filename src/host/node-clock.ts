@@ -3,7 +3,7 @@ import { SLICE_UNITS } from "../base/slices.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import { EventLoopTurn } from "./event-loop-turn.ts";
 
-/** The longest delay that `setTimeout` can handle, about 24.8 days. A longer one would end at once. */
+/** The longest delay that `setTimeout` can handle, about 24.8 days. A longer one would fire immediately. */
 const TIMEOUT_MS_MAX = 0x7fff_ffff;
 
 export interface NodeClockOptions {
@@ -54,7 +54,7 @@ export class NodeClock implements Clock {
   }
 
   laterTurn(callback: () => void): void {
-    this.#turn.after(callback); // called from such a callback, it waits for the next turn
+    this.#turn.after(callback); // called from such a callback, it waits for the next iteration
   }
 }
 

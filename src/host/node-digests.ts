@@ -1,26 +1,26 @@
 /**
- * Digests of short messages without a hash object. For a kilobyte, making the object costs more than the digest.
+ * Digests of short messages without a hash object. For a kilobyte, creating the object costs more than the digest.
  * Source  RFC 2104 (HMAC); measured with Node.js 24: HMAC 10 µs with `createHmac`, 5 µs here.
  *
- * Node hands out a digest cheapest as a string with one character a byte. As a Buffer it costs two microseconds more, because such a Buffer has
- * memory of its own.
+ * Node's cheapest digest output is a string with one character per byte. A Buffer costs two microseconds more, because
+ * such a Buffer has its own allocation.
  */
 import { createHash, createHmac, hash } from "node:crypto";
 import type { Digest } from "../ports/kernels.ts";
 
-/** A longer message goes to a hash object: then the object's price does not matter, and the message is not kept. */
+/** A longer message goes to a hash object: then the object's cost does not matter, and the message is not buffered. */
 const SHORT_BYTES_MAX = 4 * 1024;
 
 const BLOCK_BYTES = 64;
 const SHA256_BYTES = 32;
-/** One block made of the key, and the message behind it. */
+/** One block derived from the key, followed by the message. */
 const inner = new Uint8Array(BLOCK_BYTES + SHORT_BYTES_MAX);
-/** The same with the inner digest. */
+/** One block derived from the key, followed by the inner digest. */
 const outer = new Uint8Array(BLOCK_BYTES + SHA256_BYTES);
 
 type Algorithm = "sha256" | "sha1" | "md5";
 
-/** Both are used up before anything else can run, so the two buffers are enough for all calls. */
+/** Both buffers are consumed synchronously, so all calls can share them. */
 export function hmacSha256(key: Uint8Array, message: Uint8Array): Uint8Array {
   if (key.length > BLOCK_BYTES || message.length > SHORT_BYTES_MAX) {
     return new Uint8Array(createHmac("sha256", key).update(message).digest());
@@ -42,7 +42,7 @@ function digestOf(algorithm: Algorithm, message: Uint8Array): Uint8Array {
   return digest;
 }
 
-/** Keeps the first bytes, and makes a hash object only when more come than fit. */
+/** Buffers the first bytes, and creates a hash object only when more arrive than fit. */
 export class NodeDigest implements Digest {
   readonly #algorithm: Algorithm;
   #short: Uint8Array | undefined;
@@ -54,7 +54,7 @@ export class NodeDigest implements Digest {
 
   update(bytes: Uint8Array): void {
     if (this.#object === undefined && this.#short === undefined && bytes.length <= SHORT_BYTES_MAX) {
-      this.#short = Buffer.from(bytes); // the caller may use its memory again, and a slice of a Buffer is no copy
+      this.#short = Buffer.from(bytes); // the caller may reuse its memory, and a slice of a Buffer is not a copy
       return;
     }
     this.#object ??= createHash(this.#algorithm);

@@ -1,17 +1,17 @@
 /**
- * The Disk port on a folder of a real file system.
+ * The Disk port on a directory of a real file system.
  *
  * D1. After a failed sync, all later writes and syncs of this disk fail too; also after a failed write, unless the disk
  *     was full. The kernel may have dropped the modified pages and marked them as clean, so a later success would prove
  *     nothing (Rebello et al. 2020, "Can Applications Recover from fsync Failures?").
- * D2. No path leaves the folder.
+ * D2. No path escapes the directory.
  * D3. A file descriptor is closed only when no operation uses it. The system gives the same number to the next file,
  *     and a late write would go into that file.
  *
  * Small writes are synchronous `pwritev` calls. They only copy into the page cache, which takes a few microseconds for
  * a log batch; through the thread pool they would take several times as long and might wait behind a sync. But if the
- * disk is slow, the kernel delays writers, and then a copy can block too. So after one slow call, all writes of the
- * next seconds go through the thread pool. Large writes always do, and cold ones may go past the page cache
+ * disk is slow, the kernel throttles writers, and then a copy can block too. So after one slow call, all writes of the
+ * next seconds go through the thread pool. Large writes always do, and cold ones may bypass the page cache
  * (`direct-writes.ts`).
  */
 import {
@@ -47,10 +47,13 @@ const SYNC_WRITE_BYTES_MAX = 128 * 1024;
 const SLOW_WRITE_MS = 10;
 const THROTTLED_MS = 10_000;
 const STAT_BLOCK_BYTES = 512;
-/** What a file may take beyond its length. */
+/** The disk space that a file may occupy beyond its length. */
 const SPARE_BYTES_MAX = 1024 * 1024;
 const FOLDER_MODE = 0o700;
-/** Linux caches a file in blocks as large as the writes that made it, and looks at the whole block for each small write and sync. */
+/**
+ * Linux caches a file in blocks as large as the writes that created it, and processes the whole block for each small
+ * write and sync.
+ */
 const ZEROES = new Uint8Array(64 * 1024);
 const ZEROES_AT_ONCE = 16;
 
@@ -67,8 +70,8 @@ const readDir = promisify(readdir);
 const statFs = promisify(statfs);
 
 /**
- * A disk in `folder`, which is made for this user only if it is missing. Fails with CONFIG_INVALID if it cannot be
- * made.
+ * Opens a disk in `folder`. A missing directory is created, accessible only to this user. Fails with CONFIG_INVALID if
+ * it cannot be created.
  */
 export async function openNodeDisk(folder: string): Promise<NodeDisk> {
   const root = resolve(folder);
@@ -76,7 +79,7 @@ export async function openNodeDisk(folder: string): Promise<NodeDisk> {
   return new NodeDisk(root);
 }
 
-/** What all files of one disk share. */
+/** The state that all files of one disk share. */
 interface Health {
   /** D1. */
   failure: AlthingError | undefined;
@@ -85,7 +88,7 @@ interface Health {
   readonly direct: DirectWrites;
 }
 
-/** As libuv reads the setting: what is no number counts as one thread. */
+/** Parses the setting as libuv does: a non-number counts as one thread. */
 function threadCount(setting = "4"): number {
   const count = Number.parseInt(setting, 10);
   return count > 0 ? count : 1;
@@ -129,7 +132,7 @@ export class NodeDisk implements Disk {
     await attempt(`rename ${from} to ${to}`, renamePath(this.#resolve(from), this.#resolve(to)));
   }
 
-  /** Removes a file or an empty folder. A name that does not exist is no error. */
+  /** Removes a file or an empty directory. A missing path is not an error. */
   async remove(path: string): Promise<void> {
     const full = this.#resolve(path);
     assert(full !== this.folder, "the data directory itself is not removed");
@@ -138,7 +141,8 @@ export class NodeDisk implements Disk {
     } catch (error) {
       const errno = errnoOf(error);
       if (errno === "ENOENT") return;
-      if (errno !== "EISDIR" && errno !== "EPERM") throw diskError(`remove ${path}`, error); // EPERM: macOS, for a folder
+      // EPERM: macOS, for a directory
+      if (errno !== "EISDIR" && errno !== "EPERM") throw diskError(`remove ${path}`, error);
       await attempt(`remove ${path}`, removeDir(full));
     }
   }
@@ -157,7 +161,7 @@ export class NodeDisk implements Disk {
     }
   }
 
-  /** Makes the lock file, and its folder if it is missing. Fails with DATA_LOCKED; see `lock-file.ts`. */
+  /** Creates the lock file, and its directory if it is missing. Fails with DATA_LOCKED; see `lock-file.ts`. */
   async lock(path: string): Promise<DiskLock> {
     const full = this.#resolve(path);
     await makeBelow(dirname(full), `lock ${path}`);
@@ -290,11 +294,12 @@ class NodeFile implements DiskFile {
     const before = await this.length();
     try {
       await this.#during(`allocate ${length} bytes for ${this.path}`, async () => {
-        // Each write takes a turn of this thread, and a node that starts has long turns and waits for its first segment.
+        // Each write takes an event-loop iteration, and a starting node has long iterations and waits for its first
+        // segment.
         for (let from = before; from < length; from += ZEROES_AT_ONCE * ZEROES.length) {
           const starts = Array.from({ length: ZEROES_AT_ONCE }, (_, i) => from + i * ZEROES.length);
           const writes = starts.map((at) => this.#writeZeroes(at, Math.min(at + ZEROES.length, length)));
-          await Promise.allSettled(writes); // none may come after the cut below
+          await Promise.allSettled(writes); // none may follow the truncation below
           await Promise.all(writes);
         }
       });
@@ -308,7 +313,7 @@ class NodeFile implements DiskFile {
     for (let at = from; at < to; ) at += await this.#writeInPool([ZEROES.subarray(0, to - at)], at);
   }
 
-  /** XFS sets aside up to twice the size of a file that grows. Cutting the file at its own length frees that. */
+  /** XFS preallocates up to twice the size of a growing file. Truncating the file to its own length frees that. */
   async trim(): Promise<void> {
     await this.#during(`trim ${this.path}`, async () => {
       const { size, blocks } = await fstatFd(this.#fd);
@@ -320,7 +325,7 @@ class NodeFile implements DiskFile {
     return await this.#during(`measure ${this.path}`, async () => (await fstatFd(this.#fd)).size);
   }
 
-  /** Waits for the operations under way (D3). */
+  /** Waits for the operations in progress (D3). */
   async close(): Promise<void> {
     if (this.#closing !== undefined) {
       await this.#closing.promise;

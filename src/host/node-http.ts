@@ -5,7 +5,8 @@
 export const http: typeof import("node:http") = process.getBuiltinModule("node:http");
 
 /**
- * Options of agents for calls to nodes. A node closes a connection that was idle for 75 s. If a request is sent in that moment, nobody knows whether it was
- * carried out. So the client closes it earlier. Without `timeout` an agent also ignores how long a server or a proxy says that it keeps connections.
+ * Options of agents for calls to nodes. A node closes a connection that was idle for 75 s. If a request is sent at that
+ * moment, it is unknown whether it was executed. So the client closes it earlier. Without `timeout` an agent also
+ * ignores the keep-alive timeout that a server or a proxy advertises.
  */
 export const KEPT_CONNECTIONS = { keepAlive: true, timeout: 60_000 } as const;

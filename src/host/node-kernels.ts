@@ -11,8 +11,8 @@ const TAG_BYTES = 16;
 const derive = promisify(pbkdf2);
 
 /**
- * The method behind `toString("latin1")`. It works on any bytes, so that no Buffer has to be made for each key. Node's
- * types do not have it.
+ * The method behind `toString("latin1")`. It works on any bytes, so no Buffer has to be allocated for each key. Node's
+ * types do not declare it.
  */
 const { latin1Slice } = Buffer.prototype as unknown as {
   readonly latin1Slice: (this: Uint8Array, start: number, end: number) => string;

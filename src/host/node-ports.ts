@@ -17,7 +17,8 @@ export interface NodePorts extends Ports {
 
 /** All but the disk. */
 function portsWithout({ observer, ...connection }: Omit<NodePortsOptions, "folder">): Omit<Ports, "disk"> {
-  const turn = new EventLoopTurn(new TurnWatch(observer)); // shared, so that what a callback of the clock sends leaves in the same turn
+  // Shared, so that what a clock callback sends leaves in the same event-loop iteration
+  const turn = new EventLoopTurn(new TurnWatch(observer));
   return {
     clock: new NodeClock({ turn }),
     random: new NodeRandom(),
@@ -27,18 +28,18 @@ function portsWithout({ observer, ...connection }: Omit<NodePortsOptions, "folde
   };
 }
 
-/** For a node whose files end with its process. */
+/** Ports for a node whose files are in memory. */
 export function openMemoryPorts(options: Omit<NodePortsOptions, "folder">): Ports {
   return { ...portsWithout(options), disk: new MemoryDisk() };
 }
 
 export interface NodePortsOptions extends ConnectionOptions {
-  /** The data directory; made if it is missing. */
+  /** The data directory; created if it is missing. */
   readonly folder: string;
   readonly observer: Observer;
 }
 
-/** Fails with CONFIG_INVALID if the folder cannot be made. The folder is not locked here: the node does that first. */
+/** Fails with CONFIG_INVALID if the directory cannot be created. It is not locked here: the node does that first. */
 export async function openNodePorts(options: NodePortsOptions): Promise<NodePorts> {
   const { folder, ...others } = options;
   return { ...portsWithout(others), disk: await openNodeDisk(folder) };

@@ -1,10 +1,11 @@
 /**
- * Which processes of this machine have ended, by their process ids.
+ * Detects which processes of this machine have exited, by their process ids.
  *
- * PR1. An id counts only in the place where it was given: under the same start of the same kernel (`boot_id`), in the same namespace of process ids.
- *      Two containers have different ones, so each of them says nothing about the other.
- * PR2. An id that was given again, and a process that waits to be reaped by its parent, look alive. So an answer may be late, and is never wrong
- *      on one machine. Copies of a virtual machine that was running have the same `boot_id`: they must not share a journal.
+ * PR1. An id is valid only in the scope in which it was assigned: the same boot of the same kernel (`boot_id`), and the
+ *      same PID namespace. Two containers have different namespaces, so neither can tell anything about the other.
+ * PR2. A reused id, and a process that waits to be reaped by its parent, look alive. So an exit may be detected late,
+ *      but on one machine never wrongly. Clones of a running virtual machine have the same `boot_id`: they must not
+ *      share a journal.
  */
 import { createHash } from "node:crypto";
 import { readFileSync, readlinkSync } from "node:fs";
@@ -16,7 +17,7 @@ export class NodeProcesses implements Processes {
   readonly own: string | undefined;
   readonly #place: string | undefined;
 
-  /** `place`: where process ids count. Default: found out. */
+  /** `place`: the scope in which process ids are valid. Default: detected. */
   constructor(place: string | undefined = placeOfIds()) {
     this.#place = place;
     this.own = place === undefined ? undefined : `${place}.${process.pid}`;
@@ -29,7 +30,7 @@ export class NodeProcesses implements Processes {
       process.kill(Number(pid), 0); // sends nothing
       return false;
     } catch (error) {
-      return (error as NodeJS.ErrnoException).code === "ESRCH"; // EPERM: it lives, and belongs to another user
+      return (error as NodeJS.ErrnoException).code === "ESRCH"; // EPERM: it is alive, and belongs to another user
     }
   }
 }

@@ -1,15 +1,15 @@
-/** Randomness from the operating system's generator, fit for secrets. */
+/** Randomness from the operating system's generator, suitable for secrets. */
 import { randomBytes, randomFillSync } from "node:crypto";
 import { assert } from "../base/assert.ts";
 import type { Random } from "../ports/random.ts";
 
 const WORDS = 256;
-/** So many bytes come from the block: ids, which a process may make for each request. */
+/** Up to this many bytes come from the block: ids, which a process may generate for each request. */
 const FEW_BYTES = 32;
 const BELOW_BOUND_MAX = 2 ** 48;
 
 export class NodeRandom implements Random {
-  /** Numbers are drawn in blocks, because a call of the system for each would take a microsecond. */
+  /** Numbers are drawn in blocks, because a system call for each would take a microsecond. */
   readonly #block = new Uint32Array(WORDS);
   #used = WORDS;
 
@@ -49,7 +49,7 @@ export class NodeRandom implements Random {
       this.#used = 0;
     }
     const word = this.#block[this.#used] as number; // used < WORDS
-    this.#block[this.#used++] = 0; // a number that was given out does not stay in memory
+    this.#block[this.#used++] = 0; // a number that was returned does not stay in memory
     return word;
   }
 }

@@ -1,15 +1,17 @@
-/** The TimeZones port with the time zone database that Node.js brings along. */
+/** The TimeZones port with the time zone database that ships with Node.js. */
 import type { TimeZones, ZoneOffset } from "../ports/time-zones.ts";
 
 /** Each language knows the abbreviations of its own region only: `EST`, `CET`, `AEST`, `IST`. */
 const REGIONS = ["en-US", "en-GB", "en-AU", "en-IN"];
-/** Those that the time zone database has. The engine knows more, such as GST in Dubai, where PostgreSQL shows +04. */
+/**
+ * The abbreviations in the time zone database. The engine knows more, such as GST in Dubai, where PostgreSQL shows +04.
+ */
 const letters = new Set(
   "ACDT ACST ADT AEDT AEST AKDT AKST AST AWST BST CAT CDT CEST CET CST EAT EDT EEST EET EST GMT HDT HKT HST IDT IST JST KST MDT MSK MST NDT NST NZDT NZST PDT PKT PST SAST SST UTC WAT WEST WET WIB WIT WITA".split(
     " ",
   ),
 );
-/** In 1970, with some days more, because a zone's offsets are kept for days. */
+/** In 1970, plus some days, because a zone's offsets are cached by day. */
 const LETTERS_SINCE = Date.UTC(1970, 1);
 /** The three-letter names of the time zone database. The engine also accepts Java's, where BST means Bangladesh. */
 const shortNames = /^(CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|WET)$/i;
@@ -39,7 +41,7 @@ const otherLetters: readonly (readonly [RegExp, Readonly<Record<number, string>>
 ];
 const UTC: ZoneOffset = { eastSeconds: 0, abbreviation: "UTC" };
 
-/** Made when the first zone but UTC is used, so that a node without them starts faster. */
+/** Built when the first zone other than UTC is used, so that a node without them starts faster. */
 let allNames: Map<string, string> | undefined;
 
 export const nodeTimeZones: TimeZones = {
@@ -49,14 +51,15 @@ export const nodeTimeZones: TimeZones = {
     const names = allNames;
     const known = names.get(text.toLowerCase());
     if (known !== undefined) return known;
-    if (!/^[a-z][a-z0-9_+/-]*$/i.test(text)) return undefined; // newer engines also take offsets, which PostgreSQL reads otherwise
+    // Newer engines also accept offsets, which PostgreSQL interprets differently
+    if (!/^[a-z][a-z0-9_+/-]*$/i.test(text)) return undefined;
     if (text.length === 3 && !shortNames.test(text)) return undefined;
     try {
       new Intl.DateTimeFormat("en", { timeZone: text });
     } catch {
       return undefined;
     }
-    // An older name, such as Asia/Calcutta, which the engine would answer with the new one.
+    // An older name, such as Asia/Calcutta, for which the engine would return the new one.
     const name = text
       .toLowerCase()
       .replace(/[a-z]+/g, (word) =>
@@ -68,7 +71,7 @@ export const nodeTimeZones: TimeZones = {
   at: (zone, unixSeconds) => (zone === "UTC" ? UTC : new NodeZoneOffset(zone, new Date(unixSeconds * 1_000))),
 };
 
-/** Few ask for the abbreviation, and finding it costs more than the offset. */
+/** The abbreviation is computed lazily: it is rarely needed, and costs more than the offset. */
 class NodeZoneOffset implements ZoneOffset {
   readonly eastSeconds: number;
   readonly #zone: string;
@@ -86,7 +89,7 @@ class NodeZoneOffset implements ZoneOffset {
     return this.#abbreviation;
   }
 
-  /** The engine has no letters for times before 1970. The same offset has mostly had the same ones. */
+  /** The engine has no abbreviations for times before 1970. The same offset has mostly had the same abbreviation. */
   #lettersAt(): Date {
     if (this.#at.getTime() >= LETTERS_SINCE) return this.#at;
     const later = [0, 6].map((month) => new Date(Date.UTC(1971, month)));

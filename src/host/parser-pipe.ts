@@ -1,13 +1,14 @@
 /**
- * Messages between a node and its parser: four bytes of length, then so many bytes. One is under way at a time.
- * The channel of `fork` would leave four more copies of each text to the garbage collector, which an idle node does not run.
+ * Messages between a node and its parser: four bytes of length, then that many bytes. One is in flight at a time. The
+ * channel of `fork` would leave four more copies of each SQL text to the garbage collector, which an idle node does not
+ * run.
  */
 import type { Socket } from "node:net";
 import { freeChunk } from "../base/sole-memory.ts";
 
 const LENGTH_BYTES = 4;
 
-/** A text goes as UTF-8. */
+/** A string is sent as UTF-8. */
 export function sendMessage(pipe: Socket, message: string | Uint8Array): void {
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeUInt32LE(Buffer.byteLength(message));

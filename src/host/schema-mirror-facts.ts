@@ -1,7 +1,13 @@
-/** What the process of the schema mirror is told beside the schema: the users of the cluster, and the sizes of tables. */
+/**
+ * The data that the schema mirror's process gets in addition to the schema: the cluster's users, and the sizes of
+ * tables.
+ */
 import type { PGlite } from "@electric-sql/pglite";
 
-/** PostgreSQL has no other place for functions that neither `\dn`, `\df` nor `pg_dump` shows. `catalog-question.ts` leads calls there. */
+/**
+ * PostgreSQL has no other place for functions that neither `\dn`, `\df` nor `pg_dump` shows. `catalog-question.ts`
+ * redirects calls there.
+ */
 const sizeFunctions = `
   CREATE FUNCTION pg_toast.pg_relation_size(regclass, text DEFAULT 'main') RETURNS int8 STRICT LANGUAGE sql AS $$
     SELECT CASE WHEN c.oid < 16384 THEN pg_catalog.pg_relation_size($1, $2) WHEN $2 <> 'main' OR relkind NOT IN ('r', 'i') THEN 0
@@ -20,20 +26,20 @@ const sizeFunctions = `
   CREATE FUNCTION pg_toast.pg_database_size(oid) RETURNS int8 STRICT
     RETURN (SELECT pg_toast.pg_database_size(datname) FROM pg_database WHERE oid = $1);`;
 
-/** Once. The user that PostgreSQL begins with is none of ours, and gets a name that lists of users leave out. */
+/** Call once. PostgreSQL's bootstrap user is not one of ours, and gets a name that user lists omit. */
 export async function prepareFacts(pg: PGlite): Promise<void> {
   await pg.exec(sizeFunctions);
   await pg.exec("UPDATE pg_catalog.pg_authid SET rolname = 'pg_system', rolcanlogin = false WHERE oid = 10");
 }
 
-/** In the transaction of a query. */
+/** Call in the transaction of a query. */
 export async function tellSizes(pg: PGlite, sizes: Readonly<Record<string, number>>): Promise<void> {
   await pg.query("SELECT set_config('althing.sizes', $1, true), set_config('althing.wanted', '', true)", [
     JSON.stringify(sizes),
   ]);
 }
 
-/** After it: the sizes that it has needed, and was not told. */
+/** Call after the query. Returns the sizes that it needed and was not given. */
 export async function wantedSizes(pg: PGlite): Promise<readonly string[]> {
   const { rows } = await pg.query<{ readonly list: string }>("SELECT current_setting('althing.wanted') AS list");
   return [...new Set(JSON.parse(`[${rows[0]?.list.slice(1) ?? ""}]`) as readonly string[])];
@@ -48,14 +54,17 @@ async function rolesOf(pg: PGlite): Promise<readonly string[]> {
   return rows.map(({ name }) => name);
 }
 
-/** Whoever can connect may do everything, so all are superusers. Names that PostgreSQL refuses, such as `public`, are left out. */
+/**
+ * Every client has full permissions, so all roles are superusers. Names that PostgreSQL rejects, such as `public`, are
+ * omitted.
+ */
 export async function addRoles(pg: PGlite, roles: readonly string[]): Promise<void> {
   const known = new Set(["althing", ...(await rolesOf(pg))]);
   for (const name of roles.filter((role) => !known.has(role)))
     await pg.exec(`CREATE ROLE ${quoted(name)} SUPERUSER LOGIN CREATEDB`).catch(() => undefined);
 }
 
-/** When nothing belongs to them any more. */
+/** Call when the roles no longer own anything. */
 export async function dropOtherRoles(pg: PGlite, roles: readonly string[]): Promise<void> {
   const wanted = new Set(roles);
   for (const name of await rolesOf(pg)) {

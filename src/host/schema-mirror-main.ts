@@ -1,8 +1,9 @@
 /**
- * The process of the schema mirror: PostgreSQL as WebAssembly, with our schema and without rows. `schema-mirror.ts` starts it.
+ * The process of the schema mirror: PostgreSQL as WebAssembly, with our schema and without rows. `schema-mirror.ts`
+ * starts it.
  *
- * Making PostgreSQL's own catalog takes seconds. So the package has a copy of it (`scripts/lib/postgres-copy.ts`), with which the process begins five times as
- * fast.
+ * Creating PostgreSQL's own catalog takes seconds. So the package ships a copy of it (`scripts/lib/postgres-copy.ts`),
+ * with which the process starts five times as fast.
  */
 import { readdir, readFile } from "node:fs/promises";
 import { promisify } from "node:util";
@@ -33,7 +34,7 @@ async function made(Database: typeof PGlite): Promise<PGlite> {
   return pg;
 }
 
-/** undefined: there is no copy in the package's `dist`, or another version of PostgreSQL has made it. */
+/** undefined: there is no copy in the package's `dist`, or another version of PostgreSQL created it. */
 async function copied(Database: typeof PGlite): Promise<PGlite | undefined> {
   const folder = new URL("../../dist/", import.meta.url); // the same from the sources, the modules and the bundle
   try {
@@ -48,14 +49,14 @@ async function copied(Database: typeof PGlite): Promise<PGlite | undefined> {
 
 let last: Promise<unknown> = Promise.resolve();
 
-/** PostgreSQL does one thing at a time. */
+/** Serializes work, because PostgreSQL runs one thing at a time. */
 function inTurn<T>(work: () => Promise<T>): Promise<T> {
   const result = last.then(work);
   last = result.catch(() => undefined);
   return result;
 }
 
-/** Everything that users make is in schemas, so nothing of the schema before is left. */
+/** Everything that users create is in schemas, so nothing of the previous schema is left. */
 const emptied = `DO $$ DECLARE name text; BEGIN
   FOR name IN SELECT nspname FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' LOOP
     EXECUTE format('DROP SCHEMA %I CASCADE', name);
@@ -63,8 +64,9 @@ const emptied = `DO $$ DECLARE name text; BEGIN
 END $$; CREATE SCHEMA public AUTHORIZATION pg_database_owner; COMMENT ON SCHEMA public IS 'standard public schema'; GRANT USAGE ON SCHEMA public TO PUBLIC;`;
 
 /**
- * Clients are told that the server is PostgreSQL 15, and the mirror is a later one. There NOT NULL has rows in `pg_constraint`, and a column without a
- * target for statistics has null instead of -1. `pg_dump` would also write out the options of columns, which are the mirror's own.
+ * The server reports PostgreSQL 15 to clients, and the mirror is a later version. There NOT NULL has rows in
+ * `pg_constraint`, and a column without a statistics target has null instead of -1. `pg_dump` would also write out the
+ * options of columns, which are the mirror's own.
  */
 const asInVersion15 = `
   WITH gone AS (DELETE FROM pg_catalog.pg_constraint WHERE contype = 'n' AND conrelid >= 16384 RETURNING oid)
@@ -74,7 +76,10 @@ const asInVersion15 = `
 /** As last given to `nameDatabases`. */
 let databaseNames = "";
 
-/** The mirror's one database gets the first name. The others are only rows in `pg_database`, with numbers that PostgreSQL never reaches. */
+/**
+ * The mirror's one database gets the first name. The others are only rows in `pg_database`, with OIDs that PostgreSQL
+ * never reaches.
+ */
 async function nameDatabases(pg: PGlite, [own, ...others]: readonly string[]): Promise<void> {
   await pg.exec("DELETE FROM pg_catalog.pg_database WHERE oid > 4000000000");
   await pg.query(
@@ -90,12 +95,12 @@ async function nameDatabases(pg: PGlite, [own, ...others]: readonly string[]): P
   );
 }
 
-/** Values stay the text that PostgreSQL writes and reads. */
+/** Values stay in PostgreSQL's text format. */
 const asText = (text: string): string => text;
 const allAsText = (known: object): Readonly<Record<string, typeof asText>> =>
   Object.fromEntries(Object.keys(known).map((oid) => [oid, asText]));
 
-/** More would not fit beside everything else in the node's process. */
+/** More would not fit in the node's process alongside everything else. */
 const ROWS_MAX = 100_000;
 const CHARACTERS_MAX = 32 * 1024 * 1024;
 
@@ -112,7 +117,7 @@ function checkSize(rows: readonly (readonly (string | null)[])[]): void {
   );
 }
 
-/** Some statements may need what later ones make: a view was replaced, and reads a newer one. */
+/** Some statements may depend on objects that later ones create: a view was replaced, and reads a newer one. */
 async function create(pg: PGlite, statements: readonly string[]): Promise<void> {
   let left = statements;
   while (left.length > 0) {
@@ -181,7 +186,7 @@ async function answer(request: MirrorRequest): Promise<unknown> {
 }
 
 process.on("message", (message) => {
-  const request = message as MirrorRequest; // of the process that has started this one
+  const request = message as MirrorRequest; // from the parent process
   const reply = (it: MirrorReply): void => void process.send?.(it);
   inTurn(() => answer(request)).then(
     (found) => reply({ answer: found }),

@@ -1,6 +1,6 @@
 /**
- * The schema mirror in a child process: PGlite needs some 500 MB, and gives them back only when its process ends.
- * The process starts with the first question, and ends after some minutes without one.
+ * The schema mirror in a child process: PGlite needs about 500 MB, and releases them only when its process exits. The
+ * process starts with the first query, and exits after a few idle minutes.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -8,7 +8,7 @@ import type { MirrorAnswer, MirrorColumn, MirrorQuestion, SchemaMirror } from ".
 import { SqlError } from "../sql/sql-error.ts";
 import { siblingModule } from "./sibling-module.ts";
 
-/** To the process: what to do in which schema. `statements` only if it has another one. */
+/** A request to the process: what to do in which schema. `statements` is set only if it has another schema loaded. */
 export interface MirrorRequest {
   readonly schema: string;
   readonly statements?: readonly string[];
@@ -34,17 +34,17 @@ export type MirrorReply =
       };
     };
 
-/** Few questions are asked, and each once: compiling takes longer than running what was hardly compiled. */
+/** There are few queries, and each runs once: optimizing takes longer than running barely compiled code. */
 const COMPILE_LITTLE = ["--liftoff-only", "--wasm-lazy-compilation"];
 const IDLE_MS = 5 * 60_000;
 /** PGlite cannot cancel a query: ending the process is the only way. */
 const ANSWER_MS = 120_000;
-/** A cancelled query gets this long to end by itself, because a new process takes seconds to start. */
+/** A cancelled query gets this long to finish on its own, because a new process takes seconds to start. */
 const CANCELLED_MS = 500;
 
 const cancelled = (): SqlError => new SqlError("57014", "canceling statement due to user request");
 
-/** The process, and what waits for its answer: one question at a time. */
+/** The process, and the request that waits for its response: one query at a time. */
 interface Running {
   readonly child: ChildProcess;
   started: (() => void) | undefined;
@@ -53,17 +53,18 @@ interface Running {
 
 export class ChildSchemaMirror implements SchemaMirror {
   #running: Running | undefined;
-  /** Which one the process has. */
+  /** The schema that the process has loaded. */
   #schema: string | undefined;
   #idle: NodeJS.Timeout | undefined;
   #isClosed = false;
-  /** Questions one after the other: a new schema must not come between another and its answer. */
+  /** Serializes queries: a new schema must not come between another one and its response. */
   #last: Promise<unknown> = Promise.resolve();
 
   describe(
     question: MirrorQuestion,
   ): Promise<{ readonly parameterTypes: readonly number[]; readonly columns: readonly MirrorColumn[] }> {
-    return this.#ask(question, undefined) as ReturnType<SchemaMirror["describe"]>; // what the process answers to this
+    // The process's response to this request
+    return this.#ask(question, undefined) as ReturnType<SchemaMirror["describe"]>;
   }
 
   query(question: MirrorQuestion, parameters: readonly (string | null)[]): Promise<MirrorAnswer> {
@@ -104,7 +105,7 @@ export class ChildSchemaMirror implements SchemaMirror {
       clearTimeout(late);
       late = setTimeout(kill, CANCELLED_MS);
     };
-    // Not while the process starts or loads the schema: sessions with a short timeout would never get an answer.
+    // Not while the process starts or loads the schema: sessions with a short timeout would never get a response.
     running.started = () => (signal?.aborted === true ? cancel() : signal?.addEventListener("abort", cancel));
     try {
       const answer = await new Promise((resolve, reject) => {
@@ -129,7 +130,7 @@ export class ChildSchemaMirror implements SchemaMirror {
     });
     const running: Running = { child, started: undefined, waiting: undefined };
     child.on("message", (message) => {
-      const reply = message as MirrorReply; // of our own process
+      const reply = message as MirrorReply; // from our own process
       if ("isStarted" in reply) return running.started?.();
       const { waiting } = running;
       running.waiting = undefined;
@@ -138,7 +139,7 @@ export class ChildSchemaMirror implements SchemaMirror {
         waiting?.reject(new SqlError(sqlState, text, { detail, hint }));
       } else waiting?.resolve(reply.answer);
     });
-    child.on("error", () => this.#ended(running)); // it could not start, or takes no messages any more
+    child.on("error", () => this.#ended(running)); // it could not start, or no longer accepts messages
     child.once("exit", () => this.#ended(running));
     child.unref();
     child.channel?.unref();

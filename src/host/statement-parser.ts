@@ -1,11 +1,12 @@
 /**
- * Large statements are parsed in a child process: a megabyte takes a second, in which the node's thread could send no heartbeats. A thread would not do,
- * because the allocator of the C library keeps what a thread has freed: some hundred megabytes after a few texts of 10 MB.
+ * Large statements are parsed in a child process: a megabyte takes a second, during which the node's thread could send
+ * no heartbeats. A worker thread would not do, because the C library's allocator retains the memory that a thread has
+ * freed: a few hundred megabytes after a few SQL texts of 10 MB.
  *
- * Q1. Every text gets one answer. If its parsing takes too long or is cancelled, or the process dies, that text alone fails: the others go on in a new
- *     process.
- * Q2. The process has one text at a time. What it needs for it is limited, and goes with the process, which ends after some time without work, and after
- *     each huge text.
+ * Q1. Every SQL text gets one response. If parsing takes too long or is cancelled, or the process dies, only that text
+ *     fails: the others continue in a new process.
+ * Q2. The process parses one text at a time. Its memory for that is limited, and is released with the process, which
+ *     exits when idle for some time, and after each huge text.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { Socket } from "node:net";
@@ -18,17 +19,17 @@ import { siblingModule } from "./sibling-module.ts";
 import type { ParserReply } from "./statement-parser-main.ts";
 
 export interface ParserOptions {
-  /** Longest time for one text. 64 MB, the longest that is accepted, take about half of it. */
+  /** The timeout for one SQL text. 64 MB, the longest that is accepted, take about half of it. */
   readonly parseMs?: number;
   /** The heap of the process, without the memory of the parser itself. */
   readonly heapMbMax?: number;
 }
 
 const PARSE_MS = 120_000;
-/** The tree of a statement takes some fifty times the memory of its text. */
+/** The syntax tree of a statement takes about fifty times the memory of its text. */
 const HEAP_MB_MAX = 2_048;
 const IDLE_MS = 10_000;
-/** To start a process takes much less time than to parse so many characters, as a rule. */
+/** Starting a process usually takes much less time than parsing this many characters. */
 const HUGE_TEXT = 4 * 1024 * 1024;
 
 /** Four times the usual stack, for deep trees. And the parser is not optimized: see `cli/v8-flags.ts`. */
@@ -46,7 +47,7 @@ export class ChildStatementParser implements StatementParser {
   readonly #waiting: Job[] = [];
   #running: Job | undefined;
   #child: ChildProcess | undefined;
-  /** Of the running text, or of the time without work. */
+  /** The timeout of the running text, or the idle timeout. */
   #timer: NodeJS.Timeout | undefined;
 
   constructor({ parseMs = PARSE_MS, heapMbMax = HEAP_MB_MAX }: ParserOptions = {}) {
@@ -113,7 +114,7 @@ export class ChildStatementParser implements StatementParser {
     if (pipe === undefined) return child;
     pipe.on("error", lost);
     receiveMessages(pipe, (reply) => {
-      if (this.#child === child) this.#answered(deserialize(reply) as ParserReply); // of our own process
+      if (this.#child === child) this.#answered(deserialize(reply) as ParserReply); // from our own process
     });
     return child;
   }
@@ -159,7 +160,7 @@ export class ChildStatementParser implements StatementParser {
     if (child?.pid !== undefined) child.kill("SIGKILL");
   }
 
-  /** Texts that wait fail. Resolves when the process is gone. */
+  /** Queued texts fail. Resolves when the process has exited. */
   async close(): Promise<void> {
     clearTimeout(this.#timer);
     const child = this.#child;

@@ -1,19 +1,20 @@
 /**
- * Finds turns of the event loop that take too long, and what was to blame. While a turn runs, the node hears nothing and
- * sends nothing, so a long one looks to the others like a dead node.
+ * Detects event-loop iterations (turns) that take too long, and their cause. While one runs, the node receives nothing
+ * and sends nothing, so a long one looks like a dead node to the others.
  *
- * T1. The time of a turn is all that the thread did since the turn before: also promise jobs and garbage collection, which
- *     no callback of ours sees. Waiting for input is not counted (`performance.eventLoopUtilization`).
- * T2. The cause is the part of the turn that took longest among those that were named by `during`. If the unnamed rest took
- *     longer, the cause is `after …`, with the last named part: its promise jobs, as a rule.
+ * T1. The time of an iteration is all that the thread did since the previous one, including promise jobs and garbage
+ *     collection, which no callback of ours sees. Waiting for input is not counted
+ *     (`performance.eventLoopUtilization`).
+ * T2. The cause is the longest part of the iteration among those that were named by `during`. If the unnamed rest took
+ *     longer, the cause is `after …`, with the last named part: usually its promise jobs.
  */
 import { performance } from "node:perf_hooks";
 import type { ObservedEvent, Observer } from "../ports/observer.ts";
 
-/** Nothing was named yet: the program is being loaded, and nobody waits for the node. */
+/** Nothing was named yet: the program is being loaded, and no client or peer waits for the node. */
 const START = "the start";
 const LONG_MS = 20;
-/** Half the shortest election timeout: now the others begin to worry. */
+/** Half the shortest election timeout: from here on the other nodes may suspect a failure. */
 const WORRYING_MS = 250;
 
 interface Part {
@@ -31,7 +32,7 @@ export class TurnWatch {
   #last = START;
   #isInside = false;
 
-  /** The clocks are given by tests: `busyMs` is the time that the thread did not wait for input. */
+  /** Tests inject the clocks: `busyMs` is the time that the thread did not wait for input. */
   constructor(
     observer: Observer,
     clocks: { readonly busyMs: () => number; readonly nowMs: () => number } = {
@@ -45,7 +46,7 @@ export class TurnWatch {
     this.#busyBeforeMs = this.#busyMs();
   }
 
-  /** Names what `work` does. Within another named part it is a part of that one. */
+  /** Runs `work` under a name. Nested in another named part, it counts as part of that one. */
   during<T>(cause: string, work: () => T): T {
     if (this.#isInside) return work();
     this.#isInside = true;
@@ -61,7 +62,7 @@ export class TurnWatch {
     }
   }
 
-  /** The turn is over. */
+  /** Call at the end of an iteration. */
   end(): void {
     const busyMs = this.#busyMs();
     const tookMs = busyMs - this.#busyBeforeMs;

@@ -1,7 +1,7 @@
 /**
  * Encodes a batch of engine writes as one buffer, which moves to the writer thread without a copy. Each write is u8
  * kind, u16 first length, u32 second length (little-endian), and the two byte strings:
- *     put           key, then room for the value's header, value
+ *     put           key, then space for the value's header, value
  *     delete        key, nothing
  *     delete-range  from, to
  * Both threads run the same build, so the format has no version.
@@ -12,7 +12,7 @@ import type { EngineWrite } from "../../storage/engine/engine.ts";
 import { VALUE_HEADER_BYTES } from "./lmdb-value.ts";
 
 const HEAD_BYTES = 7;
-/** Packing a write, compared to a byte that is copied. */
+/** The cost of packing a write, in units of one copied byte. */
 const WRITE_UNITS = 256;
 const PUT = 0;
 const DELETE = 1;
@@ -22,12 +22,12 @@ const DELETE_RANGE = 2;
 export const KEY_BYTES_MAX = 1_900;
 
 export type StoredWrite =
-  /** `stored` begins with room for the value's header. */
+  /** `stored` begins with space for the value's header. */
   | { readonly type: "put"; readonly key: Buffer; readonly stored: Buffer }
   | { readonly type: "delete"; readonly key: Buffer }
   | { readonly type: "delete-range"; readonly from: Buffer; readonly to: Buffer };
 
-/** `packInSlices` at once. */
+/** Runs `packInSlices` to completion. */
 export function packBatch(writes: readonly EngineWrite[]): Uint8Array<ArrayBuffer> {
   return runToEnd(packInSlices(writes, unlimited));
 }

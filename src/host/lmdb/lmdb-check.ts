@@ -1,7 +1,7 @@
 /**
- * Opens and verifies one LMDB environment in a process of its own, because LMDB can crash the process when it opens a
- * damaged file. `lmdb-probe.ts` starts it. Exit code 0: the file is sound. 3: it is damaged, with the reason on stdout.
- * A signal: it is damaged.
+ * Opens and verifies one LMDB environment in a separate process, because LMDB can crash the process when it opens a
+ * damaged file. `lmdb-probe.ts` starts it. Exit code 0: the file is intact. 3: it is damaged, with the reason on
+ * stdout. A signal: it is damaged.
  */
 import { hasCode } from "../../base/errors.ts";
 import { lmdbError } from "./lmdb-error.ts";

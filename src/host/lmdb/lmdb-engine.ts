@@ -1,12 +1,11 @@
 /**
- * The storage engine on LMDB. Reads run on the event loop, from the memory map. Writes run on a thread of their own, which starts
- * at the first one.
+ * The storage engine on LMDB. Reads run on the event loop, from the memory map. Writes run on a dedicated thread, which
+ * starts at the first write.
  *
  * E1. Reads see the last *completed* write. The engine holds one read transaction, and replaces it when a write was
- *     acknowledged. So nobody sees a batch that is committed but not yet acknowledged.
- * E2. A batch is one LMDB transaction: it is written completely or not at all, and is durable when `write` resolves,
- *     whatever crashes at what time.
- * E3. No value is returned without a check of its checksum. This does not find keys that damage has made unreachable.
+ *     acknowledged. So no reader sees a batch that is committed but not yet acknowledged.
+ * E2. A batch is one LMDB transaction: it is atomic, and is durable when `write` resolves, regardless of any crash.
+ * E3. No value is returned without verifying its checksum. This does not detect keys that damage has made unreachable.
  *     They are found by the check when the engine is opened (`lmdb-verify.ts`), by scrubs, and by comparing digests
  *     with other replicas.
  * E4. After a failed write no other write is accepted, unless it failed because the disk was full.
@@ -45,7 +44,7 @@ const VERIFY_BYTES_MAX = 64 * 1024 * 1024;
 /** E5. */
 const VIEWS_MAX = READERS_MAX / 2;
 
-/** Engines in folders below `dataFolder`. */
+/** Opens engines in directories below `dataFolder`. */
 export function lmdbOpener(dataFolder: string, options: LmdbOptions = {}): EngineOpener {
   return {
     open: (folder) => LmdbEngine.open(join(dataFolder, folder), options),
@@ -59,7 +58,7 @@ export function lmdbOpener(dataFolder: string, options: LmdbOptions = {}): Engin
   };
 }
 
-/** The folders that this process has open. The data directory's lock keeps other processes away. */
+/** The directories that this process has open. The data directory's lock excludes other processes. */
 const openFolders = new Set<string>();
 
 function makeFolder(folder: string): void {
@@ -78,7 +77,7 @@ async function openStore(folder: string): Promise<LmdbStore> {
   }
 }
 
-/** Packs a batch; a large one in several turns of the event loop, so that heartbeats come in between. */
+/** Packs a batch. A large one yields to the event loop, so that heartbeats are not delayed. */
 async function pack(writes: readonly EngineWrite[]): Promise<Uint8Array<ArrayBuffer>> {
   const meter = new SliceMeter();
   for (const steps = packInSlices(writes, meter); ; meter.refill()) {
@@ -103,7 +102,7 @@ export class LmdbEngine implements Engine {
   readonly #views = new Map<LmdbTransaction, number>();
   #state: "open" | "closed" = "open";
   #writing = false;
-  /** Resolves when the last write has ended, however. */
+  /** Resolves when the last write has ended, successfully or not. */
   #underWay: Promise<void> = Promise.resolve();
   /** E4. */
   #failure: AlthingError | undefined;
@@ -179,7 +178,7 @@ export class LmdbEngine implements Engine {
       throw error;
     } finally {
       this.#writing = false;
-      this.#reusableBytes = undefined; // a failed write too may have made the file longer
+      this.#reusableBytes = undefined; // even a failed write may have grown the file
     }
   }
 
@@ -192,7 +191,8 @@ export class LmdbEngine implements Engine {
     const view = this.#current;
     const count = this.#views.get(view) ?? 0;
     if (count === 0 && this.#views.size >= VIEWS_MAX) {
-      throw new AlthingError("GROUP_OVERLOADED", `Cannot open a snapshot: ${VIEWS_MAX} older ones are being read`); // E5
+      // E5
+      throw new AlthingError("GROUP_OVERLOADED", `Cannot open a snapshot: ${VIEWS_MAX} older ones are being read`);
     }
     this.#views.set(view, count + 1);
     // The engine's own transaction shows the last completed write. LMDB counts its users.
@@ -227,8 +227,8 @@ export class LmdbEngine implements Engine {
   }
 
   /**
-   * LMDB never shrinks its file: it uses the pages of deleted data again. A quarter of them is not counted, because a
-   * value of more than a page needs free pages that are neighbours.
+   * LMDB never shrinks its file: it reuses the pages of deleted data. A quarter of them is not counted, because a value
+   * of more than a page needs contiguous free pages.
    */
   reusableBytes(): number {
     if (this.#reusableBytes === undefined) {
@@ -238,14 +238,14 @@ export class LmdbEngine implements Engine {
     return this.#reusableBytes;
   }
 
-  /** Waits for the write under way. Snapshots that are still open cannot be used any more. */
+  /** Waits for the write in progress. Snapshots that are still open can no longer be used. */
   async close(): Promise<void> {
     if (this.#state === "closed") return;
     this.#state = "closed";
-    await this.#underWay; // it may still be packed, of which the writer does not know
+    await this.#underWay; // it may still be being packed, which the writer does not know
     await this.#writer.close();
     for (const reader of this.#readers) reader.end();
-    await Promise.all([...this.#readers].map((reader) => reader.exited)); // the folder may be removed or opened again
+    await Promise.all([...this.#readers].map((reader) => reader.exited)); // the directory may be removed or reopened
     for (const snapshot of this.#snapshots) snapshot.close();
     this.#current.done();
     await this.#store.close();

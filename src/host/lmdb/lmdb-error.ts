@@ -45,8 +45,8 @@ export function lmdbReadError(doing: string, error: unknown): AlthingError {
 }
 
 /**
- * Maps an error of a commit. LMDB reports a write that was cut short as an I/O error, and most file systems cut a write
- * short when they become full. `freeBytes`, measured afterwards, tells the two apart. In both cases the transaction is
+ * Maps an error of a commit. LMDB reports a short write as an I/O error, and most file systems return a short write
+ * when they become full. `freeBytes`, measured afterwards, distinguishes the two. In both cases the transaction is
  * aborted, and nothing of it was written.
  */
 export function lmdbWriteError(doing: string, error: unknown, freeBytes: number): AlthingError {
@@ -58,5 +58,5 @@ export function lmdbWriteError(doing: string, error: unknown, freeBytes: number)
   });
 }
 
-/** Below this, a write that was cut short means that the disk is full. */
+/** Below this, a short write means that the disk is full. */
 const FULL_BELOW_BYTES = 1024 * 1024;

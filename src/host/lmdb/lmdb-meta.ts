@@ -1,6 +1,6 @@
 /**
  * Checks the two meta pages of an LMDB file (mdb.c, `MDB_meta`) before LMDB reads them. The binding crashes the process
- * when LMDB refuses to open an environment, so this file finds the reasons for a refusal first.
+ * when LMDB fails to open an environment, so this file detects the causes of such a failure first.
  */
 import { accessSync, closeSync, constants, fstatSync, openSync, readSync, rmSync, statfsSync } from "node:fs";
 import { endianness } from "node:os";
@@ -11,7 +11,7 @@ import { diskError, errnoOf } from "../disk-error.ts";
 const META_PAGE_FLAG = 0x08;
 const MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
-/** MDB_INTEGERKEY. The environments that we make have no other persistent flag. */
+/** MDB_INTEGERKEY. The environments that we create have no other persistent flag. */
 const FREE_TREE_FLAGS = 0x08;
 const NO_PAGE = 2n ** 64n - 1n;
 const PAGE_BYTES_LEAST = 512;
@@ -24,13 +24,13 @@ const NEW_BYTES = 1024 * 1024;
 const ADDRESS_BYTES = 2n ** 47n;
 
 /**
- * Prepares `folder` for LMDB. Nobody else may have it open. Returns false if the file may be shorter than its tree:
- * then only opening it shows whether it is damaged. Throws DATA_CORRUPT, DISK_FULL or DISK_FAILED.
+ * Prepares `folder` for LMDB. It must not be open anywhere else. Returns false if the file may be shorter than its
+ * tree: then only opening it shows whether it is damaged. Throws DATA_CORRUPT, DISK_FULL or DISK_FAILED.
  */
 export function prepareLmdb(folder: string): boolean {
   const path = join(folder, "data.mdb");
   try {
-    // The lock file only knows readers of earlier processes. If another build wrote it, LMDB would refuse to open the
+    // The lock file only lists readers of earlier processes. If another build wrote it, LMDB would fail to open the
     // environment.
     rmSync(join(folder, "lock.mdb"), { force: true });
     accessSync(folder, constants.R_OK | constants.W_OK | constants.X_OK);

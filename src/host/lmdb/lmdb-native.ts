@@ -1,10 +1,10 @@
 /**
- * The part of the `lmdb` package that we use, with types that say how it behaves, and the options for all handles of
- * one environment. No other file imports the package. It is loaded when it is first used, so that a command without
- * storage need not load the native binary.
+ * The part of the `lmdb` package that we use, with types that describe its behaviour, and the options for all handles
+ * of one environment. No other file imports the package. It is loaded lazily, so that a command without storage need
+ * not load the native binary.
  *
  * Durability is that of classic LMDB: a commit writes its pages, syncs them, and then writes the meta page that makes
- * them valid. The package's overlapping sync acknowledges a commit before it is synced, so it is switched off.
+ * them valid. The package's overlapping sync acknowledges a commit before it is synced, so it is disabled.
  */
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -12,8 +12,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { Slab } from "../../base/slab.ts";
 
 /**
- * Address space, not disk space or memory. It is far larger than any data, so the map never has to move while somebody
- * reads.
+ * Address space, not disk space or memory. It is far larger than any data, so the map never has to move during a read.
  */
 const MAP_BYTES = 2 ** 40;
 const PAGE_BYTES = 65_536;
@@ -22,7 +21,7 @@ const COPIED_BY_LOOP_MAX = 64;
 export const READERS_MAX = 512;
 
 export interface LmdbTransaction {
-  /** Counts one more user. */
+  /** Increments the reference count. */
   use(): void;
   /** Ends one `use` or `useReadTransaction`. The last one ends the transaction. */
   done(): void;
@@ -50,13 +49,15 @@ export interface LmdbRange {
 export interface LmdbStore {
   /** The size in bytes of the value that `getBinaryFast` returned last. */
   readonly lastSize: number;
-  /** The value, in memory that the next call overwrites or the next commit reuses: copy it at once. */
+  /** The value, in memory that the next call overwrites or the next commit reuses: copy it immediately. */
   getBinaryFast(key: Uint8Array, options?: { readonly transaction: LmdbTransaction }): Buffer | undefined;
   getRange(range: LmdbRange): Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>;
   getKeys(range: LmdbRange): Iterable<Uint8Array>;
   putSync(key: Uint8Array, value: Uint8Array): unknown;
   removeSync(key: Uint8Array): unknown;
-  /** Commits when `action` returns, aborts when it throws. `action` must not return a promise: it would not be awaited. */
+  /**
+   * Commits when `action` returns, aborts when it throws. `action` must not return a promise: it would not be awaited.
+   */
   transactionSync(action: () => void): void;
   resetReadTxn(): void;
   useReadTransaction(): LmdbTransaction;
@@ -66,7 +67,7 @@ export interface LmdbStore {
 
 /**
  * Opens the environment in `folder`, or creates it. Call `prepareLmdb` of `lmdb-meta.ts` first, because the binding
- * crashes the process when LMDB refuses. Throws the package's own errors; `lmdb-error.ts` maps them.
+ * crashes the process when LMDB fails to open. Throws the package's own errors; `lmdb-error.ts` maps them.
  */
 export async function openLmdb(folder: string): Promise<LmdbStore> {
   const lmdb = load();
@@ -84,7 +85,8 @@ export async function openLmdb(folder: string): Promise<LmdbStore> {
     maxDbs: 1,
     mapSize: mapBytes(),
   };
-  // The package's declarations lack `transaction` on reads, `lastSize` and `maxFreeSpaceToRetain`; `LmdbStore` says what is there.
+  // The package's declarations lack `transaction` on reads, `lastSize` and `maxFreeSpaceToRetain`; `LmdbStore` declares
+  // them.
   const store = lmdb.open(options) as unknown as LmdbStore;
   return Object.assign(store, copying);
 }
@@ -92,8 +94,8 @@ export async function openLmdb(folder: string): Promise<LmdbStore> {
 const rows = new Slab(8 * 1024);
 
 /**
- * A copy of bytes that LMDB will overwrite. Short ones share a block. V8 would keep an array of their own inside its heap, and move it out at the first
- * `subarray`: that took half of the time of a scan.
+ * Copies bytes that LMDB will overwrite. Short copies share a slab. V8 would allocate a separate array on its heap, and
+ * move it off-heap at the first `subarray`: that took half the time of a scan.
  */
 export function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array {
   const length = to - from;
@@ -103,7 +105,7 @@ export function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array 
   return copy;
 }
 
-/** How the package makes the keys and values of a range. `isGlobal`: they are in its own buffer. */
+/** How the package creates the keys and values of a range. `isGlobal`: they are in its own buffer. */
 const copying = {
   readKey: copyOf,
   decoderCopies: true,
@@ -115,20 +117,20 @@ const copying = {
 
 /**
  * If the address space is limited (`ulimit -v`), the map takes an eighth of it, because other maps and the heap need
- * room too.
+ * space too.
  */
 function mapBytes(): number {
   let limits: string;
   try {
     limits = readFileSync("/proc/self/limits", "utf8");
   } catch {
-    return MAP_BYTES; // only Linux can tell
+    return MAP_BYTES; // only Linux reports the limit
   }
   const soft = /^Max address space +(\d+)/m.exec(limits)?.[1];
   return soft === undefined ? MAP_BYTES : Math.min(MAP_BYTES, Math.floor(Number(soft) / 8 / PAGE_BYTES) * PAGE_BYTES);
 }
 
-/** Loads the package before it is needed. If that fails, `openLmdb` tries again and says why. */
+/** Preloads the package. If that fails, `openLmdb` retries and reports the error. */
 export function prepareLmdb(): void {
   try {
     load();

@@ -1,8 +1,8 @@
 /**
  * Opens an environment whose file may crash the process. A marker file exists while an environment is being opened. If
- * it is still there at the next start, the process died during the opening. Then, and also if the file is shorter than
- * it should be, a child process opens it first. The file counts as damaged only if the child crashes too or finds
- * damage. A kill at the wrong moment also leaves a marker, and costs one check.
+ * it is still there at the next startup, the process died while opening. Then, and also if the file is shorter than it
+ * should be, a child process opens it first. The file counts as damaged only if the child crashes too or finds damage.
+ * A kill at the wrong moment also leaves a marker, and costs one check.
  */
 import { spawn } from "node:child_process";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
@@ -22,7 +22,7 @@ export async function openProbed<T>(folder: string, verifyBytesMax: number, open
   try {
     writeFileSync(marker, "");
   } catch {
-    // If there is no room for a marker, the environment is opened without one.
+    // If there is no space for a marker, the environment is opened without one.
   }
   try {
     return await open();

@@ -1,6 +1,6 @@
 /**
- * The inside of a reader thread: opens the engine a second time and does the slices that the node asks for. The module that
- * a thread starts with calls `serveReader` with the works of the layers above.
+ * The main code of a reader thread: opens the engine a second time and runs the slices that the node requests. A
+ * thread's entry module calls `serveReader` with the work functions of the layers above.
  */
 import { getHeapStatistics } from "node:v8";
 import { parentPort, workerData } from "node:worker_threads";
@@ -18,8 +18,8 @@ import { READY } from "./lmdb-reader.ts";
 /** About 20 ms. Each slice wakes the node's thread once. */
 const SLICE_UNITS = 4 * 1024 * 1024;
 /**
- * The garbage is collected when memory has grown by so much, and when the thread has had no request for so long. Not after each run: a collection
- * throws away compiled code, and a large scan is hundreds of runs.
+ * Garbage is collected when memory has grown by this much, and when the thread has been idle for this long. Not after
+ * each run: a collection discards compiled code, and a large scan is hundreds of runs.
  */
 const GROWN_BYTES_MAX = 48 * 1024 * 1024;
 const IDLE_MS = 100;
@@ -65,7 +65,7 @@ export async function serveReader(works: ReaderWorks): Promise<void> {
     idle.refresh();
     const bytes = usedBytes();
     collectedBytes = Math.min(collectedBytes, bytes); // buffers are freed a little after their collection
-    if (bytes > collectedBytes + GROWN_BYTES_MAX) collectNow(); // the node has the answer already
+    if (bytes > collectedBytes + GROWN_BYTES_MAX) collectNow(); // the node already has the response
   });
   port.postMessage(READY);
 }
@@ -90,7 +90,7 @@ function garbageCollector(): (done: () => void) => void {
 }
 
 function openView(store: LmdbStore, folder: string): EngineSnapshot {
-  store.resetReadTxn(); // otherwise the package may go on with an older transaction of this thread
+  store.resetReadTxn(); // otherwise the package may reuse an older transaction of this thread
   const snapshot = new LmdbSnapshot(store, store.useReadTransaction(), folder, () => undefined);
   return {
     get: (key) => snapshot.view(key), // `ReaderContext.rows` promises no more

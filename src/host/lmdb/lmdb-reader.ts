@@ -1,4 +1,4 @@
-/** The event loop's side of a reader thread. `storage/engine/reader-lane.ts` decides what it does, and notices if it hangs. */
+/** The event loop's side of a reader thread. `storage/engine/reader-lane.ts` schedules its work, and detects a hang. */
 import { Worker } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
 import { Deferred } from "../../base/deferred.ts";
@@ -7,12 +7,12 @@ import type { ReaderAnswer, ReaderRequest, ReaderThread } from "../../storage/en
 import { threadEnvironment } from "./thread-environment.ts";
 
 /**
- * The heap of the thread in MiB, without the bytes of rows, which are outside of it. A sorted range of a million rows takes
- * half of this. If the heap is full, Node.js ends the thread and not the process.
+ * The heap of the thread in MiB, without the bytes of rows, which are outside of it. A sorted range of a million rows
+ * takes half of this. If the heap is full, Node.js ends the thread and not the process.
  */
 const HEAP_MB_MAX = 1_024;
 
-/** What the thread says first: it has opened the engine. */
+/** The thread's first message: it has opened the engine. */
 export const READY = "ready";
 
 export class LmdbReader implements ReaderThread {
@@ -57,14 +57,14 @@ export class LmdbReader implements ReaderThread {
   }
 
   end(): void {
-    this.#lost(undefined); // at once, because a thread that hangs may never exit
+    this.#lost(undefined); // immediately, because a hung thread may never exit
     void this.#worker.terminate();
   }
 
   #answered(answer: ReaderAnswer): void {
     const waiting = this.#waiting;
     this.#waiting = undefined;
-    waiting?.resolve(answer); // after `end` nobody waits
+    waiting?.resolve(answer); // after `end` no request is waiting
   }
 
   #lost(cause: unknown): void {

@@ -1,6 +1,6 @@
 /**
  * The format of a value in LMDB: CRC-32 of key and value (u32, little-endian), then the value. LMDB itself does not
- * notice a flipped bit.
+ * detect a flipped bit.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { crc32 } from "../crc32.ts";

@@ -9,13 +9,13 @@ import { lmdbError } from "./lmdb-error.ts";
 import type { LmdbStore } from "./lmdb-native.ts";
 import { openStored } from "./lmdb-value.ts";
 
-/** What is checked within about two milliseconds. */
+/** The amount that can be checked in about two milliseconds. */
 const SMALL_ENTRIES = 1_000;
 const SMALL_BYTES = 1024 * 1024;
 
 /**
- * Where `verifyLmdb` may run. An environment with more than `bytesMax` of data is not checked at its opening, but by a scrub.
- * Throws DATA_CORRUPT.
+ * Returns where `verifyLmdb` may run. An environment with more than `bytesMax` of data is not checked when it is
+ * opened, but by a scrub. Throws DATA_CORRUPT.
  */
 export function placeToVerify(store: LmdbStore, folder: string, bytesMax: number): "here" | "in-thread" | "nowhere" {
   try {

@@ -64,7 +64,7 @@ interface Opened {
 }
 
 let opened: Opened | undefined;
-const gate = workerData as WriteGate; // of `lmdb-writer.ts`
+const gate = workerData as WriteGate; // passed by `lmdb-writer.ts`
 
 async function open(folder: string): Promise<void> {
   assert(opened === undefined, "a writer thread has one environment at a time");
@@ -93,7 +93,8 @@ async function carryOut(request: WriterRequest): Promise<void> {
         if (error instanceof AlthingError) throw error;
         throw lmdbWriteError(`write to ${folder}`, error, freeBytes(folder));
       } finally {
-        // Frees the batch now. This thread makes so little garbage that its collector would come after hundreds of batches.
+        // Frees the batch now. This thread creates so little garbage that its collector would run only after hundreds
+        // of batches.
         request.batch.buffer.transfer(0);
       }
       break;

@@ -13,7 +13,8 @@ import { threadEnvironment } from "./thread-environment.ts";
 import { writeGate } from "./write-gate.ts";
 
 /**
- * Requests come one at a time: open, then any number of others, then close. After that the thread may get another open.
+ * Requests arrive one at a time: open, then any number of others, then close. After that the thread may get another
+ * open.
  */
 export type WriterRequest =
   | { readonly type: "open"; readonly folder: string }
@@ -38,12 +39,12 @@ const START_POLICY: StartPolicy = { maxAttempts: 7, initialDelayMs: 100, maxDela
 const ports = { clock: new NodeClock({ keepsAlive: true }) };
 
 /**
- * Writes one environment. Its thread starts when there is something to do: for a store that is half a minute after the node's
- * start, at the first checkpoint. The thread would take a third of the CPU time of the start.
+ * Writes one environment. Its thread starts lazily: for a store that is at the first checkpoint, half a minute after
+ * the node's startup. The thread would take a third of the startup's CPU time.
  *
- * At that time the machine may lack memory, or the process file descriptors, because all clients have just come back. A write
- * that fails would stop the node (E4 of `lmdb-engine.ts`). So the first one waits until the thread can start. It can wait,
- * because the log has everything.
+ * At that time the machine may lack memory, or the process file descriptors, because all clients have just reconnected.
+ * A failed write would stop the node (E4 of `lmdb-engine.ts`). So the first one waits until the thread can start. It
+ * can wait, because the log has everything.
  */
 export class LmdbWriter {
   readonly #folder: string;
@@ -53,8 +54,8 @@ export class LmdbWriter {
   constructor(folder: string, startPolicy: StartPolicy = START_POLICY) {
     this.#folder = folder;
     this.#startPolicy = startPolicy;
-    // V8 compiles code with typed arrays for a process that has never given a buffer away. The first write does that, and hundreds of
-    // functions would be compiled again under load. Now there are hardly any.
+    // V8 compiles typed-array code on the assumption that no buffer was ever transferred. The first write breaks it,
+    // and hundreds of functions would be recompiled under load. At this point there are hardly any.
     const memory = new ArrayBuffer(1);
     structuredClone(memory, { transfer: [memory] });
   }
@@ -72,9 +73,9 @@ export class LmdbWriter {
     await (await this.#startWithRetries()).request({ type: "write", batch }, [batch.buffer]);
   }
 
-  /** Waits for a write that is under way. */
+  /** Waits for a write in progress. */
   async close(): Promise<void> {
-    const thread = await this.#thread?.catch(() => undefined); // who asked for it has got the error
+    const thread = await this.#thread?.catch(() => undefined); // the caller that started it gets the error
     if (thread === undefined) return;
     await thread.idle();
     if (thread.ended === undefined) await thread.request({ type: "close" }, []);
@@ -87,7 +88,7 @@ export class LmdbWriter {
     return retry(ports, { ...this.#startPolicy, retryIf }, () => this.#started());
   }
 
-  /** If it cannot be started now, the next call tries again. */
+  /** If the thread cannot be started now, the next call retries. */
   #started(): Promise<WriterThread> {
     this.#thread ??= this.#start().catch((error: unknown) => {
       this.#thread = undefined;
@@ -111,7 +112,10 @@ export class LmdbWriter {
 const IDLE_THREADS_MAX = 2;
 const idleThreads: WriterThread[] = [];
 
-/** Starts a thread for the next engine that writes, because that takes some 60 ms. If it fails, that engine tries again and hears why. */
+/**
+ * Prestarts a thread for the next engine that writes, because that takes about 60 ms. If it fails, that engine retries
+ * and gets the error.
+ */
 export function prepareWriterThread(): void {
   try {
     giveThread(takeThread());
@@ -144,7 +148,7 @@ class WriterThread {
   ended: AlthingError | undefined;
 
   constructor() {
-    // it makes little garbage, so a larger nursery would only cost memory
+    // it creates little garbage, so a larger nursery would only cost memory
     const resourceLimits = { maxYoungGenerationSizeMb: 2 };
     const options = { execArgv: [], env: threadEnvironment(), resourceLimits, workerData: writeGate() };
     this.#worker = new Worker(siblingModule(import.meta.url, "lmdb-writer-thread"), options);
@@ -154,7 +158,7 @@ class WriterThread {
     this.#worker.unref();
   }
 
-  /** Keeps the process alive only until the answer arrives. */
+  /** Keeps the process alive only until the response arrives. */
   async request(request: WriterRequest, memory: readonly ArrayBuffer[]): Promise<void> {
     if (this.ended !== undefined) throw this.ended;
     assert(this.#waiting === undefined, "a writer thread has one request at a time");
@@ -170,7 +174,7 @@ class WriterThread {
     }
   }
 
-  /** Resolves when no request is under way. */
+  /** Resolves when no request is in progress. */
   async idle(): Promise<void> {
     while (this.#waiting !== undefined) {
       await this.#waiting.promise.catch(() => undefined);

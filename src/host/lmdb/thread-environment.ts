@@ -3,14 +3,15 @@ import { getCompileCacheDir } from "node:module";
 import { dirname } from "node:path";
 
 /**
- * Both variables save CPU time at the start of a thread. Node.js gives a thread no compile cache by itself. And the `lmdb`
- * package loads a serializer with a native part, which we never use, because all our values are bytes.
+ * Both variables save CPU time at the start of a thread. Node.js gives a thread no compile cache by default. And the
+ * `lmdb` package loads a serializer with a native part, which we never use, because all our values are bytes.
  */
 export function threadEnvironment(): NodeJS.ProcessEnv {
   const cache = getCompileCacheDir(); // undefined in an application that has none
   return {
     ...process.env,
     MSGPACKR_NATIVE_ACCELERATION_DISABLED: "true",
-    ...(cache === undefined ? {} : { NODE_COMPILE_CACHE: dirname(cache) }), // Node.js adds its version's folder again
+    // Node.js appends its version's directory again
+    ...(cache === undefined ? {} : { NODE_COMPILE_CACHE: dirname(cache) }),
   };
 }

@@ -1,12 +1,13 @@
 /**
- * Lets a process end while a thread writes to LMDB. Without it `process.exit`, and every fault that nobody catches, would stop the thread in the middle of its
- * transaction. Then LMDB's own end waits for ever for a lock that the stopped thread still has, and the process stays: no supervisor starts it again.
+ * Lets a process exit while a thread writes to LMDB. Without it `process.exit`, and every uncaught exception, would
+ * stop the thread in the middle of its transaction. LMDB's own cleanup then waits forever for a lock that the stopped
+ * thread still holds, and the process hangs, so no supervisor restarts it.
  *
- * G1. Once the process ends, no write begins, and the end waits for the one that is under way.
+ * G1. Once the process is exiting, no write starts, and the exit waits for the one in progress.
  *
- *     the end                      the thread that writes
- *     1. says that it has come     1. counts its write
- *     2. reads the count           2. reads whether the end has come
+ *     the exiting thread           the writer thread
+ *     1. sets the closed flag      1. increments the count of writes
+ *     2. reads the count           2. reads the closed flag
  *
  * Whatever the order, one of them sees the other.
  */
@@ -15,17 +16,20 @@ import { AlthingError } from "../../base/errors.ts";
 
 export type WriteGate = Int32Array<SharedArrayBuffer>;
 
-/** Places in a gate. */
+/** Indexes in a gate. */
 const UNDER_WAY = 0;
 const IS_CLOSED = 1;
 const PATIENCE_MS = 2;
-/** A disk that takes longer has failed, or the thread has been stopped in the middle: because it had no memory left, for example. */
+/**
+ * If a write takes longer, the disk has failed, or the thread was stopped mid-write, for example because it ran out of
+ * memory.
+ */
 const WAIT_MS = 30_000;
 
 const gates = new Set<WriteGate>();
 let own: WriteGate | undefined;
 
-/** For a thread in which somebody will write. It is closed when this thread ends by itself. `waitMs`: for tests. */
+/** Creates a gate for a thread that will write. It is closed when this thread exits on its own. `waitMs`: for tests. */
 export function newWriteGate(waitMs: number = WAIT_MS): WriteGate {
   const gate = new Int32Array(new SharedArrayBuffer(3 * Int32Array.BYTES_PER_ELEMENT));
   gate[PATIENCE_MS] = waitMs;
@@ -33,7 +37,7 @@ export function newWriteGate(waitMs: number = WAIT_MS): WriteGate {
   return gate;
 }
 
-/** That of all writers which this thread starts. A thread that was started for a node gets it from the one that has started it. */
+/** The gate of all writers that this thread starts. A thread that was started for a node gets it from its parent. */
 export function writeGate(): WriteGate {
   return (own ??= newWriteGate());
 }
@@ -50,11 +54,11 @@ function watch(gate: WriteGate): void {
 
 function closeGates(): void {
   for (const gate of gates) Atomics.store(gate, IS_CLOSED, 1);
-  // The process would never end by itself. LMDB's files survive this, as they survive a loss of power.
+  // The process would never exit on its own. LMDB's files survive this, as they survive a power loss.
   for (const gate of gates) if (!awaitWrites(gate) && isMainThread) process.kill(process.pid, "SIGKILL");
 }
 
-/** Stops this thread, which has nothing else to do any more. False: a write has not ended. */
+/** Blocks this thread, which has nothing else left to do. Returns false if a write has not ended. */
 function awaitWrites(gate: WriteGate): boolean {
   const endMs = performance.now() + Atomics.load(gate, PATIENCE_MS);
   for (;;) {
@@ -64,17 +68,17 @@ function awaitWrites(gate: WriteGate): boolean {
   }
 }
 
-/** To be called before a thread is stopped from outside. Its writer begins nothing any more, and has ended what was under way. */
+/** Call before terminating a thread. Afterwards its writer starts no write, and has finished the one in progress. */
 export async function closeWriteGate(gate: WriteGate): Promise<void> {
   Atomics.store(gate, IS_CLOSED, 1);
   let count = Atomics.load(gate, UNDER_WAY);
   while (count > 0 && (await Atomics.waitAsync(gate, UNDER_WAY, count, gate[PATIENCE_MS]).value) !== "timed-out")
     count = Atomics.load(gate, UNDER_WAY);
-  gates.delete(gate); // not before: the process may end while this waits
+  gates.delete(gate); // not earlier: the process may exit while this waits
   if (gates.size === 0) process.off("exit", closeGates);
 }
 
-/** G1. Fails with CLOSED if the process ends. */
+/** G1. Fails with CLOSED if the process is exiting. */
 export function duringWrite<T>(gate: WriteGate, work: () => T): T {
   Atomics.add(gate, UNDER_WAY, 1);
   try {

@@ -1,11 +1,11 @@
 /**
- * Reads the frames of `frame.ts` from a stream of bytes, however the stream is cut into chunks.
+ * Parses the frames of `frame.ts` from a byte stream, however the stream is split into chunks.
  *
  * P1. A frame within one chunk is returned as a view of the chunk. A frame that spans several chunks is copied once.
  * P2. The length is checked before anything is stored. Memory grows with the bytes that have arrived, not with the
- *     length that the header announces.
+ *     length that the header declares.
  * P3. After a fault no more frames are returned, because the beginning of the next frame cannot be found.
- * P4. Only a parser that lends its frames uses their memory again. It keeps one buffer of at most `FIRST_BUFFER_BYTES`.
+ * P4. Only a parser that lends its frames reuses their memory. It keeps one buffer of at most `FIRST_BUFFER_BYTES`.
  */
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { crc32 } from "../crc32.ts";
@@ -22,7 +22,7 @@ export class FrameParser {
   readonly #onFrame: (frame: Uint8Array) => void;
   /** May change between two frames. */
   frameBytesMax: number;
-  /** P4: nobody reads a frame after `onFrame` has returned. */
+  /** P4: no frame is read after `onFrame` has returned. */
   isLending = false;
   readonly #header = new Uint8Array(FRAME_HEADER_BYTES);
   readonly #headerView = new DataView(this.#header.buffer);
@@ -93,7 +93,7 @@ export class FrameParser {
     const needed = this.#bodyFilled + more;
     if (needed <= this.#body.length) return;
     const size = Math.min(length, Math.max(FIRST_BUFFER_BYTES, needed, this.#body.length * 2));
-    const body = new Uint8Array(Buffer.allocUnsafeSlow(size).buffer); // its bytes are not cleared first
+    const body = new Uint8Array(Buffer.allocUnsafeSlow(size).buffer); // not zeroed
     body.set(this.#body.subarray(0, this.#bodyFilled));
     this.#body = body;
   }

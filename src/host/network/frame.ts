@@ -9,7 +9,7 @@ import { crc32 } from "../crc32.ts";
 
 export const FRAME_HEADER_BYTES = 8;
 
-/** The largest frame that is sent or accepted. The layers above cut larger data into chunks. */
+/** The largest frame that is sent or accepted. The layers above split larger data into chunks. */
 export const FRAME_BYTES_MAX: number = 64 * 1024 * 1024;
 
 /**

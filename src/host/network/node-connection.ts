@@ -1,12 +1,11 @@
 /**
  * One TCP connection that carries frames.
  *
- * C1. All frames that are sent in one turn of the event loop are written at its end, in one write.
- * C2. `onClose` is called exactly once. After `close` or `onClose` no frame is passed on.
+ * C1. All frames that are sent in one event-loop iteration are written at its end, in one write.
+ * C2. `onClose` is called exactly once. After `close` or `onClose` no frame is delivered.
  * C3. What was sent before a local `close` is still written, if the peer reads it within `LINGER_MS`.
  * C4. If a peer reads too slowly, the connection is closed before its queue exceeds `bufferedBytesMax`.
- * Whether a silent peer is alive is decided by the protocol above. TCP keepalive only removes connections that nobody
- * uses any more.
+ * Whether a silent peer is alive is decided by the protocol above. TCP keepalive only removes abandoned connections.
  */
 import type { Socket } from "node:net";
 import { assert } from "../../base/assert.ts";
@@ -25,8 +24,8 @@ export interface ConnectionOptions {
   /** Default `FRAME_BYTES_MAX`. */
   readonly frameBytesMax?: number;
   /**
-   * The most bytes that wait for a peer; with more the connection is closed. Default 256 MiB. At least one frame must
-   * fit.
+   * Maximum number of bytes queued for a peer; with more the connection is closed. Default 256 MiB. At least one frame
+   * must fit.
    */
   readonly bufferedBytesMax?: number;
 }
@@ -188,7 +187,7 @@ export class NodeConnection implements Connection {
     this.#closeReason = reason;
     this.#queue = [];
     this.#queuedBytes = 0;
-    // Nothing is on its way, so the socket need not wait, and its place is free for another connection.
+    // Nothing is in flight, so the socket need not linger, and its slot is free for another connection.
     if (!this.#hasWritten) this.#socket.destroy();
     if (!this.#socket.destroyed) {
       this.#socket.end();

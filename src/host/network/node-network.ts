@@ -1,6 +1,6 @@
 /**
- * The Network port over TCP. Nagle's algorithm is off, because all writes of a turn are combined already.
- * Authentication and encryption belong to the layer above.
+ * The Network port over TCP. Nagle's algorithm is off, because all writes of an event-loop iteration are already
+ * combined. Authentication and encryption belong to the layer above.
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { AlthingError } from "../../base/errors.ts";
@@ -17,7 +17,7 @@ const CONNECTIONS_MAX = 1_024;
 export interface NodeNetworkOptions extends ConnectionOptions {
   readonly turn?: EventLoopTurn;
   readonly observer?: Observer;
-  /** The most connections that one listener accepts. Further ones are closed at once. Default 1,024. */
+  /** Maximum number of connections per listener. Further ones are closed immediately. Default 1,024. */
   readonly connectionsMax?: number;
 }
 
@@ -80,7 +80,7 @@ export class NodeNetwork implements Network {
       };
       const fail = (reason: unknown): void => {
         settle();
-        socket.on("error", () => undefined); // nobody waits for a later error
+        socket.on("error", () => undefined); // a later error has no consumer
         socket.destroy();
         reject(reason);
       };

@@ -1,15 +1,15 @@
 /**
- * The connections between nodes, with a switch that cuts this node off. It exists only in `althing dev`, where people look at what a cluster does without
- * one of its nodes.
+ * The connections between nodes, with a switch that partitions this node from the others. It exists only in `althing
+ * dev`, where users observe how a cluster behaves without one of its nodes.
  *
- * S1. While the node is cut off it has no connection, makes none, and accepts none. Its clients still reach it.
+ * S1. While the node is partitioned it has no connection, opens none, and accepts none. Its clients still reach it.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Connection, Listener, Network } from "../../ports/network.ts";
 
 export class SeverableNetwork implements Network {
   readonly #network: Network;
-  /** Weak, because nobody says when a connection has closed. */
+  /** Weak, because a connection's closing is not reported here. */
   #made: readonly WeakRef<Connection>[] = [];
   #isCut = false;
 
@@ -39,7 +39,7 @@ export class SeverableNetwork implements Network {
     if (this.#isCut) throw cutOff(address);
     const connection = await this.#network.dial(address, options);
     if (!this.#isCut) return this.#kept(connection);
-    connection.close(); // it was cut meanwhile
+    connection.close(); // the node was partitioned meanwhile
     throw cutOff(address);
   }
 

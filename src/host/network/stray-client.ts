@@ -1,6 +1,6 @@
 /**
- * The answer to a client that calls the port for other nodes by mistake. The first bytes of HTTP would be the length of a frame of more than a
- * gigabyte, so no node sends them. `althing`, `curl` and the newer Go clients show the text.
+ * The response to a client that connects to the peer port by mistake. The first bytes of HTTP would be the length of a
+ * frame of more than a gigabyte, so no node sends them. `althing`, `curl` and the newer Go clients show the message.
  * Source  RFC 9113, sections 3.4 (preface), 6.5 (SETTINGS), 6.8 (GOAWAY with debug data).
  */
 
@@ -20,7 +20,8 @@ export function answerToClient(head: Uint8Array): Uint8Array | undefined {
     return Buffer.from(`HTTP/1.1 421 Misdirected Request\r\n${fields}\r\n\r\n${text}`);
   }
   if (word !== PREFACE) return undefined;
-  const last = Buffer.alloc(8); // no stream was served; the code is "no error", because clients do not show the text of others
+  // No stream was served; the code is "no error", because clients do not show the message for other codes
+  const last = Buffer.alloc(8);
   return Buffer.concat([
     frame(SETTINGS, Buffer.alloc(0)),
     frame(GOAWAY, Buffer.concat([last, Buffer.from(PEER_PORT_TEXT)])),

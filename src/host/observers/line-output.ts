@@ -1,7 +1,7 @@
 /**
- * Writes lines to a file descriptor, mostly stderr. It never makes the event loop wait for a reader whose pipe is full:
- * one write at a time goes through the thread pool. If more than `bufferedBytesMax` of text waits, or after a write
- * error, lines are dropped and counted. The rest is written when the process exits.
+ * Writes lines to a file descriptor, mostly stderr. It never blocks the event loop on a reader whose pipe is full: one
+ * write at a time goes through the thread pool. If more than `bufferedBytesMax` is buffered, or after a write error,
+ * lines are dropped and counted. The rest is written when the process exits.
  */
 import { write, writeSync } from "node:fs";
 

@@ -6,8 +6,8 @@ const ITEMS_MAX = 50;
 const DEPTH_MAX = 3;
 
 /**
- * The fields of an event without its name and level, cut to a limited size and made suitable for JSON. Every line has
- * the fields of `base` already: an equal field of the event is left out, and a different one gets another name.
+ * The fields of an event without its name and level, truncated and made JSON-safe. Every line already has the fields of
+ * `base`: an equal field of the event is omitted, and a different one is renamed.
  */
 export function logFields(event: ObservedEvent, base: Readonly<Record<string, unknown>> = {}): Record<string, unknown> {
   const fields: Record<string, unknown> = {};

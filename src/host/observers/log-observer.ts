@@ -1,13 +1,13 @@
 /**
- * Writes events as a log to stderr: JSON lines, or one short line an event if stderr is a terminal. The node
- * never waits for it; see `line-output.ts`.
+ * Logs events to stderr: JSON lines, or one short line per event if stderr is a terminal. The node never blocks on it;
+ * see `line-output.ts`.
  */
 import type { ObservedEvent, ObservedLevel, Observer } from "../../ports/observer.ts";
 import { LineOutput } from "./line-output.ts";
 import { logFields, prettyLine } from "./log-line.ts";
 
 export interface LogOptions {
-  /** Events below this level are left out. Default `info`. */
+  /** Events below this level are omitted. Default `info`. */
   readonly level?: ObservedLevel;
   /** Fields of every JSON line, such as the node's id. */
   readonly base?: Readonly<Record<string, unknown>>;

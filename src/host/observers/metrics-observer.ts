@@ -28,7 +28,8 @@ export class MetricsObserver implements Observer {
   #processMetrics: "off" | "wanted" | Promise<void>;
 
   /**
-   * `processMetrics`: also export memory, CPU, event-loop delay and garbage collection, from the first collection on. Default true.
+   * `processMetrics`: also export memory, CPU, event-loop delay and garbage collection, from the first collection on.
+   * Default true.
    */
   constructor(options: { readonly processMetrics?: boolean } = {}) {
     for (const metric of Object.values(counters)) this.#counters.set(metric, new Counter(this.#describe(metric)));
@@ -112,7 +113,7 @@ export class MetricsObserver implements Observer {
     return () => this.#samplers.delete(sample);
   }
 
-  /** Metrics that somebody else counts. They are asked for at each collection. */
+  /** Adds metrics that another component counts. They are read at each collection. */
   addSource(source: () => readonly SampledMetric[]): void {
     this.#sources.add(source);
   }
@@ -144,7 +145,7 @@ export class MetricsObserver implements Observer {
     flushes.seconds += seconds;
   }
 
-  /** Under our name, and under the one that etcd's alerts ask for. */
+  /** Exported under our name, and under the one that etcd's alerts query. */
   #flushTimes(): string {
     const { name: own, help } = histograms.walFlushSeconds;
     const samples = histogramSamples(
@@ -155,7 +156,7 @@ export class MetricsObserver implements Observer {
     return textOfMetrics(names.map((name) => ({ name, help, type: "histogram", samples })));
   }
 
-  /** Not at the start, because loading it takes a tenth of the whole start's time. */
+  /** Lazy, because loading it takes a tenth of the whole startup time. */
   async #addProcessMetrics(): Promise<void> {
     const { collectDefaultMetrics } = await import("prom-client");
     collectDefaultMetrics({ register: this.#registry });

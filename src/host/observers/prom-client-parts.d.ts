@@ -1,4 +1,6 @@
-/** The parts of prom-client that a start needs. The whole package also loads OpenTelemetry, which takes 60 ms and more. */
+/**
+ * The parts of prom-client that startup needs. The whole package also loads OpenTelemetry, which takes 60 ms and more.
+ */
 declare module "prom-client/lib/counter.js" {
   import { Counter } from "prom-client";
   export default Counter;

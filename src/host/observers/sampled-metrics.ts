@@ -1,5 +1,6 @@
 /**
- * Metrics that somebody else has counted already, in Prometheus' text format. `prom-client` wants to count by itself, which would cost each request some time.
+ * Formats metrics that another component has already counted, in Prometheus' text format. `prom-client` requires doing
+ * the counting itself, which would add latency to each request.
  * Source  https://prometheus.io/docs/instrumenting/exposition_formats/ (text format, version 0.0.4)
  */
 
@@ -10,14 +11,14 @@ export interface SampledMetric {
   readonly help: string;
   readonly type: "counter" | "gauge" | "histogram";
   readonly samples: readonly {
-    /** Behind the metric's name: `_bucket`, `_sum` and `_count` of a histogram. */
+    /** Appended to the metric's name: `_bucket`, `_sum` and `_count` of a histogram. */
     readonly suffix?: string;
     readonly labels?: SampleLabels;
     readonly value: number;
   }[];
 }
 
-/** A metric without samples is left out. */
+/** A metric without samples is omitted. */
 export function textOfMetrics(metrics: readonly SampledMetric[]): string {
   return metrics
     .filter(({ samples }) => samples.length > 0)
@@ -38,7 +39,7 @@ function textOfLabels(labels: SampleLabels): string {
 const escaped = (value: string): string =>
   value.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll('"', '\\"');
 
-/** Samples of a histogram: `counts` are those of each class alone, and the last class has no bound. */
+/** Samples of a histogram: `counts` are per bucket, not cumulative, and the last bucket has no bound. */
 export function histogramSamples(
   labels: SampleLabels,
   {

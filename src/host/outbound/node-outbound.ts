@@ -1,12 +1,12 @@
 /**
  * HTTP requests to other services, for `ctx.http` of sagas.
- * Owns    the check of addresses: URLs may come from customers.
+ * Owns    address validation: URLs may come from customers.
  * Source  OWASP, Server-Side Request Forgery Prevention.
  *
- * N1. A name is resolved once, each of its addresses is checked, and the connection goes to one of these. So a name that has another address the second
- *     time leads nowhere.
- *     Connections that others have opened are not used, because nobody has checked their addresses.
- * N2. Nobody follows a redirect.
+ * N1. A host name is resolved once, each of its addresses is checked, and the connection goes to one of these. So DNS
+ *     rebinding has no effect. Connections that other code has opened are not reused, because their addresses were not
+ *     checked.
+ * N2. Redirects are not followed.
  */
 import { lookup } from "node:dns";
 import type { Agent, IncomingMessage, RequestOptions } from "node:http";
@@ -16,7 +16,7 @@ import type { Outbound, OutboundAnswer, OutboundRequest } from "../../ports/outb
 import { http } from "../node-http.ts";
 import { isPrivate } from "./private-address.ts";
 
-/** Connections that nobody uses for so long are closed. Node.js's own agent does the same. */
+/** Connections that are idle for this long are closed. Node.js's own agent does the same. */
 const IDLE_MS = 5_000;
 
 export interface NodeOutboundOptions {
@@ -37,7 +37,8 @@ export class NodeOutbound implements Outbound {
     const url = new URL(request.url);
     const isAllowed = typeof this.#allowed === "boolean" ? this.#allowed : this.#allowed.includes(url.origin);
     const host = url.hostname.replace(/^\[|\]$/g, "");
-    if (!isAllowed && isIP(host) !== 0 && isPrivate(host)) throw refused(url, host); // Node.js does not look up an address
+    // Node.js does not look up an address
+    if (!isAllowed && isIP(host) !== 0 && isPrivate(host)) throw refused(url, host);
     const { method, headers, body, signal, answerBytesMax } = request;
     const options: RequestOptions = {
       method,
@@ -64,7 +65,7 @@ export class NodeOutbound implements Outbound {
   }
 }
 
-/** Loaded when the first request needs it, because it costs a starting process time. */
+/** Loaded on first use, because it adds to the startup time. */
 const https = (): typeof import("node:https") => process.getBuiltinModule("node:https");
 
 /** N1 */

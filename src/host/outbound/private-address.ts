@@ -1,6 +1,8 @@
 /**
- * Addresses that a request to "some service on the internet" must not reach: this machine, its network, and the metadata service of a cloud.
- * Source  RFC 6890 (Special-Purpose IP Address Registries); RFC 4291, section 2.5.5 (IPv4 in IPv6); RFC 6052 (64:ff9b::/96).
+ * Addresses that a request to "some service on the internet" must not reach: this machine, its network, and the
+ * metadata service of a cloud.
+ * Source  RFC 6890 (Special-Purpose IP Address Registries); RFC 4291, section 2.5.5 (IPv4 in IPv6); RFC 6052
+ *         (64:ff9b::/96).
  */
 import { BlockList, isIPv6 } from "node:net";
 

@@ -1,11 +1,11 @@
 /**
  * `ports/postgres.ts` with the npm package `pg`.
- * Owns    connections, and patience with a server that restarts.
+ * Owns    connections, and retries while the server restarts.
  *
- * G1. A statement is repeated until the server has answered, or until it was away for `patienceMs`.
+ * G1. A statement is retried until the server has responded, or until it has been unavailable for `patienceMs`.
  * G2. A broken connection never ends the process, whether it was in use or not.
- * G3. A try whose connection broke takes no effect after a later statement. It may still be on its way, or wait in the server; so the server's
- *     process of that connection is ended first.
+ * G3. An attempt whose connection broke takes no effect after a later statement. It may still be in flight, or wait in
+ *     the server; so that connection's backend is terminated first.
  */
 import type { Client, ClientConfig, Pool, PoolClient } from "pg";
 import { type Backoff } from "../../base/backoff.ts";
@@ -20,26 +20,27 @@ const PATIENCE_MS = 15_000;
 const BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000 };
 const ports = { clock: new NodeClock({ keepsAlive: true }) };
 const CONNECT_MS = 5_000;
-/** A server that does not answer for so long is gone, although nothing has closed the connection. */
+/** A server that does not respond for this long counts as down, even though the connection is still open. */
 const ANSWER_MS = 30_000;
 const CONNECTIONS = 4;
 /**
- * Statements of the journal find each row by its key. A plan that was made while a table was small, and reads all of it, would be kept when
- * it has grown. They rest on row locks, so a database whose default is another isolation level must not change theirs.
+ * The journal's statements find each row by its key. A sequential-scan plan that was chosen while a table was small
+ * would stay cached after it has grown. The statements rely on row locks, so a database with another default isolation
+ * level must not change theirs.
  */
 const SETTINGS =
   "set default_transaction_isolation = 'read committed'; set enable_seqscan = off; set enable_hashjoin = off; set enable_mergejoin = off; set jit = off; set plan_cache_mode = force_generic_plan";
 
-/** Names a process of the server. Its id alone may be another one's later, and behind a pooler it may serve another program. */
+/** Identifies a backend. Its pid alone may be reused later, and behind a pooler it may serve another application. */
 const BACKEND = "concat_ws(' ', pid, extract(epoch from backend_start), application_name)";
 const OWN_BACKEND = `select ${BACKEND} as name from pg_stat_activity where pid = pg_backend_pid()`;
-/** Returns a row for each that was still there. */
+/** Returns a row for each backend that still existed. */
 const END_BACKENDS = `select pg_terminate_backend(pid) from pg_stat_activity where ${BACKEND} = any($1) and pid <> pg_backend_pid()`;
 
 type Driver = Pick<typeof import("pg"), "Client" | "Pool">;
 
 export interface PgLinkOptions {
-  /** How long a statement waits for a server that is away. Default 15,000. */
+  /** How long a statement waits for an unavailable server. Default 15,000. */
   readonly patienceMs?: number;
 }
 
@@ -48,9 +49,9 @@ export class PgLink implements PostgresLink {
   readonly #patienceMs: number;
   readonly #config: ClientConfig;
   readonly #pool: Pool;
-  /** Of connections that are prepared. */
+  /** The backend of each prepared connection. */
   readonly #backends = new WeakMap<PoolClient, string>();
-  /** G3: backends that may still carry out a statement. */
+  /** G3: backends that may still execute a statement. */
   readonly #lost = new Set<string>();
   readonly #listeners = new Set<Listener>();
   #isClosed = false;
@@ -66,14 +67,14 @@ export class PgLink implements PostgresLink {
       keepAlive: true,
       keepAliveInitialDelayMillis: 10_000,
     };
-    // Whoever listens or has timers keeps the process alive.
+    // Listeners and timers keep the process alive.
     this.#pool = new driver.Pool({
       ...this.#config,
       max: CONNECTIONS,
       idleTimeoutMillis: 60_000,
       allowExitOnIdle: true,
     });
-    this.#pool.on("error", () => undefined); // G2: of a connection that nobody uses; the next query opens another one
+    this.#pool.on("error", () => undefined); // G2: an idle connection broke; the next query opens another one
   }
 
   /** Fails with AlthingError CONFIG_INVALID if the URL is invalid. It does not connect yet. */
@@ -129,7 +130,7 @@ export class PgLink implements PostgresLink {
           client.release();
           return result;
         } catch (cause) {
-          client.release(true); // it may be broken, or in the middle of an answer
+          client.release(true); // it may be broken, or in the middle of a response
           throw cause;
         }
       } catch (cause) {
@@ -155,7 +156,7 @@ export class PgLink implements PostgresLink {
     return backend;
   }
 
-  /** G3. Fails until they are gone, so the caller tries again after a pause. */
+  /** G3. Fails until the lost backends are gone, so the caller retries after a delay. */
   async #endLost(client: PoolClient): Promise<void> {
     if (this.#lost.size === 0) return;
     const lost = [...this.#lost];
@@ -173,7 +174,7 @@ export class PgLink implements PostgresLink {
   }
 }
 
-/** One connection that hears notifications. It comes back by itself. */
+/** One connection that listens for notifications. It reconnects automatically. */
 class Listener {
   readonly #connect: () => Client;
   readonly #channel: string;

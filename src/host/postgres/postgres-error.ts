@@ -1,19 +1,23 @@
 /**
- * What an error of the npm package `pg` means: whether the statement can be sent again, and if not, what its caller hears.
+ * Classifies an error of the npm package `pg`: whether the statement can be retried, and if not, which error its caller
+ * gets.
  * Source  PostgreSQL 18, appendix A (SQLSTATE codes).
  */
 import { AlthingError } from "../../base/errors.ts";
 
 /**
  * - `again`: nothing was done.
- * - `lost`: the connection broke, and nobody knows whether it was done.
- * - an error: trying again would not help.
+ * - `lost`: the connection broke, and the outcome is unknown.
+ * - an error: a retry would not help.
  */
 export type Verdict = "again" | "lost" | Error;
 
 /** Server is starting or stopping, has no free connection, or is a standby; or another transaction came first. */
 const passing: ReadonlySet<string> = new Set(["57P03", "53300", "25006", "40001", "40P01", "55P03"]);
-/** The server ended the connection: 57P01 on a shutdown, 57P02 after a crash of another connection. Class 08: the connection broke. */
+/**
+ * The server ended the connection: 57P01 on a shutdown, 57P02 after a crash of another connection. Class 08: the
+ * connection broke.
+ */
 const ending: ReadonlySet<string> = new Set(["57P01", "57P02", "57P05"]);
 const noAccess: ReadonlySet<string> = new Set(["28000", "28P01", "42501"]);
 
@@ -37,6 +41,6 @@ export function verdictOn(error: unknown, isSent: boolean): Verdict {
     return new AlthingError("DISK_FULL", `Cannot write to PostgreSQL: ${message}`, { cause: error });
   }
   const isOfServer = /^(?=.*\d)[0-9A-Z]{5}$/.test(state) && !ending.has(state) && !state.startsWith("08");
-  if (isOfServer) return error; // a mistake of ours, or of the tables
+  if (isOfServer) return error; // a bug in our code, or in the tables
   return isSent ? "lost" : "again"; // everything else comes from the connection
 }

@@ -1,4 +1,4 @@
-/** What a reader thread can do in tests: read, and be lost in several ways. */
+/** The work functions of a reader thread in tests: it reads, or fails in several ways. */
 import { utf8 } from "../../../base/bytes.ts";
 import type { ReaderWorks } from "../../../storage/engine/reader-work.ts";
 import { serveReader } from "../lmdb-reader-thread.ts";

@@ -1,4 +1,4 @@
-/** A PostgreSQL server of the tests' own: on a free port, with its data in a temporary folder. */
+/** A dedicated PostgreSQL server for tests: on a free port, with its data in a temporary directory. */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { Socket } from "node:net";
@@ -9,8 +9,8 @@ import { until } from "../../../../test/e2e/lib/until.ts";
 
 const START_MS = 60_000;
 /**
- * Runs the server, and passes on a signal whose name it reads. When this process dies, however it dies, the input ends: then the server ends too, and
- * its folder is removed.
+ * Runs the server, and forwards each signal whose name it reads. When this process dies, however it dies, the input
+ * ends: then the server stops too, and its directory is removed.
  */
 const KEEPER = `
 folder=$1; shift; exec 3<&0
@@ -19,7 +19,7 @@ folder=$1; shift; exec 3<&0
   else kill -s QUIT $server; while kill -0 $server; do sleep 0.1; done; rm -rf "$folder"; fi; } 2>/dev/null &
 wait $server`;
 
-/** Debian keeps the servers of all versions beside each other, and not on the path. Undefined: there is none. */
+/** Debian installs the servers of all versions side by side, and not on the path. Undefined: there is none. */
 export const postgresFolder: string | undefined = foldersOf("/usr/lib/postgresql").find((folder) =>
   existsSync(join(folder, "initdb")),
 );
@@ -29,7 +29,10 @@ function foldersOf(root: string): readonly string[] {
   return [...versions.map((version) => join(root, version, "bin")), "/usr/local/bin", "/usr/bin"];
 }
 
-/** A new server writes a thousand files, which takes half a minute on a disk that others use. So tests have theirs in memory, if there is enough. */
+/**
+ * A new server writes a thousand files, which takes half a minute on a busy disk. So tests keep theirs in memory, if
+ * there is enough.
+ */
 const MEMORY = "/dev/shm";
 const MEMORY_BYTES = 512 * 2 ** 20;
 
@@ -79,7 +82,7 @@ export class PostgresServer {
     return server;
   }
 
-  /** A copy that follows this server, for benchmarks. This server knows it as `walreceiver`. */
+  /** Starts a standby of this server, for benchmarks. This server knows it as `walreceiver`. */
   async startStandby(): Promise<PostgresServer> {
     const [port = 0] = await freePorts(1);
     const own = mkdtempSync(join(dirname(this.#folder), "althing-postgres-"));
@@ -107,7 +110,7 @@ export class PostgresServer {
     const args = Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
     const command = ["-c", KEEPER, "keeper", this.#folder, program("postgres"), "-D", this.#folder, ...args];
     const child = spawn("/bin/sh", command, { ...this.#owner, cwd: "/", stdio: ["pipe", "ignore", "pipe"] });
-    child.stdin.on("error", () => undefined); // the server has ended by itself
+    child.stdin.on("error", () => undefined); // the server has exited on its own
     // A test process can end while the server runs: then the server ends too.
     child.unref();
     for (const stream of [child.stdin, child.stderr]) if (stream instanceof Socket) stream.unref();
@@ -125,7 +128,7 @@ export class PostgresServer {
     });
   }
 
-  /** `INT` breaks all connections and ends in order; `QUIT` ends at once, and the next start recovers. */
+  /** `INT` closes all connections and shuts down cleanly; `QUIT` stops immediately, and the next start recovers. */
   async stop(signal: "INT" | "QUIT" = "INT"): Promise<void> {
     const child = this.#child;
     if (child === undefined) return;
@@ -154,7 +157,7 @@ interface Owner {
   readonly gid?: number;
 }
 
-/** PostgreSQL refuses to run as root, so then it runs as the user that Debian's package makes for it. */
+/** PostgreSQL does not run as root, so then it runs as the user that Debian's package creates for it. */
 function ownerOf(folder: string): Owner {
   if (process.getuid?.() !== 0) return {};
   const idOf = (flag: string): number => Number(execFileSync("id", [flag, "postgres"], { encoding: "utf8" }));

@@ -1,6 +1,6 @@
 /**
- * Registers tests only where the server that they need is installed, and elsewhere says what is not run. `npm test` counts tests that are registered
- * and skipped as failures.
+ * Registers tests only where the server that they need is installed, and elsewhere reports what is not run. `npm test`
+ * counts tests that are registered and skipped as failures.
  */
 export function whenInstalled(isInstalled: boolean, needed: string, define: () => void): void {
   if (isInstalled) define();
