@@ -11,7 +11,7 @@ const letters = new Set(
     " ",
   ),
 );
-/** In 1970, plus some days, because a zone's offsets are cached by day. */
+/** In 1970, plus some days, because a zone's offsets are cached for spans of days. */
 const LETTERS_SINCE = Date.UTC(1970, 1);
 /** The three-letter names of the time zone database. The engine also accepts Java's, where BST means Bangladesh. */
 const shortNames = /^(CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|WET)$/i;

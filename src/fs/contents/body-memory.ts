@@ -9,7 +9,8 @@
  * Example: 1,000 clients upload 10 MB each over slow connections, and the limit is 2,048 pages, 128 MiB.
  *     each upload has about two pages, 128 KiB, when the pages run out
  *     the next one waits for a page. The upload that has been idle longest is flushed as a blob of 100 KiB, and its two
- *     pages are free a few milliseconds later a single fast upload never sees this: it has blobs of 8 MiB
+ *       pages are free a few milliseconds later
+ *     a single fast upload never sees this: it has blobs of 8 MiB
  */
 import { Deferred } from "../../base/deferred.ts";
 import type { BodyBuffers, PagedBody } from "./body-buffers.ts";

@@ -319,7 +319,7 @@ export interface PartInfo {
   readonly checksum?: Checksum;
 }
 
-/** A part listed in `complete`. The parts must be in order, and match what was uploaded. */
+/** A part listed in `completeUpload`. The parts must be in order, and match what was uploaded. */
 export interface ChosenPart {
   readonly partNumber: number;
   readonly etag: string;
