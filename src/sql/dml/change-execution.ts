@@ -14,7 +14,7 @@ export interface ChangeExecution extends Execution {
   readonly work: ChangeWork;
 }
 
-/** What the write side needs from the session. */
+/** The session services that DML needs. */
 export interface ChangeSession extends TableLocks {
   readonly batchSizes: BatchSizes;
   /** Returns a row number for a table without a primary key, unique within the table. */

@@ -1,7 +1,7 @@
 /**
- * The files of the blobs: `000000000007.blobs` is a segment, `000000000007.list` says what is in it, so that a start
- * does not have to read the segment. `000000000000.list` belongs to no segment: it has a second copy of the salt.
- * Owns    the folder, and the open files. A few hundred stay open; the one that was used longest ago is closed first.
+ * The blob store's files. `000000000007.blobs` is a segment, and `000000000007.list` lists its contents, so that
+ * startup need not scan the segment. `000000000000.list` belongs to no segment: it holds a second copy of the salt.
+ * Owns    the directory, and an LRU cache of a few hundred open files.
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -12,13 +12,13 @@ export const NO_SEGMENT = 0;
 const NUMBER_DIGITS = 12;
 const SEGMENT = ".blobs";
 const LIST = ".list";
-/** A list gets this name until it is complete. */
+/** The temporary name of a list until it is complete. */
 const UNFINISHED = "unfinished.list";
 
 interface OpenFile {
   readonly file: Promise<DiskFile>;
   users: number;
-  /** The file has lost its name: the last user closes it. */
+  /** The file has been unlinked. Its last user closes it. */
   isRemoved: boolean;
 }
 
@@ -26,7 +26,7 @@ export class BlobFiles {
   readonly #disk: Disk;
   readonly #folder: string;
   readonly #openMax: number;
-  /** By segment; the one that was used last is at the end. */
+  /** Keyed by segment, most recently used last. */
   readonly #open = new Map<number, OpenFile>();
 
   constructor(disk: Disk, folder: string, openMax: number) {
@@ -35,7 +35,9 @@ export class BlobFiles {
     this.#openMax = openMax;
   }
 
-  /** The numbers of all segments, ascending. Makes the folder if it is missing, and removes lists without a segment. */
+  /**
+   * Returns all segment numbers in ascending order. Creates the directory if it is missing, and removes orphaned lists.
+   */
   async find(): Promise<readonly number[]> {
     await this.#disk.makeFolder(this.#folder);
     const parts = this.#folder.split("/");
@@ -54,7 +56,7 @@ export class BlobFiles {
     return numbers.sort((a, b) => a - b);
   }
 
-  /** Makes an empty segment. Its name is durable afterwards. Fails with DISK_FULL. */
+  /** Creates an empty segment and syncs its directory entry. Fails with DISK_FULL. */
   async create(segment: number): Promise<void> {
     const file = await this.#disk.open(this.#path(segment, SEGMENT), { create: true });
     assert(file !== undefined, "open with create gives a file");
@@ -62,7 +64,10 @@ export class BlobFiles {
     await this.#disk.syncDirectory(this.#folder);
   }
 
-  /** Lends the file of a segment to `work`, also if the segment is removed meanwhile. Undefined: there is none any more. */
+  /**
+   * Calls `work` with a segment's file, which stays open even if the segment is removed meanwhile. Returns undefined if
+   * the segment no longer exists.
+   */
   async use<T>(segment: number, work: (file: DiskFile) => Promise<T>): Promise<T | undefined> {
     const path = this.#path(segment, SEGMENT);
     let one = this.#open.get(segment);
@@ -118,7 +123,7 @@ export class BlobFiles {
     await this.#disk.syncDirectory(this.#folder);
   }
 
-  /** Undefined: there is none, or the disk cannot read it. */
+  /** Returns undefined if the list is missing or unreadable. */
   async readList(segment: number): Promise<Uint8Array | undefined> {
     const file = await this.#disk.open(this.#path(segment, LIST), { create: false });
     if (file === undefined) return undefined;
@@ -157,8 +162,9 @@ export class BlobFiles {
 class MissingFile extends Error {}
 
 /**
- * The disk cannot read a sector any more, the usual end of one (Bairavasundaram et al. 2007, *An analysis of latent sector errors in disk drives*). What is
- * there is damaged as if its checksum were wrong. It does not mean that the disk has failed: if it has, the next write says so.
+ * Detects a latent sector error, the usual way for a sector to fail (Bairavasundaram et al. 2007, *An analysis of
+ * latent sector errors in disk drives*). The data is treated as corrupt, as with a checksum mismatch. It does not mean
+ * that the disk has failed: if it has, the next write reports that.
  */
 export const isUnreadable = (error: unknown): boolean =>
   hasCode(error, "DISK_FAILED") && error.details["errno"] === "EIO";

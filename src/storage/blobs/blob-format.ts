@@ -4,16 +4,16 @@
  *     | head, one sector | batch | batch | …      a batch begins at a new sector (512 bytes)
  *     batch:  | header 64 bytes | checksums, 4 bytes for each 64 KiB | body | zeroes up to a multiple of 8 |  …
  *
- * The checksum of a header covers the header and the checksums of the body. It is seeded with the segment's number and
- * the store's salt, a secret random number. So neither old bytes in a file nor a blob whose content looks like records
- * (a user may store a segment as a file) are taken for records.
+ * The header checksum covers the header and the body checksums. It is seeded with the segment number and the store's
+ * salt, a secret random number. So neither stale bytes in a file nor a blob whose content looks like records (a user
+ * may store a segment as a file) are mistaken for records.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { BlobId } from "./blob-id.ts";
 
 export const BLOB_BYTES_MAX: number = 8 * 1024 * 1024;
-/** The part of a body that has one checksum, so the least that must be read to answer with checked bytes. */
+/** The checksum granularity of a body, and so the smallest unit of a verified read. */
 export const BLOCK_BYTES: number = 64 * 1024;
 export const HEADER_BYTES = 64;
 export const SECTOR_BYTES = 512;
@@ -27,7 +27,7 @@ export const RecordType = {
   /** The first record of each segment; `session` is the salt. */
   head: 1,
   blob: 2,
-  /** Positions of records that are garbage: eight bytes each, segment and unit. */
+  /** Tombstones: the positions of garbage records, eight bytes each (segment and unit). */
   marks: 3,
 } as const;
 export type RecordType = (typeof RecordType)[keyof typeof RecordType];
@@ -53,10 +53,15 @@ export const prefixBytes = (bodyBytes: number): number => HEADER_BYTES + 4 * blo
 /** The size of a whole record. */
 export const recordBytes = (bodyBytes: number): number => alignUp(prefixBytes(bodyBytes) + bodyBytes, UNIT_BYTES);
 
-/** The seed for the header checksums of a segment. The head itself is written with salt 0, because it carries the salt. */
+/**
+ * The seed for the header checksums of a segment. The head itself is written with salt 0, because it carries the salt.
+ */
 export const seedOf = (salt: number, segment: number): number => (salt ^ Math.imul(segment, 0x9e3779b1)) >>> 0;
 
-/** Writes the header and the checksums of `body`, whose parts may end anywhere. `checksums`: one for each block, if somebody has computed them. */
+/**
+ * Encodes the header and the checksums of `body`, whose parts may have any length. `checksums`: one per block, if the
+ * caller has computed them.
+ */
 export function encodePrefix(
   kernels: Pick<Kernels, "crc32">,
   seed: number,
@@ -104,13 +109,14 @@ export function looksLikeHeader(view: DataView, at: number): boolean {
   return at + HEADER_BYTES <= view.byteLength && view.getUint32(at + 4, true) === MAGIC;
 }
 
-/** The size of header and checksums that the header at `at` announces. Not checked yet. */
+/** The size of the header and checksums according to the header at `at`, which is not verified yet. */
 function announcedPrefixBytes(view: DataView, at: number): number {
   return prefixBytes(Math.min(view.getUint32(at + 12, true), BLOB_BYTES_MAX));
 }
 
 /**
- * Reads a header with its checksums from `bytes`. Undefined: there is no record of this segment. Fails with DATA_NEWER.
+ * Decodes a header with its checksums. Returns undefined if `bytes` is not a record of this segment. Fails with
+ * DATA_NEWER.
  */
 export function decodePrefix(
   kernels: Pick<Kernels, "crc32">,
@@ -135,8 +141,8 @@ export function decodePrefix(
 }
 
 /**
- * Compares blocks with their checksums. `blocks` begins at block `first` of the body and ends with a block or the body;
- * `prefix` is the record's header with the checksums.
+ * Verifies blocks against their checksums. `blocks` begins at block `first` of the body and ends at a block boundary or
+ * at the end of the body. `prefix` is the record's header with the checksums.
  */
 export function areIntact(
   kernels: Pick<Kernels, "crc32">,

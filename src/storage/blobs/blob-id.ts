@@ -1,13 +1,13 @@
 /**
- * The name of a blob. It is used once and for ever: the session belongs to one writer, which counts its blobs. So two
- * blobs with the same id have the same content, and a put can be repeated.
+ * The id of a blob. Ids are never reused: a session belongs to one writer, which numbers its blobs. So two blobs with
+ * the same id have the same content, and a put is idempotent.
  */
 export interface BlobId {
   readonly session: number;
   readonly counter: number;
 }
 
-/** By session, then by counter. */
+/** Orders by session, then by counter. */
 export function compareBlobIds(a: BlobId, b: BlobId): number {
   return a.session === b.session ? a.counter - b.counter : a.session - b.session;
 }

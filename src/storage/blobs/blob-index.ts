@@ -1,8 +1,8 @@
 /**
- * Where each blob is: a hash table in typed arrays, because a node has millions of blobs and an object for each would
- * take five times the memory. 32 bytes an entry, 43 to 85 with the free places.
+ * The index of blob locations: a hash table in typed arrays, because a node has millions of blobs and an object for
+ * each would take five times the memory. An entry takes 32 bytes, or 43 to 85 including empty buckets.
  *
- * The table is cut into parts that grow one at a time, so that no insertion waits for millions of others to move.
+ * The table is split into shards that resize independently, so that no insertion has to rehash millions of entries.
  */
 import { assert } from "../../base/assert.ts";
 import { UNIT_BYTES } from "./blob-format.ts";
@@ -46,7 +46,7 @@ export class BlobIndex {
     return this.#partOf(id).delete(id);
   }
 
-  /** The entries of one of the `INDEX_PARTS` parts, in no order. For work in slices: the next slice takes the next part. */
+  /** Returns the entries of one of the `INDEX_PARTS` shards, unordered. Incremental work takes one shard per step. */
   entriesOf(part: number): IndexEntry[] {
     return this.#parts[part]?.entries() ?? [];
   }
@@ -56,7 +56,7 @@ export class BlobIndex {
   }
 }
 
-/** An open hash table with linear probing. A free place has segment 0. */
+/** An open-addressing hash table with linear probing. An empty bucket has segment 0. */
 class Part {
   #words = new Uint32Array(CAPACITY_MIN * WORDS);
   #mask = CAPACITY_MIN - 1;
@@ -86,7 +86,7 @@ class Part {
     this.#words[at + 7] = entry.slot;
   }
 
-  /** Moves later entries of the same run forward, so that no search stops at the gap. */
+  /** Backward-shift deletion: moves later entries of the same run into the gap, so that no probe stops there. */
   delete(id: BlobId): boolean {
     let gap = this.#find(id);
     if (this.#words[gap + 4] === 0) return false;
@@ -125,7 +125,7 @@ class Part {
     return (hashWords(word(0), word(1), word(2), word(3)) & this.#mask) * WORDS;
   }
 
-  /** The place of the entry, or the free place where it would be. */
+  /** Returns the entry's bucket, or the empty bucket where it would be inserted. */
   #find(id: BlobId): number {
     const [a, b] = [id.session >>> 0, Math.floor(id.session / 0x1_0000_0000)];
     const [c, d] = [id.counter >>> 0, Math.floor(id.counter / 0x1_0000_0000)];
@@ -160,7 +160,7 @@ function hash(id: BlobId): number {
   );
 }
 
-/** The finalizer of MurmurHash3, over the words one after the other. */
+/** The MurmurHash3 finalizer, applied to each word in turn. */
 function hashWords(a: number, b: number, c: number, d: number): number {
   let h = mix(a ^ 0x9e3779b9);
   h = mix(h ^ b);

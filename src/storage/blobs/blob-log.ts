@@ -1,12 +1,12 @@
 /**
- * Writes records at the end of the newest segment. All that gathers while one batch is synced goes into the next one.
+ * Appends records to the newest segment. Records that arrive while one batch is being synced form the next batch.
  * Source  group commit: Gray & Reuter 1992, section 9.4.
  *
- * A1. `append` resolves when its records are synced. There is one writer, and a batch is in one segment.
- * A2. A batch begins at a new sector behind the last one, so writing it never touches acknowledged bytes.
- * A3. If the disk is full, the batch is refused, and what it left behind the end is cut off before anything else is
- *     written. So a refused record does not come back later, when the caller has forgotten it.
- * A4. After a failed sync nothing is written any more.
+ * A1. `append` resolves when its records are synced. There is one writer, and a batch never spans segments.
+ * A2. A batch begins at a new sector after the previous batch, so writing it never touches acknowledged bytes.
+ * A3. If the disk is full, the batch is rejected, and its partial write is truncated before anything else is written.
+ *     So a rejected record cannot reappear later, when the caller has forgotten it.
+ * A4. After a failed sync, nothing more is written.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/bytes.ts";
@@ -20,7 +20,7 @@ import type { BlobId } from "./blob-id.ts";
 import type { Place } from "./blob-index.ts";
 import { SegmentList } from "./segment-list.ts";
 
-/** A batch ends with the request that reaches this: the sync of more would keep small blobs waiting. */
+/** A batch ends with the request that reaches this size. Syncing more would add latency for small blobs. */
 const BATCH_BYTES = 8 * 1024 * 1024;
 const NO_ID: BlobId = { session: 0, counter: 0 };
 
@@ -30,10 +30,10 @@ export interface NewRecord {
   readonly slot: number;
   readonly body: readonly Uint8Array[];
   readonly bodyBytes: number;
-  /** As `NewBlob` has them. */
+  /** As in `NewBlob`. */
   readonly checksums?: readonly number[] | undefined;
   readonly isCold?: boolean | undefined;
-  /** The positions that a record of marks names. */
+  /** The positions that a marks record lists. */
   readonly marks: readonly Place[];
 }
 
@@ -44,7 +44,7 @@ interface Request {
   readonly done: Deferred<void>;
 }
 
-/** The segment that is written to. */
+/** The segment that receives writes. */
 export interface ActiveSegment {
   readonly list: SegmentList;
   endBytes: number;
@@ -84,14 +84,15 @@ export class BlobLog {
     this.#active = options.active;
   }
 
-  /** The segment that is written to. */
+  /** The segment that receives writes. */
   get activeSegment(): number | undefined {
     return this.#active?.list.segment;
   }
 
   /**
-   * Writes the records, one behind the other. When they are durable, `written` gets their places in the same turn, so that nobody sees
-   * a segment whose blobs are not in the index yet. Fails with DISK_FULL: nothing was written; DISK_FAILED, CLOSED.
+   * Writes the records consecutively. When they are durable, `written` is called synchronously with their positions, so
+   * that no caller sees a segment whose blobs are not indexed yet. Fails with DISK_FULL (nothing was written),
+   * DISK_FAILED or CLOSED.
    */
   append(records: readonly NewRecord[], written: (places: readonly Place[]) => void): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
@@ -104,14 +105,14 @@ export class BlobLog {
     return request.done.promise;
   }
 
-  /** Goes on in a new segment, so that this one can be compacted. Fails as `append` does. */
+  /** Switches to a new segment, so that this one can be compacted. Fails as `append` does. */
   async retire(segment: number): Promise<void> {
     this.#retired = segment;
     await this.append([], () => undefined);
     await this.#lists;
   }
 
-  /** Finishes what was appended. */
+  /** Waits for the pending appends. */
   async close(): Promise<void> {
     while (this.#writer !== undefined) await this.#writer;
     this.#failure ??= new AlthingError("CLOSED", "Cannot store a blob: the node is shutting down");
@@ -122,7 +123,7 @@ export class BlobLog {
   #start(): void {
     this.#writer ??= this.#run().finally(() => {
       this.#writer = undefined;
-      if (this.#waiting.length > 0) this.#start(); // appended after the last look
+      if (this.#waiting.length > 0) this.#start(); // appended after the last check
     });
   }
 
@@ -181,7 +182,7 @@ export class BlobLog {
     const from = active.endBytes === 0 ? 0 : alignUp(active.endBytes, SECTOR_BYTES);
     try {
       await file.write(buffers, from, { isCold });
-      await file.trim?.(); // or a batch could take the disk's reserve
+      await file.trim?.(); // otherwise a batch could use up the disk's reserve
       await file.sync();
     } catch (error) {
       if (hasCode(error, "DISK_FULL")) await file.truncate(from);
@@ -220,7 +221,7 @@ export class BlobLog {
     return { buffers, places, endBytes: at };
   }
 
-  /** The active segment if the batch fits, else a new one, which takes a batch of any size. */
+  /** Returns the active segment if the batch fits, otherwise a new one, which accepts a batch of any size. */
   async #activeFor(bytes: number): Promise<ActiveSegment> {
     const active = this.#active;
     if (active !== undefined) {
@@ -237,7 +238,10 @@ export class BlobLog {
     return this.#active;
   }
 
-  /** Writes the list of a full segment, beside the next batches. Without it the next start reads the segment. */
+  /**
+   * Writes the list of a full segment, concurrently with the next batches. Without it the next startup scans the
+   * segment.
+   */
   #seal({ list, endBytes }: ActiveSegment): void {
     const bytes = list.finish(this.#ports.kernels, this.#options.salt, endBytes);
     this.#lists = this.#lists.then(() =>

@@ -1,10 +1,11 @@
 /**
- * Finds out at start which blobs are there. The newest segment comes first, because a mark is always written behind
- * what it marks, and a copy behind its source:
+ * Rebuilds the blob index at startup. Segments are read newest first, because a mark is always written after the record
+ * that it marks, and a copy after its source:
  *
  *     segment 9: blob A, mark (7, A)     A is at 9, and the record in 7 is garbage
  *     segment 8: blob B                  B is at 8
- *     segment 7: blob A, blob B          A was copied, and marked. B was copied, and the node ended before it removed 7: B gets its mark now
+ *     segment 7: blob A, blob B          A was copied and marked. B was copied, but the node stopped before it
+ *                                        removed 7, so B's old record is marked now
  */
 import { hasCode } from "../../base/errors.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -22,13 +23,13 @@ import { SegmentTable } from "./segment-table.ts";
 export interface RecoveredBlobs {
   readonly salt: number;
   readonly highestSegment: number;
-  /** The last segment, if it has a clean end: writing goes on there. */
+  /** The last segment, if it ends cleanly. Writing continues there. */
   readonly active: ActiveSegment | undefined;
   readonly index: BlobIndex;
   readonly segments: SegmentTable;
   /** Records that must be marked as garbage. */
   readonly unmarked: readonly Place[];
-  /** Segments of which the disk could not read all. They may have further blobs. */
+  /** Segments with unreadable sectors. They may contain more blobs. */
   readonly withGaps: ReadonlySet<number>;
   readonly tornBytes: number;
   readonly damagedBytes: number;
@@ -69,12 +70,12 @@ export async function recoverBlobs(
       damagedBytes += scanned.damagedBytes;
       const isClean = scanned.tornBytes === 0;
       if (withGaps.has(segment)) {
-        // The next start reads it again, and may find more. Until then nothing is written to it.
+        // The next startup scans it again, and may find more. Until then nothing is written to it.
       } else if (isLast && isClean && scanned.endBytes > SECTOR_BYTES && scanned.endBytes < segmentBytes) {
         active = { list: listOf(segment, content), endBytes: scanned.endBytes };
       } else {
         const list = listOf(segment, content).finish(ports.kernels, salt, content.endBytes);
-        await files.writeList(segment, list).catch(ignoreFull); // the next start reads the segment again
+        await files.writeList(segment, list).catch(ignoreFull); // the next startup scans the segment again
       }
     }
     segments.grow(segment, content.endBytes);
@@ -86,7 +87,7 @@ export async function recoverBlobs(
     }
     const marked = garbage.get(segment);
     garbage.delete(segment);
-    // Within a segment, too, the newest record of a blob counts.
+    // Within a segment, too, the newest record of a blob wins.
     for (const blob of content.blobs.toReversed()) {
       if (marked?.has(blob.offset) === true) continue;
       if (index.get(blob.id) !== undefined) {
@@ -111,8 +112,8 @@ export async function recoverBlobs(
 }
 
 /**
- * All segments have the same salt, so one readable head or list is enough. Without the salt no record could be read: a store with one segment would lose
- * all blobs with the first sector of its file. So there is another copy (`keepSalt`).
+ * All segments have the same salt, so one readable head or list is enough. No record can be read without the salt: a
+ * store with one segment would lose all blobs with the first sector of its file. So a second copy exists (`keepSalt`).
  */
 async function findSalt(
   { kernels }: Pick<Ports, "kernels">,
@@ -139,7 +140,7 @@ async function saltInList(
 async function keepSalt({ kernels }: Pick<Ports, "kernels">, files: BlobFiles, salt: number): Promise<void> {
   if ((await saltInList(kernels, files, NO_SEGMENT)) === salt) return;
   const list = new SegmentList(NO_SEGMENT).finish(kernels, salt, 0);
-  await files.writeList(NO_SEGMENT, list).catch(ignoreFull); // the next start tries again
+  await files.writeList(NO_SEGMENT, list).catch(ignoreFull); // the next startup retries
 }
 
 function ignoreFull(error: unknown): void {

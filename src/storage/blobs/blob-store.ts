@@ -1,18 +1,19 @@
 /**
- * Immutable blobs of up to 8 MiB on a node's disk: the parts of files, each on several nodes.
- * Sources  a log as the store, with an index in memory: Haystack, Beaver et al., OSDI 2010;
+ * Immutable blobs of up to 8 MiB on a node's disk: the parts of files, each replicated on several nodes.
+ * Sources  a log-structured store with an in-memory index: Haystack, Beaver et al., OSDI 2010;
  *          bugs of other stores: docs/internals/blobs.md.
- * Owns     the folder with the segments; which blobs are there; garbage.
- * Leaves   which nodes have a copy, and what to do if one is lost or damaged, to the file system above.
+ * Owns     the segment directory; which blobs exist; garbage collection.
+ * Leaves   replica placement, and repairing lost or corrupt replicas, to the file system layer.
  *
- * B1. A put that has returned is synced. After any crash the blob can be read, or the disk has damaged it and a read
- *     says so.
+ * B1. A put that has returned is synced. After any crash the blob is readable, or a read reports that the disk has
+ *     corrupted it.
  * B2. A read returns the bytes that were put, or fails with DATA_CORRUPT. It never returns anything else.
- * B3. A deletion that has returned stays, after any crash and through any compaction.
- * B4. A segment is removed only when each blob in it is deleted, or copied, synced, read back and compared with its
- *     checksums. A segment with a damaged blob stays until the blob is replaced or deleted.
- * B5. On a full disk puts are refused; reads, deletions and compaction go on, and what they free can be used at once.
- * B6. An id has one content for ever. A second put of it changes nothing, unless it replaces a damaged blob.
+ * B3. A deletion that has returned is permanent, across any crash and any compaction.
+ * B4. A segment is removed only when each blob in it is deleted, or copied, synced, read back and verified against its
+ *     checksums. A segment with a corrupt blob is retained until the blob is replaced or deleted.
+ * B5. On a full disk puts are rejected. Reads, deletions and compaction continue, and the space that they free is
+ *     usable immediately.
+ * B6. The content of an id never changes. A second put is a no-op, unless it replaces a corrupt blob.
  */
 import { assert } from "../../base/assert.ts";
 import { BufferPool } from "../../base/buffer-pool.ts";
@@ -41,7 +42,7 @@ const SEGMENT_BYTES = 256 * 1024 * 1024;
 const COPY_BYTES = 4 * 1024 * 1024;
 export const TIDY_MS = 30_000;
 const OPEN_FILES_MAX = 256;
-/** Bodies that wait for the disk. More would only wait longer. */
+/** Limits the bytes queued for the disk. A longer queue would only add latency. */
 const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Buffers for reads of up to 1 MiB plus the prefix of the largest blob. Retains up to 17 MiB. */
@@ -50,32 +51,32 @@ export const newReadBuffers = (): BufferPool => new BufferPool({ bufferBytes: 10
 export type BlobPorts = Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random" | "tasks">;
 
 export interface BlobStoreOptions {
-  /** Relative to the data directory; made if it is missing. */
+  /** The directory, relative to the data directory. Created if it is missing. */
   readonly folder: string;
   /** Default 256 MiB. */
   readonly segmentBytes?: number;
-  /** How much a compaction copies at once, default 4 MiB. Puts come in between. */
+  /** How much a compaction copies per batch, default 4 MiB. Puts run between batches. */
   readonly copyBytes?: number;
   /** How long after a deletion the open segment is compacted too (`compactor.ts`). Default 30 s. */
   readonly tidyMs?: number;
   /** Default 64 MiB. Beyond it a put fails with GROUP_OVERLOADED. */
   readonly pendingBytesMax?: number;
-  /** For those who give back what `read` returns. */
+  /** A buffer pool, for callers that release what `read` returns. */
   readonly readBuffers?: BufferPool;
-  /** True if the disk's reserve stays when so many bytes are written. One monitor serves all that share a disk. */
+  /** True if writing this many bytes leaves the disk's reserve intact. All users of a disk share one monitor. */
   readonly hasRoomFor: (bytes: number) => boolean;
-  /** Called once if the disk fails while it is written, also in work that no caller waits for, such as a compaction. */
+  /** Called once if a disk write fails, including in background work such as compaction. */
   readonly failed?: (failure: AlthingError) => void;
 }
 
 export interface BlobStats {
   readonly blobs: number;
   readonly segments: number;
-  /** What the files take. */
+  /** The total size of the files. */
   readonly bytes: number;
-  /** What the blobs take; the rest is garbage. */
+  /** The total size of the blobs. The rest is garbage. */
   readonly liveBytes: number;
-  /** Blobs that a read or a compaction has found damaged and nobody has replaced yet. */
+  /** Blobs that a read or a compaction has found corrupt and that have not been replaced yet. */
   readonly damaged: number;
 }
 
@@ -86,11 +87,11 @@ export interface NewBlob {
   /** The content, in any number of parts. They must not change until the put has returned. */
   readonly parts: readonly Uint8Array[];
   /**
-   * The CRC-32 of each 64 KiB, if the caller knows them. So a content has one checksum from its arrival to its last copy, and a damage on the way
-   * is found when it is read.
+   * The CRC-32 of each 64 KiB, if the caller has them. They then serve as end-to-end checksums from arrival to the last
+   * replica, so a read also detects corruption in transit.
    */
   readonly checksums?: readonly number[];
-  /** Puts the content in the place of a damaged one. */
+  /** Replaces a corrupt blob with this content. */
   readonly replaces?: boolean;
   /** This copy will probably not be read soon, so it need not stay in the page cache. */
   readonly isCold?: boolean;
@@ -106,12 +107,12 @@ export class BlobStore {
   readonly #index: BlobIndex;
   readonly #segments: SegmentTable;
   readonly #salt: number;
-  /** Puts that are not durable yet, by the text of their id. */
+  /** Puts that are not durable yet, keyed by id string. */
   readonly #pending = new Map<string, Promise<void>>();
   readonly #damaged = new Map<string, BlobId>();
   readonly #readBuffers: BufferPool;
 
-  /** Finds the blobs in the folder. Fails with DISK_FAILED, DATA_NEWER. */
+  /** Recovers the blobs in the directory. Fails with DISK_FAILED, DATA_NEWER. */
   static async open(ports: BlobPorts, options: BlobStoreOptions): Promise<BlobStore> {
     const startMs = ports.clock.monotonicMs();
     const files = new BlobFiles(ports.disk, options.folder, OPEN_FILES_MAX);
@@ -190,7 +191,7 @@ export class BlobStore {
     return this.#index.get(id);
   }
 
-  /** True if the blob is here, and nobody has found it damaged. */
+  /** True if the blob exists here and is not known to be corrupt. */
   isIntact(id: BlobId): boolean {
     return this.#index.get(id) !== undefined && !this.#damaged.has(blobIdText(id));
   }
@@ -200,14 +201,17 @@ export class BlobStore {
     return [...this.#damaged.values()];
   }
 
-  /** The blobs in one of `INDEX_PARTS` parts of the index, in no order: to compare them with the metadata in slices. */
+  /**
+   * Returns the blobs in one of the `INDEX_PARTS` index shards, unordered, for incremental comparison with the
+   * metadata.
+   */
   blobsOf(part: number): readonly IndexEntry[] {
     return this.#index.entriesOf(part);
   }
 
   /**
-   * Stores a blob. Returns when it is durable. Fails with DISK_FULL, GROUP_OVERLOADED: nothing was stored; REQUEST_INVALID:
-   * another content has this id; DISK_FAILED, CLOSED.
+   * Stores a blob and returns when it is durable. Fails with DISK_FULL or GROUP_OVERLOADED (nothing was stored),
+   * REQUEST_INVALID (the id has different content), DISK_FAILED or CLOSED.
    */
   async put(blob: NewBlob): Promise<void> {
     const { id, parts, checksums, replaces = false } = blob;
@@ -244,7 +248,7 @@ export class BlobStore {
   }
 
   /**
-   * Reads the bytes from `from` up to `to` of a blob, or up to its end. Fails with NOT_FOUND; DATA_CORRUPT: another copy is needed;
+   * Reads a blob from `from` up to `to` or its end. Fails with NOT_FOUND, DATA_CORRUPT (another replica is needed) or
    * DISK_FAILED.
    */
   async read(id: BlobId, from = 0, to: number = Number.POSITIVE_INFINITY): Promise<Uint8Array> {
@@ -267,7 +271,10 @@ export class BlobStore {
     }
   }
 
-  /** Deletes the blobs that are there. Returns their number when they cannot come back. Fails with DISK_FAILED, CLOSED. */
+  /**
+   * Deletes those of the blobs that exist, and returns their count once the deletion is durable. Fails with
+   * DISK_FAILED, CLOSED.
+   */
   async delete(ids: readonly BlobId[]): Promise<number> {
     // B3: nothing is awaited between the last check and the marks. Otherwise a copy could begin and miss its mark, or a
     // second deletion could find the blob gone and return before the mark is queued.
@@ -283,24 +290,24 @@ export class BlobStore {
       this.#index.delete(id);
       places.push(...this.#drop(blob));
     }
-    // Also if there is nothing to mark: an earlier deletion of the same blobs may not be durable yet.
+    // Wait even if there is nothing to mark: an earlier deletion of the same blobs may not be durable yet.
     const marked = this.#marks.add(places);
     if (count > 0) this.#compactor.noteGarbage();
     await marked;
     return count;
   }
 
-  /** Resolves when the puts that are under way now have ended. */
+  /** Resolves when the puts now in flight have ended. */
   async settled(): Promise<void> {
     await Promise.allSettled(this.#pending.values());
   }
 
-  /** Resolves when there is no garbage left that is worth copying. For tests and tools. */
+  /** Resolves when no garbage worth compacting is left. For tests and tools. */
   compacted(): Promise<void> {
     return this.#compactor.idle();
   }
 
-  /** Finishes the writes that are under way. */
+  /** Waits for the writes in flight. */
   async close(): Promise<void> {
     await this.#compactor.close();
     await this.#marks.close();
@@ -326,14 +333,14 @@ export class BlobStore {
     return ids.flatMap((id) => this.#pending.get(blobIdText(id)) ?? this.#compactor.copying({ id }) ?? []);
   }
 
-  /** Notes that a blob is gone. Returns the places of its records, which must be marked. */
+  /** Accounts for a removed blob. Returns the positions of its records, which must be marked. */
   #drop(blob: IndexEntry): readonly Place[] {
     this.#segments.removeBlob(blob.segment, blob.bodyBytes);
     this.#damaged.delete(blobIdText(blob.id));
     return this.#compactor.forget(blob);
   }
 
-  /** Whole blocks are read and compared with their checksums. Undefined: the segment is gone. */
+  /** Reads whole blocks and verifies their checksums. Returns undefined if the segment was removed. */
   async #readPart(entry: IndexEntry, from: number, to: number): Promise<Uint8Array | "damaged" | undefined> {
     const { segment, offset, bodyBytes, id } = entry;
     const prefixLength = prefixBytes(bodyBytes);

@@ -1,18 +1,19 @@
 /**
- * Frees the space of deleted blobs: copies what is left in a segment to the end of the log, and removes the file.
+ * Compaction reclaims the space of deleted blobs: it copies a segment's live records to the end of the log, and removes
+ * the file.
  *
- * While it does, a blob has two records, and a deletion must mark both, or one would come back after a crash:
+ * Meanwhile a blob has two records, and a deletion must mark both, or one would reappear after a crash:
  *
  *     copying        the blob is in segment 7, and `#others` has its copy in segment 9
  *     all copied     the blob is in segment 9, and `#others` has the old record in segment 7
  *     7 is removed   `#others` is empty
  *
- * If the node ends in between, the next start takes the newest record and marks the other one.
+ * If the node stops in between, the next startup uses the newest record and marks the other one.
  *
  * Which segments are compacted depends on the load, because most blobs in the open segment of a busy store are deleted
  * soon, and copying takes bandwidth from puts:
  *
- *     at once                                   full segments with 30 % garbage; on a full disk also the open one
+ *     immediately                               full segments with 30 % garbage; on a full disk also the open one
  *     `tidyMs` after a deletion                 also the open segment, which is retired first
  *     after `tidyMs` without puts and marks     all segments with 10 % garbage
  */
@@ -30,7 +31,7 @@ import { readSegmentList, type SegmentContent } from "./segment-list.ts";
 import { readWhole, scanSegment } from "./segment-scan.ts";
 import type { SegmentTable } from "./segment-table.ts";
 
-/** After a full disk. */
+/** The retry delay after a full disk. */
 const RETRY_MS = 1_000;
 /** Less garbage in the open segment is not worth a new file. */
 const RETIRED_BYTES_MIN = 64 * 1024;
@@ -42,9 +43,9 @@ export interface CompactorParts {
   readonly index: BlobIndex;
   readonly segments: SegmentTable;
   readonly salt: number;
-  /** These segments stay. */
+  /** Segments with unreadable sectors, which are never compacted. */
   readonly withGaps: ReadonlySet<number>;
-  /** Copied at once. */
+  /** The bytes copied per batch. */
   readonly copyBytes: number;
   readonly tidyMs: number;
   /** False: the disk is nearly full, and the segment with the least to copy comes first. */
@@ -57,14 +58,14 @@ export class Compactor {
   readonly #parts: CompactorParts;
   /** The second record of each blob that has two. */
   #others = new BlobIndex();
-  /** The copies that are being written now. */
+  /** The copies in flight. */
   #copying: { readonly blobs: BlobIndex; readonly done: Promise<unknown> } | undefined;
-  /** Segments that could not be copied, because a blob or its copy was damaged. A deletion in them lets them try again. */
+  /** Segments that could not be copied because a blob or its copy was corrupt. A deletion in one allows a retry. */
   readonly #stuck = new Set<number>();
   readonly #task: BackgroundTask;
   /** Set after a full disk. Until that time, only segments with nothing to copy are removed. */
   #retryAtMs: number | undefined;
-  /** A put was refused for want of room, since the last segment was retired. */
+  /** A put was rejected for lack of space since the last segment was retired. */
   #isShort = false;
   /** Runs from a deletion until the store has been idle. */
   #tidyTimer: Timer | undefined;
@@ -94,7 +95,7 @@ export class Compactor {
     return this.#task.isRunning;
   }
 
-  /** Records have been marked as garbage, or were found so at the start. */
+  /** Called when records are marked as garbage, or found to be garbage at startup. */
   noteGarbage(): void {
     this.notePut();
     if (this.#tidyTimer === undefined) this.#armTidy();
@@ -120,7 +121,7 @@ export class Compactor {
     });
   }
 
-  /** A put was refused, because the disk is full. */
+  /** Called when a put is rejected because the disk is full. */
   noteRefusal(): void {
     this.#isShort = true;
     this.start();
@@ -135,12 +136,15 @@ export class Compactor {
     return this.#task.close();
   }
 
-  /** Defined while a copy of the blob is being written: its place is not known yet, so a deletion must wait. */
+  /**
+   * Returns a promise while a copy of the blob is being written. Its position is not known yet, so a deletion must
+   * wait.
+   */
   copying({ id }: Pick<IndexEntry, "id">): Promise<unknown> | undefined {
     return this.#copying?.blobs.get(id) === undefined ? undefined : this.#copying.done;
   }
 
-  /** Called when a blob is deleted or replaced. Returns all places of its records. */
+  /** Called when a blob is deleted or replaced. Returns the positions of all its records. */
   forget(blob: IndexEntry): readonly Place[] {
     this.#stuck.delete(blob.segment);
     const other = this.#others.get(blob.id);
@@ -207,7 +211,7 @@ export class Compactor {
     });
   }
 
-  /** False: the segment has a damaged blob, or the store is being closed. */
+  /** Returns false if the segment has a corrupt blob, or the store is closing. */
   async #copyAll(segment: number): Promise<boolean> {
     const { index, segments, log, copyBytes } = this.#parts;
     const content = await this.#contentOf(segment).catch(undefinedIfUnreadable);
@@ -245,7 +249,9 @@ export class Compactor {
     return true;
   }
 
-  /** Copies some blobs, reads the copies back and compares them with their checksums. False: a blob or its copy is damaged. */
+  /**
+   * Copies blobs, reads the copies back and verifies their checksums. Returns false if a blob or its copy is corrupt.
+   */
   async #copy(blobs: readonly IndexEntry[]): Promise<boolean> {
     const { log, damaged } = this.#parts;
     const batch: { readonly blob: IndexEntry; readonly body: Uint8Array }[] = [];
@@ -269,7 +275,7 @@ export class Compactor {
         const place = places[i];
         assert(place !== undefined, "a place for each copy");
         if (this.#isThere(blob)) this.#others.set({ ...blob, ...place });
-        else surplus.push(place); // it was replaced meanwhile; a deletion has waited
+        else surplus.push(place); // replaced meanwhile; a deletion would have waited
       }
     });
     const copying = new BlobIndex();
@@ -304,12 +310,15 @@ export class Compactor {
     return (await read.catch(undefinedIfUnreadable))?.body;
   }
 
-  /** The copies become garbage. A deletion that follows is durable only after these marks, because marks keep their order. */
+  /**
+   * The copies become garbage. A deletion that follows is durable only after these marks, because marks keep their
+   * order.
+   */
   #dropCopies(): void {
     const places: Place[] = [];
     for (let part = 0; part < INDEX_PARTS; part++) places.push(...this.#others.entriesOf(part).map(placeOf));
     this.#others = new BlobIndex();
-    if (places.length > 0) void this.#parts.marks.add(places).catch(() => undefined); // told by the log
+    if (places.length > 0) void this.#parts.marks.add(places).catch(() => undefined); // the log reports the failure
   }
 
   #isThere({ id, segment, offset }: IndexEntry): boolean {

@@ -1,6 +1,7 @@
 /**
- * Marks that are not durable yet. They are written in order, many in one record. On a full disk they wait, because
- * deletions are what makes room: the caller may go on, and the records count as garbage already.
+ * The queue of marks (tombstones) that are not durable yet. They are written in order, many per record. On a full disk
+ * they wait instead of failing, because deletions are what frees space: the caller may continue, and the records
+ * already count as garbage.
  */
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -9,7 +10,7 @@ import type { Place } from "./blob-index.ts";
 import { type BlobLog, marksRecord } from "./blob-log.ts";
 
 const FULL_RETRY_MS = 250;
-/** 800 KB of marks: a record must not keep puts waiting. */
+/** 800 KB of marks, so that one record does not delay puts. */
 export const MARKS_MAX = 100_000;
 
 export class MarkQueue {
@@ -48,7 +49,7 @@ export class MarkQueue {
   #start(): void {
     this.#writer ??= this.#run().finally(() => {
       this.#writer = undefined;
-      if (this.#waiting.length > 0) this.#start(); // added after the last look
+      if (this.#waiting.length > 0) this.#start(); // added after the last check
     });
   }
 

@@ -1,12 +1,13 @@
 /**
- * Reads a segment at start although the disk cannot read some of its sectors: they appear as zeroes.
+ * Reads a segment at startup despite unreadable sectors, which appear as zeroes.
  *
- * What was there may come back, because a cable or a controller can be the cause. So a segment with such gaps must stay as it is until the next start.
+ * The data may become readable again, because the cause can be a cable or a controller. So a segment with such gaps
+ * must stay unchanged until the next startup.
  */
 import type { DiskFile } from "../../ports/disk.ts";
 import { isUnreadable } from "./blob-files.ts";
 
-/** The system reads whole pages, so an unreadable sector hides its neighbours. */
+/** The OS reads whole pages, so an unreadable sector hides its neighbours. */
 const PAGE_BYTES = 4_096;
 
 export class SalvagedFile implements Pick<DiskFile, "read" | "length"> {

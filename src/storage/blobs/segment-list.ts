@@ -1,6 +1,6 @@
 /**
- * What is in a segment: its blobs and its marks, in the order of their records. The list of the segment that is written
- * to is in memory; when the segment is full, the list becomes a file beside it.
+ * The contents of a segment: its blobs and marks, in record order. The active segment's list is in memory. When the
+ * segment is full, the list is written to a file next to it.
  */
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -44,7 +44,7 @@ export class SegmentList {
       .u32(offset / UNIT_BYTES);
   }
 
-  /** The content of the file. The list cannot be used any more. */
+  /** Returns the file's content. The list cannot be used afterwards. */
   finish(kernels: Pick<Kernels, "crc32">, salt: number, endBytes: number): Uint8Array {
     this.#writer.u53(endBytes).u32(salt).u8(VERSION);
     const crc = kernels.crc32(this.#writer.finish(), seedOf(0, this.segment));
@@ -52,7 +52,7 @@ export class SegmentList {
   }
 }
 
-/** Undefined: the list is damaged or of another version, and the segment itself must be read. */
+/** Returns undefined if the list is corrupt or of another version. The segment itself must then be scanned. */
 export function readSegmentList(
   kernels: Pick<Kernels, "crc32">,
   segment: number,

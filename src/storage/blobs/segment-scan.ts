@@ -1,9 +1,10 @@
 /**
- * Reads the records of a segment that has no list: the one that was written to at the end, or one whose list is lost.
+ * Scans the records of a segment that has no list: the last active segment, or one whose list is lost.
  *
- * A torn write and damage look alike. What the watermark of a later record covers was durable, so its body is not read here, and a
- * read that finds it damaged says so. Behind the last watermark everything is checked, and what is not whole was never
- * acknowledged, or is damaged like a lost copy: the owner of the blob finds out when it compares its lists.
+ * A torn write and corruption look alike. A record covered by a later record's watermark was durable, so its body is
+ * not verified here; a later read reports any corruption. After the last watermark everything is verified. An
+ * incomplete record there was either never acknowledged, or is corrupt and counts as a lost replica, which the blob's
+ * owner detects when it compares its lists.
  */
 import { ByteReader } from "../../base/bytes.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -38,7 +39,7 @@ export interface ScannedSegment extends SegmentContent {
   readonly tornBytes: number;
 }
 
-/** Reads the salt from the head of a segment. Undefined: the head is damaged. */
+/** Reads the salt from the head of a segment. Returns undefined if the head is corrupt. */
 export async function readSalt(
   kernels: Pick<Kernels, "crc32">,
   segment: number,
@@ -92,7 +93,7 @@ export async function scanSegment(
   };
 }
 
-/** Reads a whole body and checks it. Undefined: it is damaged. */
+/** Reads and verifies a whole body. Returns undefined if it is corrupt. */
 export async function readWhole(
   kernels: Pick<Kernels, "crc32">,
   file: ScannedFile,
@@ -107,7 +108,7 @@ export async function readWhole(
   return header?.bodyBytes === bodyBytes && areIntact(kernels, bytes, 0, body) ? { header, body } : undefined;
 }
 
-/** Marks that cannot be read are no marks: their records come back as garbage, which is collected again. */
+/** Unreadable marks are ignored. Their records reappear as garbage, which is collected again. */
 async function readMarks(
   kernels: Pick<Kernels, "crc32">,
   file: ScannedFile,
@@ -124,7 +125,7 @@ async function readMarks(
   return marks;
 }
 
-/** How far the next place is that may have a header, at most to the end of `bytes`. */
+/** Returns the distance to the next possible header, at most to the end of `bytes`. */
 function nextCandidate(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let skip = UNIT_BYTES;
@@ -132,7 +133,7 @@ function nextCandidate(bytes: Uint8Array): number {
   return skip;
 }
 
-/** Reads ahead, because most segments have many small records. */
+/** A read-ahead buffer, because most segments have many small records. */
 class Window {
   readonly #file: ScannedFile;
   readonly #fileBytes: number;

@@ -1,14 +1,14 @@
 /**
- * How much of each segment is still needed: its blobs, and its marks as long as the segment exists that they point to.
- * The rest is garbage.
+ * Tracks the live bytes of each segment: its blobs, and its marks as long as their target segment exists. The rest is
+ * garbage.
  */
 import { recordBytes, SECTOR_BYTES } from "./blob-format.ts";
 import type { Place } from "./blob-index.ts";
 
 const MARK_BYTES = 8;
-/** Garbage above this share makes a segment worth copying. */
+/** A segment with more than this fraction of garbage is worth compacting. */
 const GARBAGE_SHARE = 0.3;
-/** The same for a store that has nothing else to do. */
+/** The threshold for an idle store. */
 const IDLE_GARBAGE_SHARE = 0.1;
 
 interface Segment {
@@ -21,8 +21,8 @@ interface Segment {
 export class SegmentTable {
   readonly #segments = new Map<number, Segment>();
   /**
-   * Those whose blobs leave enough garbage. Each deletion looks for the worst segment, and a disk of 10 TB has 40,000: to look at all of them would
-   * stop the node for 50 ms each time.
+   * The segments with enough garbage, judging by their blobs. Each deletion searches for the worst segment, and a 10 TB
+   * disk has 40,000: checking all of them would block the event loop for 50 ms each time.
    */
   readonly #sparse = new Set<number>();
   #liveBytes = 0;
@@ -46,7 +46,7 @@ export class SegmentTable {
     return this.#segments.has(segment);
   }
 
-  /** Notes a segment, or its new end. */
+  /** Records a new segment, or its new end. */
   grow(segment: number, endBytes: number): void {
     const one = this.#at(segment);
     one.endBytes = endBytes;
@@ -71,7 +71,7 @@ export class SegmentTable {
     this.#sparse.delete(segment);
   }
 
-  /** What must be copied before the segment may go. */
+  /** The bytes that must be copied before the segment can be removed. */
   neededBytes(segment: number): number {
     const one = this.#segments.get(segment);
     if (one === undefined) return 0;
@@ -87,11 +87,11 @@ export class SegmentTable {
   }
 
   /**
-   * The segment that is most worth copying: the one with the largest share of garbage, or without `hasRoom` the one with
-   * the least to copy, because it makes room for the next. Undefined: there is too little garbage.
+   * Returns the best segment to compact: the one with the largest fraction of garbage or, without `hasRoom`, the one
+   * with the least to copy, because that frees space for the next. Returns undefined if there is too little garbage.
    *
-   * Copies take some space for the beginning of each batch, too. Without counting it, a segment of small batches would
-   * be copied for ever.
+   * Copies also need padding at the start of each batch. Without counting it, a segment of small batches would be
+   * compacted forever.
    */
   worst(
     mayGo: (segment: number) => boolean,

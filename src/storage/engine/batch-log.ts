@@ -1,16 +1,16 @@
 /**
- * A file of batches, each whole or absent. It makes the memory engine durable.
+ * A log file of atomic batches. It makes the memory engine durable.
  *
- * A frame starts at a multiple of a sector:
+ * A frame starts at a sector boundary:
  *   0 u32 CRC-32 of bytes 4..32   4 u32 magic   8 u32 type (1 batch, 2 mark)   12 u32 length of the payload
  *  16 u32 CRC-32 of the payload  20 u32 zero   24 u53 sequence                 32 payload
  *
- * L1. A batch is written and synced. Then a mark with its sequence number is written after it and synced. Only then the
- *     batch counts. The next batch overwrites the mark.
- * L2. So an unreadable frame is damage if any mark or batch has its sequence number or a higher one. Otherwise it is a
- *     batch that never counted, and it is cut off.
- * L3. A readable batch without a mark is kept, but first it is written again and synced: after a failed sync the page
- *     cache may show data that the disk does not have.
+ * L1. A batch is written and synced. Then a commit mark with its sequence number is written after it and synced. Only
+ *     then is the batch committed. The next batch overwrites the mark.
+ * L2. So an unreadable frame is corruption if any mark or batch has its sequence number or a higher one. Otherwise it
+ *     is an uncommitted batch, and is truncated.
+ * L3. A readable batch without a mark is kept, but is first rewritten and synced: after a failed sync the page cache
+ *     may show data that the disk does not have.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -34,7 +34,7 @@ interface Frame {
 export class BatchLog {
   readonly #file: DiskFile;
   readonly #kernels: Pick<Kernels, "crc32">;
-  /** Where the next batch goes. */
+  /** The offset of the next batch. */
   #end = 0;
   #sequence: number;
 
@@ -87,7 +87,7 @@ export class BatchLog {
     await this.#file.sync();
   }
 
-  /** Removes the batches written since `mark`. They never counted. */
+  /** Removes the uncommitted batches written since `mark`. */
   async rollback(mark: { readonly bytes: number; readonly sequence: number }): Promise<void> {
     await this.#file.truncate(mark.bytes);
     this.#end = mark.bytes;

@@ -39,13 +39,13 @@ export interface Engine extends EngineReader {
   /** Applies the writes in order, all or none. They are durable when the promise resolves. Only one call at a time. */
   write(writes: readonly EngineWrite[]): Promise<void>;
   /**
-   * A frozen view of the last completed write. The caller may await between reads. Throws GROUP_OVERLOADED if too many
-   * are open.
+   * Returns an immutable view of the last completed write. The caller may await between reads. Throws GROUP_OVERLOADED
+   * if too many are open.
    */
   snapshot(): EngineSnapshot;
   /**
-   * Starts a thread that reads this engine, for its one owner, who ends it before `close`. Absent: the engine has none, and
-   * everything is read here.
+   * Starts a worker thread that reads this engine. Its single owner must stop it before `close`. If absent, all reads
+   * run on the calling thread.
    */
   readonly startReader?: () => ReaderThread;
   /** Bytes on disk, and how many of them hold data. */
@@ -55,7 +55,9 @@ export interface Engine extends EngineReader {
   close(): Promise<void>;
 }
 
-/** Opens the engines of a node. `folder` is relative to the data directory. A damaged file is reported as DATA_CORRUPT. */
+/**
+ * Opens the engines of a node. `folder` is relative to the data directory. A damaged file is reported as DATA_CORRUPT.
+ */
 export interface EngineOpener {
   open(folder: string): Promise<Engine>;
   /** Removes an engine that is not open, so that it can be rebuilt from another node. */

@@ -1,11 +1,11 @@
 /**
  * A storage engine without native code: all data is in memory, and every batch is in a log on the Disk port. For the
- * simulator, and for little data on hosts without LMDB. The contract is in `engine.ts`, the format of the file in
- * `batch-log.ts`. Instead of a checksum per value there is one per batch; it is checked when the file is read.
+ * simulator, and for small data sets on hosts without LMDB. The contract is in `engine.ts`, the file format in
+ * `batch-log.ts`. There is one checksum per batch rather than per value, verified when the file is read.
  *
- * E1. Memory changes only after the batch is durable, so no reader sees data that a crash could take back.
- * E2. When more than two thirds of the log are overwritten data, a new log is written. It replaces the old one by a
- *     rename, once it is durable.
+ * E1. Memory changes only after the batch is durable, so no reader sees data that a crash could lose.
+ * E2. When more than two thirds of the log is overwritten data, the log is compacted into a new file, which replaces
+ *     the old one by a rename once it is durable.
  * E3. After a disk error other than a full disk, every write fails.
  */
 import { AssertionError, assert } from "../../base/assert.ts";
@@ -56,7 +56,7 @@ export class MemoryEngine implements Engine {
   #log: BatchLog;
   #state: State = { type: "ready" };
   #compactBytesMin = COMPACT_BYTES_MIN;
-  /** The new log that found no space had about this many bytes. */
+  /** The approximate size of the last compacted log that did not fit on the disk. */
   #refusedBytes: number | undefined;
 
   /** Fails with DATA_CORRUPT. */
@@ -134,7 +134,7 @@ export class MemoryEngine implements Engine {
     return { fileBytes: this.#log.bytes, usedBytes: Math.min(this.#map.bytes, this.#log.bytes) };
   }
 
-  /** The log only grows, until it is written anew (E2). */
+  /** The log only grows until it is compacted (E2). */
   reusableBytes(): number {
     return 0;
   }
@@ -161,7 +161,7 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * E2. If there is no space for the new file, the old one stays in use, and compaction is tried again when it has
+   * E2. If there is no space for the new file, the old one stays in use. Compaction is retried when the log has
    *     doubled, or when half of the data is deleted.
    */
   async #compact(): Promise<void> {
@@ -205,7 +205,7 @@ export class MemoryEngine implements Engine {
         batch = [];
         bytes = 0;
       }
-      await next.write(encode(batch)); // also if it is empty, so that the sequence number continues
+      await next.write(encode(batch)); // even if empty, so that the sequence number continues
       await next.commit();
     } catch (error) {
       await next.close();
@@ -295,7 +295,7 @@ function checkKey(key: Uint8Array): void {
   assert(key.length >= 1 && key.length <= KEY_BYTES_MAX, "a key of 1 to 1,900 bytes", { length: key.length });
 }
 
-/** Makes a folder, with durable names for it and for the folders above it. */
+/** Creates a directory, and syncs its entry and those of its ancestors. */
 async function makeFolder(disk: Disk, folder: string): Promise<void> {
   await disk.makeFolder(folder);
   const parts = folder.split("/");

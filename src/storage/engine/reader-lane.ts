@@ -1,19 +1,19 @@
 /**
- * The node's side of a reader thread: who may use it, and what happens if it ends or hangs.
- * Owns    the thread. It starts at the first read, and ends when nobody has used it for a minute, to free its memory.
+ * The main thread's side of a reader thread: scheduling reads on it, and handling its exit or hang.
+ * Owns    the thread. It starts on the first read, and stops after a minute of inactivity to free its memory.
  *
- * R1. One answer at a time is made. Nothing is prepared for those that wait. So memory has one unfinished answer at most,
- *     however many were requested at once.
- * R2. If the thread ends or hangs, only the read that it was doing fails. The next one gets a new thread.
- * R3. Nobody waits long for a thread that does not answer. Reads that wait are told to do without it.
- * R4. `opened` of a job is called exactly once: when the thread has its view of the engine, or when it will get none. Until
- *     then the caller keeps what the view must contain.
+ * R1. One response is built at a time, and nothing is prepared for queued reads. So at most one unfinished response is
+ *     in memory, however many were requested concurrently.
+ * R2. If the thread exits or hangs, only its current read fails. The next read gets a new thread.
+ * R3. No read waits long for an unresponsive thread. Queued reads fall back to the main thread.
+ * R4. A job's `opened` is called exactly once: when the thread has its view of the engine, or when it is certain that
+ *     it will get none. Until then the caller retains the data that the view must contain.
  *
- * Example: B waits while the thread reads for A, and then the disk hangs.
- *     0 s  A's slice begins   2 s  B is told to read without the thread   10 s  the thread is ended, and A fails
+ * Example: B is queued while the thread reads for A, and then the disk hangs.
+ *     0 s  A's slice begins   2 s  B falls back to the main thread   10 s  the thread is terminated, and A fails
  *
- * Silence is counted in ticks of a timer, and not in milliseconds. A node that was itself stopped for a minute sees one tick
- * afterwards, and then the answer.
+ * The timeouts count timer ticks rather than milliseconds. A node that was itself suspended for a minute sees one tick
+ * afterwards, and then the response.
  */
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -28,14 +28,14 @@ const STUCK_TICKS = 4;
 /** R2. */
 const LOST_TICKS = 20;
 const IDLE_MS = 60_000;
-/** Each keeps a view of the engine open, which has room for a few hundred. */
+/** Each stream keeps a view of the engine open, and the engine allows only a few hundred. */
 const STREAMS_MAX = 16;
-/** If the thread could not be started, nobody tries again for so long. */
+/** The backoff after the thread has failed to start. */
 const REST_MS = 60_000;
 
 export interface ReaderJob {
   readonly work: string;
-  /** Its memory moves to the thread, so nothing else may be in it. */
+  /** The underlying buffers are transferred to the thread, so they must hold nothing else. */
   readonly input: readonly Uint8Array[];
   /** R4. If it throws, the read ends with that error. */
   readonly opened: () => void;
@@ -43,9 +43,9 @@ export interface ReaderJob {
 
 export type ReadOutcome =
   | { readonly type: "done"; readonly answer: readonly Uint8Array[] }
-  /** The thread cannot be used at present: the caller must read in slices of its own. */
+  /** The thread is currently unavailable. The caller must read on the main thread, in slices. */
   | { readonly type: "here" }
-  /** R2. The same read might end or block the caller's own thread too, so it must not be repeated there. */
+  /** R2. The same read might crash or block the caller's thread too, so it must not be retried there. */
   | { readonly type: "lost"; readonly cause: unknown };
 
 type Asked = ReaderAnswer | Exclude<ReadOutcome, { readonly type: "done" }>;
@@ -57,18 +57,18 @@ export class ReaderLane {
   readonly #clock: Clock;
   readonly #observer: Observer;
   #thread: ReaderThread | undefined;
-  /** Whether the present thread became ready in time. */
+  /** Whether the current thread became ready in time. */
   #started: Deferred<boolean> | undefined;
   /** R1. True while a read has the thread. */
   #isTaken = false;
-  /** R1. Most in the order of their calls. They learn whether they get the thread. */
+  /** R1. The queued reads, mostly in call order. Each resolves to whether it gets the thread. */
   #waiting: Deferred<boolean>[] = [];
   #isStuck = false;
   #isClosed = false;
   #restUntilMs = Number.NEGATIVE_INFINITY;
   #lastRun = 0;
   #streams = 0;
-  /** Resolves when the last request is answered. */
+  /** Resolves when the last request has its response. */
   #asked: Promise<void> = Promise.resolve();
   #idle: Timer | undefined;
 
@@ -79,9 +79,10 @@ export class ReaderLane {
   }
 
   /**
-   * Does a work in the thread. `prepare` is called when it is this read's turn; undefined: it cannot be done there.
-   * `isWanted` is asked before each slice. `isFirst`: before those that wait, because what it works on is in memory already.
-   * Throws the error of the work, ABORTED if the answer is not wanted any more, and CLOSED.
+   * Runs a job in the thread. `prepare` is called when this read reaches the front of the queue, and returns undefined
+   * if the job cannot run there. `isWanted` is checked before each slice. `isFirst`: skip the queue, because the job's
+   * input is already in memory.
+   * Throws the job's error, ABORTED if the response is no longer wanted, or CLOSED.
    */
   async read(
     prepare: () => Promise<ReaderJob | undefined>,
@@ -101,8 +102,8 @@ export class ReaderLane {
   }
 
   /**
-   * A work whose answer is taken piece by piece, at the pace of the caller, beside the other reads. It should need little
-   * memory. Returns false if the thread cannot do it, or cannot go on: then the caller makes the rest by itself.
+   * Streams a job's response at the caller's pace, interleaved with other reads. The job should need little memory.
+   * Returns false if the thread cannot start or continue it; the caller then produces the rest itself.
    */
   async *stream(prepare: () => Promise<ReaderJob | undefined>): AsyncGenerator<Uint8Array, boolean, void> {
     if (this.#streams >= STREAMS_MAX || !(await this.#take(true))) return false;
@@ -127,7 +128,7 @@ export class ReaderLane {
     }
   }
 
-  /** The first slice of a stream. The caller has the turn, which ends here. */
+  /** Runs the first slice of a stream. The caller holds the thread, which is released here. */
   async #begin(
     prepare: () => Promise<ReaderJob | undefined>,
     run: number,
@@ -151,7 +152,7 @@ export class ReaderLane {
     }
   }
 
-  /** Ends the thread. Reads that are under way or wait fail with CLOSED. */
+  /** Stops the thread. Running and queued reads fail with CLOSED. */
   close(): void {
     this.#isClosed = true;
     this.#idle?.cancel();
@@ -163,7 +164,7 @@ export class ReaderLane {
     for (const one of waiting) one.reject(closed());
   }
 
-  // R1: turns
+  // R1: the queue
 
   #take(isFirst: boolean): Promise<boolean> | boolean {
     if (this.#isClosed) throw closed();
@@ -186,7 +187,7 @@ export class ReaderLane {
     this.#rest();
   }
 
-  /** Plans the end of a thread that nobody uses. */
+  /** Schedules the shutdown of an idle thread. */
   #rest(): void {
     if (this.#thread === undefined) return;
     this.#idle = this.#clock.timer(IDLE_MS, () => {
@@ -198,7 +199,10 @@ export class ReaderLane {
 
   // The thread
 
-  /** The thread, when it is ready. Undefined: it cannot be started, or that takes long; then a later read may use it. */
+  /**
+   * Returns the thread once it is ready, or undefined if it fails to start or starts slowly. A later read may still use
+   * it.
+   */
   async #running(): Promise<ReaderThread | undefined> {
     if (this.#thread !== undefined) return this.#thread; // ready: `#isStuck` keeps reads away until then
     const thread = this.#start();
@@ -252,8 +256,8 @@ export class ReaderLane {
   }
 
   /**
-   * Sends a request when those before it are answered. `lost`: the thread has ended or hung with it. `here`: another request
-   * has ended the thread.
+   * Sends a request after all earlier ones have their responses. `lost`: the thread exited or hung during this request.
+   * `here`: another request has brought the thread down.
    */
   async #ask(thread: ReaderThread, work: string, request: ReaderRequest): Promise<Asked> {
     const before = this.#asked;
@@ -274,14 +278,14 @@ export class ReaderLane {
   }
 
   #lost(thread: ReaderThread, work: string, cause: unknown): void {
-    thread.end(); // it may not have ended by itself
+    thread.end(); // it may still be running
     if (this.#isClosed) return;
     this.#thread = undefined;
     const why = cause instanceof Error ? cause.message : String(cause);
     this.#observer.observe({ type: "reader-thread-lost", level: "warn", work, why });
   }
 
-  /** Ends the thread if it does not answer. Then the promise rejects. */
+  /** Terminates the thread if it does not respond. The promise then rejects. */
   async #watch<T>(thread: ReaderThread, answer: Promise<T>): Promise<T> {
     let ticks = 0;
     const tick = (): void => {

@@ -1,6 +1,6 @@
 /**
- * The side of a reader thread that does the work. One request is one slice, so that several runs can take turns, and so
- * that the node hears of the thread often enough to notice when it hangs.
+ * The worker side of a reader thread. Each request runs one slice, so that several runs can be interleaved, and so that
+ * the main thread gets responses often enough to detect a hang.
  */
 import { assert } from "../../base/assert.ts";
 import { concatBytes, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -18,15 +18,15 @@ export interface ReaderServiceOptions {
   readonly kernels: Kernels;
   /** How much work one request does, in the units of `base/slices.ts`. */
   readonly sliceUnits: number;
-  /** A long answer comes in parts of about this size. Default: one part for each slice. */
+  /** A long response is sent in parts of about this size. Default: one part per slice. */
   readonly partBytes?: number;
 }
 
-/** So many slices of an answer are sent by themselves, because most answers are short. */
+/** The first slices of a response are sent individually, because most responses are short. */
 const SINGLE_SLICES = 4;
 
 interface Run {
-  /** Undefined: whoever takes the answer waits for each slice. */
+  /** Undefined if the consumer waits for each slice. */
   readonly parts: Parts | undefined;
   readonly steps: Generator<Uint8Array | undefined, void, void>;
   readonly close: () => void;
@@ -42,7 +42,7 @@ export class ReaderService {
     this.#meter = new SliceMeter(options.sliceUnits);
   }
 
-  /** The output has its own memory. */
+  /** The output does not share its buffer. */
   handle(request: ReaderRequest): ReaderAnswer {
     switch (request.type) {
       case "begin":
@@ -110,8 +110,8 @@ export class ReaderService {
 }
 
 /**
- * Joins the slices of a long answer. Allocators ask the system for each very large array, and return it when it is freed. Smaller
- * ones they keep: after thirty lists of 80 MB a node had 350 MB more than before.
+ * Joins the slices of a long response. Allocators request each very large array from the OS, and return it when it is
+ * freed. They retain smaller ones: after thirty lists of 80 MB, a node used 350 MB more than before.
  */
 class Parts {
   readonly #partBytes: number;
@@ -123,7 +123,7 @@ class Parts {
     this.#partBytes = partBytes;
   }
 
-  /** What is sent now: nothing while a part is being filled. It has its own memory. */
+  /** Returns the bytes to send now, in an unshared buffer. Empty while a part is being filled. */
   add(pieces: readonly Uint8Array[], isDone: boolean): Uint8Array {
     if (++this.#slices <= SINGLE_SLICES) return concatBytes(pieces);
     const length = pieces.reduce((sum, piece) => sum + piece.length, 0);

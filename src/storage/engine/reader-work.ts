@@ -1,12 +1,13 @@
-/** What a reader thread can be asked to do. The layers above write these functions, and test them without a thread. */
+/** The functions that a reader thread can run. The layers above implement them, and test them without a thread. */
 import type { SliceMeter } from "../../base/slices.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { EngineReader } from "./engine.ts";
 
 export interface ReaderContext {
   /**
-   * The engine as of the first use of this field, or a later completed write than the caller knows of. The bytes that `get`
-   * returns are valid until it is called again, so that a million rows need not be a million arrays.
+   * The engine as of the first use of this field, possibly including completed writes that the caller does not know of
+   * yet. The bytes from `get` are valid only until its next call, so that a million rows need not allocate a million
+   * arrays.
    */
   readonly rows: EngineReader;
   readonly kernels: Kernels;
@@ -14,8 +15,8 @@ export interface ReaderContext {
 }
 
 /**
- * Yields the bytes of the answer in pieces, or undefined where it may be interrupted. It notes its work in the meter.
- * Throws `AlthingError`; any other error is a bug and ends the thread.
+ * Yields the response in chunks, or undefined at points where it may be interrupted. It records its work in the meter.
+ * Throws `AlthingError`; any other error is a bug and terminates the thread.
  */
 export type ReaderWork = (
   input: readonly Uint8Array[],

@@ -17,13 +17,13 @@ export interface MapEntry {
 interface Chunk {
   readonly entries: MapEntry[];
   /**
-   * The era in which the chunk was made. Each view begins a new era, and only chunks of the present era may be changed,
-   * because views share the others.
+   * For copy-on-write: the era in which the chunk was created. Each view begins a new era, and only chunks of the
+   * current era may be changed, because views share the others.
    */
   readonly era: number;
 }
 
-/** A frozen map. */
+/** An immutable view of the map. */
 export interface MapView {
   get(name: string): MapEntry | undefined;
   /** Entries in [from, to); `to` undefined: to the end. Backwards with `reverse`. */
@@ -53,7 +53,7 @@ export class SortedMap implements MapView {
     return rangeOf(this.#chunks, from, to, reverse);
   }
 
-  /** A frozen view of the present map. */
+  /** Returns an immutable view of the current contents. */
   view(): MapView {
     const chunks = this.#chunks.slice();
     this.#era++;

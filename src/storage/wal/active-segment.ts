@@ -7,7 +7,7 @@ export class ActiveSegment {
   readonly segment: Segment;
   readonly file: DiskFile;
   /**
-   * W5: the segment has a durable copy of the newest sticky records. False after a start, because that copy may have
+   * W5: the segment has a durable copy of the newest sticky records. False after startup, because that copy may have
    * been torn.
    */
   hasStickyCopy = false;
@@ -22,12 +22,12 @@ export class ActiveSegment {
     return this.segment.fileBytes - SECTOR_BYTES;
   }
 
-  /** True if `bytes` more fit. An empty segment takes any batch. */
+  /** True if `bytes` more fit. An empty segment accepts any batch. */
   fits(bytes: number): boolean {
     return this.segment.bytes === 0 || this.segment.bytes + bytes <= this.capacityBytes;
   }
 
-  /** W7, for one huge record: its file gets the length that it needs before the record is written. */
+  /** W7, for one huge record: extends the file before the record is written. */
   async lengthen(endBytes: number): Promise<void> {
     if (endBytes <= this.capacityBytes) return;
     const fileBytes = alignUp(endBytes, SECTOR_BYTES) + SECTOR_BYTES;

@@ -1,5 +1,5 @@
 /**
- * A batch: the records that gather for one flush, and their encoding. Large bodies are passed to the disk without
+ * A batch: the records that accumulate for one flush, and their encoding. Large bodies are passed to the disk without
  * copying. Small ones are copied next to their headers, because an extra buffer in a vectored write costs more than the
  * copy.
  */
@@ -158,14 +158,14 @@ export class BatchEncoder {
     this.#bytes += count;
   }
 
-  /** Ends the present run of scratch bytes, so that the next bytes get a buffer of their own. */
+  /** Ends the current run of scratch bytes, so that the next bytes get their own buffer. */
   #cut(): void {
     if (this.#at > this.#from) this.#buffers.push(this.#scratch.subarray(this.#from, this.#at));
     this.#from = this.#at;
   }
 
   /**
-   * Makes room for `count` bytes. If a new buffer is needed, the old one stays in use for the run so far, so nothing is
+   * Reserves `count` bytes. If a new buffer is needed, the old one stays in use for the run so far, so nothing is
    * copied.
    */
   #room(count: number): void {

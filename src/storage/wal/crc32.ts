@@ -11,7 +11,7 @@ const SLICES = 8;
 /** Up to this length the native function is slower. */
 const SHORT_BYTES = 256;
 
-/** Slice s begins at 256·s. It has what a byte contributes if s more bytes follow it. */
+/** Slice s begins at 256·s. It holds the contribution of a byte that is followed by s more bytes. */
 const table: Int32Array = (() => {
   const made = new Int32Array(256 * SLICES);
   for (let byte = 0; byte < 256; byte++) {
@@ -30,7 +30,8 @@ const table: Int32Array = (() => {
 export function crc32Of(bytes: Uint8Array, from: number, to: number, seed: number): number {
   let sum = ~seed;
   let at = from;
-  // The casts below: positions are below `to`, which is inside `bytes`; places in the table are bytes within a slice.
+  // The casts below are safe: positions are below `to`, which is within `bytes`, and table indexes are bytes within a
+  // slice.
   for (const whole = to - SLICES; at <= whole; at += SLICES) {
     sum ^=
       (bytes[at] as number) |
@@ -51,7 +52,7 @@ export function crc32Of(bytes: Uint8Array, from: number, to: number, seed: numbe
   return ~sum >>> 0;
 }
 
-/** The same, with whichever function is faster. */
+/** CRC-32 of a byte range, using whichever implementation is faster. */
 export function bodyCrc32(bytes: Uint8Array, from: number, to: number, kernels: Pick<Kernels, "crc32">): number {
   return to - from <= SHORT_BYTES ? crc32Of(bytes, from, to, 0) : kernels.crc32(bytes.subarray(from, to));
 }

@@ -1,20 +1,23 @@
 /**
- * Compares the free space on the disk with the reserve. It checks at each new segment, and while the log is in use at
- * most once a second, or more often when space is short. While there is too little space, a timer checks, because then
- * nobody writes.
+ * Compares the free disk space with the reserve. It checks at each new segment, and while the log is in use at most
+ * once a second, or more often when space is low. While there is too little space nothing is written, so a timer polls
+ * instead.
  */
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { Observer } from "../../ports/observer.ts";
 
 const CHECK_MS = 1_000;
-/** A fast disk takes 100 MB and more in a second, which is more than the reserve. */
+/** A fast disk writes 100 MB or more per second, which exceeds the reserve. */
 const SHORT_CHECK_MS = 20;
-/** Space is short below this many times the reserve. */
+/** Space is low below this multiple of the reserve. */
 const SHORT_FACTOR = 8;
-/** Others leave this part of the reserve free above it. Below the reserve the whole cluster takes no new rows. */
+/**
+ * Other writers leave this fraction of the reserve free on top of it. Below the reserve the whole cluster rejects new
+ * rows.
+ */
 const MARGIN_SHARE = 1 / 2;
-/** After a refused write. Deleted rows need about half of this to become room. */
+/** How long space stays wanted after a rejected write. Reclaiming deleted rows takes about half of this. */
 const WANTED_MS = 30_000;
 
 export class FreeSpaceMonitor {
@@ -56,14 +59,16 @@ export class FreeSpaceMonitor {
     this.#refusedMs = this.#clock.monotonicMs();
   }
 
-  /** True if the reserve stays when `newBytes` are written, of which `reusableBytes` need no new space on the disk. */
+  /**
+   * True if writing `newBytes` leaves the reserve intact, given that `reusableBytes` of them need no new disk space.
+   */
   hasRoomFor(newBytes: number, reusableBytes: number): boolean {
     return this.#freeBytes + reusableBytes - newBytes >= this.#reserveBytes;
   }
 
   /**
-   * For others who write to the same disk. True if the reserve and a margin stay; the bytes then count as taken until the next check. Otherwise a fast
-   * writer could use up the reserve between two checks.
+   * For other writers on the same disk. Returns true if the reserve and a margin stay intact. The bytes then count as
+   * used until the next check, because otherwise a fast writer could use up the reserve between two checks.
    */
   take(bytes: number): boolean {
     this.touch(this.#clock.monotonicMs());
@@ -78,7 +83,7 @@ export class FreeSpaceMonitor {
     if (nowMs - this.#checkedMs >= (isShort ? SHORT_CHECK_MS : CHECK_MS)) void this.check();
   }
 
-  /** Never rejects. If the free space cannot be read, everything stays as it is. */
+  /** Never rejects. If the free space cannot be read, the state is unchanged. */
   async check(): Promise<void> {
     this.#checkedMs = this.#clock.monotonicMs();
     try {
@@ -90,7 +95,7 @@ export class FreeSpaceMonitor {
     }
   }
 
-  /** A write or a new file found no space, whatever the number of free bytes says. */
+  /** Called when a write or a file creation ran out of space, whatever the reported free space. */
   full(): void {
     this.#set(false, 0);
   }

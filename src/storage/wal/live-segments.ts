@@ -7,7 +7,7 @@ import type { AssembledLog } from "./recovered-log.ts";
 import type { Segment } from "./segment.ts";
 import type { StickyTable } from "./sticky-table.ts";
 
-/** How far the log of a deleted group is trimmed. */
+/** The trim index of a deleted group. */
 const DELETED: LogIndex = logIndex(Number.MAX_SAFE_INTEGER);
 
 export class LiveSegments {
@@ -47,7 +47,7 @@ export class LiveSegments {
     this.#segments.shift();
   }
 
-  /** See `WriteAheadLog.trim`. False: the group had trimmed as much before. */
+  /** See `WriteAheadLog.trim`. Returns false if the group had already trimmed this far. */
   trim(group: GroupId, upTo: LogIndex, end: LogIndex | undefined): boolean {
     if (end !== undefined) for (const segment of this.#segments) segment.endAt(group, end);
     const before = this.#trims.get(group);
@@ -73,7 +73,9 @@ export class LiveSegments {
     return this.#trims.get(group) === DELETED;
   }
 
-  /** False: every entry in it is trimmed, and it is not the only trace of a vote or promise that cannot be read. */
+  /**
+   * False if every entry in the segment is trimmed, and it is not the only evidence of an unreadable vote or promise.
+   */
   isNeeded(segment: Segment): boolean {
     return !segment.isTrimmed(this.#trims) || this.#sticky.pins(segment.number);
   }

@@ -19,7 +19,7 @@ import { crc32Of } from "./crc32.ts";
 export const HEADER_BYTES = 72;
 /** Recovery looks for headers at multiples of this. */
 export const RECORD_ALIGNMENT = 8;
-/** The unit that a disk writes whole or not at all. No two batches share a sector. */
+/** The unit that a disk writes atomically. No two batches share a sector. */
 export const SECTOR_BYTES = 512;
 
 const MAGIC = 0xa15c;
@@ -27,19 +27,19 @@ const VERSION = 2;
 
 /** The last record of its batch. The next batch begins at the next sector. */
 export const FLAG_BATCH_END = 1;
-/** A copy of a sticky record from an older segment, so that the older segment may go. */
+/** A copy of a sticky record from an older segment, so that the older segment can be released. */
 export const FLAG_CARRIED = 2;
 
 /**
- * A note, which is not a record. It has no LSN and no body, and only says how far the log is durable. The next batch
+ * A note, which is not a record. It has no LSN and no body, and only carries the durable watermark. The next batch
  * overwrites it.
  */
 export const KIND_NOTE = 0x8000;
 
 /**
  * A head, which is not a record either. It is the first header of a segment and is written with the first batch.
- * `index` is the length of the file, which was durable before. So if a file is shorter than its head says, somebody cut
- * it.
+ * `index` is the file length, which was already durable. So a file that is shorter than its head says was truncated
+ * externally.
  */
 export const KIND_HEAD = 0x8001;
 
@@ -57,7 +57,7 @@ export interface RecordHeader {
   readonly lsn: number;
   /** The watermark: the highest LSN that was known to be durable when this header was written. */
   readonly durable: number;
-  /** Rises with every attempt to write a batch. */
+  /** Increases with every attempt to write a batch. */
   readonly batch: number;
 }
 
@@ -67,8 +67,8 @@ export const alignUp = (value: number, step: number): number => Math.ceil(value 
 export const recordBytes = (bodyLength: number): number => alignUp(HEADER_BYTES + bodyLength, RECORD_ALIGNMENT);
 
 /**
- * The first place from `from` on where a header may begin, or one behind the last. Most of a small log is unused space. This short loop is compiled at
- * once, and passes it many times as fast as `read`.
+ * Returns the first offset at or after `from` where a header may begin, or one past the last. Most of a small log is
+ * unused space. This short loop is JIT-compiled immediately, and skips it many times faster than `read`.
  */
 export function nextMagic(view: DataView, from: number): number {
   const last = view.byteLength - HEADER_BYTES;
@@ -77,7 +77,7 @@ export function nextMagic(view: DataView, from: number): number {
   return at;
 }
 
-/** What all headers of one batch have in common. */
+/** The fields shared by all headers of one batch. */
 export interface BatchStamp {
   readonly segment: number;
   readonly durable: number;
@@ -153,8 +153,8 @@ export class HeaderCodec {
   }
 
   /**
-   * Reads the header at `at`. Undefined: there is no header of this segment. The returned object is reused by the next
-   * call, because a recovery reads millions of headers. Fails with DATA_NEWER.
+   * Reads the header at `at`, or returns undefined if there is no header of this segment. The returned object is reused
+   * by the next call, because recovery reads millions of headers. Fails with DATA_NEWER.
    */
   read(source: Uint8Array, view: DataView, at: number, segment: number): RecordHeader | undefined {
     if (at + HEADER_BYTES > source.length || view.getUint16(at + 4, true) !== MAGIC) return undefined;

@@ -1,25 +1,25 @@
 /**
- * Puts the log together from a scan of its segments, and decides what to make of every record that cannot be read.
- * Pure: it reads and writes no file. The invariants W1–W7 are in `wal.ts`.
+ * Assembles the log from a scan of its segments, and classifies every unreadable record. Pure: it does no file I/O. The
+ * invariants W1–W7 are in `wal.ts`.
  *
  * The scan offers all intact headers, in file order. Let D be the highest watermark in any of them, notes included.
  * Everything up to D was durable before the last crash.
  *
- * R1. An unreadable record at or below D was durable, and perhaps acknowledged. This is damage: it is reported, and no
+ * R1. An unreadable record at or below D was durable, and possibly acknowledged. This is damage: it is reported, and no
  *     other record is dropped because of it.
  * R2. An unreadable record above D belongs to the last batch. If a later batch had been written, its headers would have
  *     a watermark at or above this record (W1), and D would be higher. Nothing shows that the last batch was ever
  *     durable, so the log ends before the unreadable record: a torn tail. Later records of the same batch are dropped
  *     too, because a disk writes sectors in any order.
- * R3. One case cannot be decided: the last batch was synced and acknowledged, and became unreadable before the next
- *     batch or a note (50 ms later) could say that it was durable. It is taken for a torn tail.
+ * R3. One case is undecidable: the last batch was synced and acknowledged, and became unreadable before the next batch
+ *     or a note (50 ms later) could record that it was durable. It is treated as a torn tail.
  * R4. A missing LSN counts as an unreadable record, because LSNs have no gaps (W2).
- * R5. Records left behind by a write that failed on a full disk do not count. They have a lower batch number than the batch
- *     that used their LSNs again, or an LSN that is not above the one before.
- * R6. At the true end of the log, the place of the next header is in the file and holds no header. If the file is
- *     shorter than when it was created (W7) and ends before that place, or if the file is gone, then records were cut off. How
- *     many is unknown. This is damage. If only unused space was cut off, it is not. Before the end of the log, the LSNs
- *     show what is missing (R4).
+ * R5. Records left behind by a write that failed on a full disk are ignored. They have a lower batch number than the
+ *     batch that reused their LSNs, or an LSN that is not above the previous one.
+ * R6. At the true end of the log, the position of the next header is within the file and holds no header. If the file
+ *     is shorter than when it was created (W7) and ends before that position, or if the file is missing, an unknown
+ *     number of records were truncated. This is damage. Truncating only unused space is not. Before the end of the log,
+ *     the LSNs show what is missing (R4).
  *
  * Example: three batches with the LSNs 1–3, 4–6 and 7–8. The headers of the last one say "durable up to 6", so D is 6.
  *   Record 5 is unreadable: 5 is not above D. That is damage. Record 5 is reported, and 6, 7 and 8 are kept.
@@ -28,7 +28,7 @@
  * records 5 and 6.
  *
  * What a record replaces depends on its kind (`record.ts`): an entry replaces its index and all above it, a slot only
- * itself, and a sticky record the one before it. Damage to a record that was replaced later does no harm.
+ * itself, and a sticky record the previous one. Damage to a record that was later replaced is harmless.
  */
 import { assert } from "../../base/assert.ts";
 import { type GroupId, groupId } from "../../base/ids.ts";
@@ -55,7 +55,7 @@ export interface ScannedSegment {
   readonly bodies: SegmentBodies;
 }
 
-/** The place of a record. */
+/** The position of a record. */
 export interface Place {
   readonly segment: ScannedSegment;
   readonly offset: number;
@@ -115,9 +115,9 @@ export interface AssembledLog {
   /** The LSN of the next record, and the highest batch number in any header. */
   readonly nextLsn: number;
   readonly lastBatch: number;
-  /** Records that are kept although nothing proves that they were durable. They must be written again and synced. */
+  /** Records that are kept although nothing proves that they were durable. They must be rewritten and synced. */
   readonly undecided: readonly Place[];
-  /** Records that were cut off. They must be overwritten. */
+  /** Records of the torn tail. They must be overwritten. */
   readonly torn: readonly Place[];
   /** Numbers of segments with damage. Nothing more is written to them. */
   readonly damagedSegments: ReadonlySet<number>;
@@ -145,7 +145,7 @@ export class RecoveredLog {
   #end: { readonly segment: number; readonly offset: number };
   #hasRecords = false;
 
-  /** `oldest`: the lowest segment number in the folder; `segmentBytes`: the usual length of a segment. */
+  /** `oldest`: the lowest segment number in the directory; `segmentBytes`: the usual length of a segment. */
   constructor(oldest: number, segmentBytes: number) {
     this.#oldest = oldest;
     this.#segmentBytes = segmentBytes;
@@ -354,7 +354,7 @@ export class RecoveredLog {
   }
 
   /**
-   * Puts a copy in the place of its original, because a group may depend on the order of its sticky records and
+   * Puts a copy at the position of its original, because a group may depend on the order of its sticky records and
    * entries.
    */
   #keepCarried(group: GroupId, record: LogRecord, records: GroupRecords): void {
@@ -425,9 +425,9 @@ export class RecoveredLog {
   }
 
   /**
-   * Nobody knows which records were in a hole. So its segment stays until every group has trimmed everything that was
-   * recovered, and everything that can have been in the hole: then a newer checkpoint covers it. For groups with slots
-   * no trim is enough, because the lost slot can have any number.
+   * It is unknown which records were in a hole. So its segment is retained until every group has trimmed everything
+   * that was recovered, and everything that could have been in the hole: then a newer checkpoint covers it. For groups
+   * with slots no trim suffices, because the lost slot can have any number.
    */
   #pinHoles(): void {
     for (const { segment: number, upTo, damage } of this.#found) {

@@ -1,7 +1,6 @@
 /**
- * A record that was recovered from the log. Its body stays on disk until somebody reads it. A log has millions of
- * records, and most are below a checkpoint, where no body is needed. So a start needs memory only for the bodies that
- * are used.
+ * A record recovered from the log, whose body is loaded lazily. A log has millions of records, and most are below a
+ * checkpoint, where no body is needed. So startup needs memory only for the bodies that are used.
  */
 import { type LogIndex, logIndex, type Term, term } from "../../base/ids.ts";
 import type { LogRecord } from "../../consensus/contract/record.ts";
@@ -36,8 +35,8 @@ export class RecoveredRecord implements LogRecord {
   }
 
   /**
-   * Read when it is first used, and kept from then on. That must happen before the group trims its log, and before the
-   * log is closed.
+   * Read on first use, then cached. The first use must happen before the group trims its log, and before the log is
+   * closed.
    */
   get body(): Uint8Array {
     if (!(this.#source instanceof Uint8Array)) {

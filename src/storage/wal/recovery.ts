@@ -1,11 +1,11 @@
 /**
- * Reads the log at start, and repairs its files as `recovered-log.ts` has decided. It reads whole segments, one while
- * the one before is being scanned.
+ * Reads the log at startup, and repairs its files as `recovered-log.ts` has decided. It reads whole segments,
+ * prefetching the next while it scans one.
  *
- * A torn tail is overwritten with zeroes. Records that are kept without proof that they were durable are written again
- * and synced, before anyone gets to know of them. A sync alone would not be enough: after a failed sync the page cache
- * may treat data as written that the disk never got (Rebello et al., ATC'20). If only unused space was cut off the last
- * file, it gets its length back, so that W7 holds for the next batches.
+ * A torn tail is overwritten with zeroes. Records that are kept without proof that they were durable are rewritten and
+ * synced before any group sees them. A sync alone would not be enough: after a failed sync the page cache may treat
+ * data as written that never reached the disk (Rebello et al., ATC'20). If only unused space was truncated from the
+ * last file, its length is restored, so that W7 holds for the next batches.
  */
 import { assert } from "../../base/assert.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
@@ -58,7 +58,7 @@ async function recoverWith(
     assert(segment !== undefined, "a read is under way for each segment");
     const next = numbers[i + 1];
     ahead = next === undefined ? undefined : reader.read(next);
-    ahead?.catch(() => undefined); // the next round of the loop handles the error
+    ahead?.catch(() => undefined); // the next iteration handles the error
     lengths.set(segment.number, segment.bytes.length);
     scan(segment, found, codec, kernels);
   }
@@ -115,7 +115,7 @@ async function lengthen(disk: Disk, folder: string, { number, fileBytes }: Segme
   }
 }
 
-/** Overwrites torn records, writes undecided ones again, and syncs. Returns how many bytes were cut off. */
+/** Overwrites torn records, rewrites undecided ones, and syncs. Returns the number of bytes discarded. */
 async function repair(disk: Disk, folder: string, log: AssembledLog): Promise<number> {
   let tornBytes = 0;
   const numbers = new Set([...log.torn, ...log.undecided].map((place) => place.segment.number));

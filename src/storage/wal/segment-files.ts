@@ -1,14 +1,15 @@
 /**
- * The files of the log: their names, creating them before they are needed, reusing and removing them.
- * Owns    the log's folder; it does one operation at a time.
+ * The log's segment files: naming, preallocation, recycling and removal.
+ * Owns    the log's directory; it runs one operation at a time.
  * Leaves  the content of the files to `wal.ts` and `recovery.ts`.
  *
- * F1. The numbers of the segments have no gap: a new file gets the number after the highest one, the oldest file goes
- *     first, and each change of a name is durable before the next one.
- * F2. A file gets its number only when its length is durable. So if a file is shorter, somebody cut it. An unfinished
- *     file has another name and is removed at the next start. Its disk space is reserved too, unless the disk is full.
- * F3. A reused file keeps its old bytes. They are never taken for records, because the checksum of a header includes
- *     the segment's number (W2).
+ * F1. Segment numbers have no gaps: a new file gets the number after the highest one, the oldest file is removed first,
+ *     and each directory change is durable before the next one.
+ * F2. A file gets its number only when its length is durable. So a shorter file was truncated externally. An unfinished
+ *     file has another name and is removed at the next startup. A file's disk space is allocated too, unless the disk
+ *     is full.
+ * F3. A recycled file keeps its old bytes. They are never mistaken for records, because the header checksum includes
+ *     the segment number (W2).
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -44,12 +45,12 @@ export class SegmentFiles {
   #highest: number;
   #prepared: number[];
   /**
-   * Files that were made on a full disk, so their space is not reserved. After a restart this is unknown, and they are
-   * reused anyway.
+   * Files created on a full disk, whose space is not allocated. After a restart this is unknown, and they are recycled
+   * anyway.
    */
   readonly #sparse = new Set<number>();
   #work: Promise<void> = Promise.resolve();
-  /** Somebody waits for a segment, so stop filling one with zeroes. */
+  /** A caller is waiting for a segment, so stop zero-filling. */
   #hurry = false;
 
   constructor(
@@ -113,14 +114,14 @@ export class SegmentFiles {
     });
   }
 
-  /** Resolves when no operation is under way. */
+  /** Resolves when no operation is in progress. */
   async idle(): Promise<void> {
     this.#hurry = true;
     await this.#alone(async () => undefined);
   }
 
   /**
-   * Makes a segment when one is needed at once, without filling it. It may do without reserved space, because the last
+   * Creates a segment that is needed immediately, without zero-filling it. The file may be sparse, because the last
    * bytes of a disk are kept for votes.
    */
   async #create(): Promise<OpenedSegment> {
@@ -173,10 +174,7 @@ export class SegmentFiles {
     return number;
   }
 
-  /**
-   * True if the file may be reused. Files that are larger (for one huge record), or whose space was never reserved, are
-   * not.
-   */
+  /** True if the file may be recycled. Oversized files (for one huge record) and sparse files are not. */
   async #isWhole(number: number): Promise<boolean> {
     if (this.#sparse.delete(number)) return false;
     const file = await this.#disk.open(this.path(number), { create: false });
@@ -199,8 +197,8 @@ export class SegmentFiles {
 }
 
 /**
- * Returns the numbers of the segments in a folder, ascending. Makes the folder if it is missing, and removes a file
- * that a crash left unfinished.
+ * Returns the segment numbers in a directory, in ascending order. Creates the directory if it is missing, and removes a
+ * file that a crash left unfinished.
  */
 export async function findSegments(disk: Disk, folder: string): Promise<readonly number[]> {
   await disk.makeFolder(folder);

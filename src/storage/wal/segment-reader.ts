@@ -1,7 +1,7 @@
 /**
- * Reads segments for recovery: each segment as a whole, and later single bodies from it. Two buffers take turns, one
- * being scanned while the other is filled, because fresh memory costs many times as much as reading from the page
- * cache.
+ * Reads segments for recovery: each segment as a whole, and later single bodies from it. It uses double buffering (one
+ * buffer is scanned while the other is filled), because faulting in fresh memory costs many times more than reading
+ * from the page cache.
  * Source  the page cache, and the cost of the first access to a page: Bovet & Cesati 2005, chapters 9 and 15.
  */
 import { assert } from "../../base/assert.ts";
@@ -13,7 +13,7 @@ import type { ScannedSegment } from "./recovered-log.ts";
 import type { SegmentBodies } from "./recovered-record.ts";
 import { segmentName } from "./segment-files.ts";
 
-/** Bodies that are needed usually follow each other, so several are read at once. */
+/** Needed bodies are usually adjacent, so one read fetches several. */
 const WINDOW_BYTES = 64 * 1024;
 
 type Sums = Pick<Kernels, "crc32">;
@@ -40,7 +40,7 @@ export class SegmentReader {
     this.files.clear();
   }
 
-  /** Call it once at a time. It overwrites the bytes that the call before the last one returned. */
+  /** Must not be called concurrently. Overwrites the bytes returned two calls earlier. */
   async read(number: number): Promise<ScannedSegment> {
     const file = await this.#disk.open(`${this.#folder}/${segmentName(number)}`, { create: false });
     assert(file !== undefined, "a listed segment exists", { number });

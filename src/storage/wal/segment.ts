@@ -1,4 +1,4 @@
-/** What the running log knows about one segment with records. */
+/** The running log's metadata for one segment with records. */
 import type { GroupId } from "../../base/ids.ts";
 import { isSticky } from "../../consensus/contract/record.ts";
 
@@ -6,17 +6,18 @@ export class Segment {
   readonly number: number;
   /** Bytes used, from the start. */
   bytes: number = 0;
-  /** The durable length of the file, as its head names it or will name it. */
+  /** The durable length of the file, as recorded (now or later) in its head. */
   fileBytes: number;
-  /** The highest entry index or slot of each group in this segment. The segment may go when all of them are trimmed. */
+  /**
+   * The highest entry index or slot of each group in this segment. The segment can be released when all are trimmed.
+   */
   readonly highest: Map<GroupId, number> = new Map();
   /**
-   * How many records here are lost without a trace. If there are any, even a group without records here may miss one.
+   * The number of unidentifiable lost records here. If there are any, even a group with no known records here may be
+   * missing one.
    */
   lost: number = 0;
-  /**
-   * Groups that may have lost a slot here, whichever it is. No trim proves that it is not needed; only `repaired` does.
-   */
+  /** Groups that may have lost an unknown slot here. No trim proves that it is not needed; only `repaired` does. */
   readonly unrepaired: Set<GroupId> = new Set();
 
   constructor(number: number, fileBytes: number) {
@@ -24,7 +25,7 @@ export class Segment {
     this.fileBytes = fileBytes;
   }
 
-  /** Notes that a record was written here. */
+  /** Tracks a record that was written here. */
   addRecord(group: GroupId, kind: number, index: number): void {
     if (isSticky(kind)) return;
     const before = this.highest.get(group);
@@ -33,7 +34,7 @@ export class Segment {
 
   /**
    * The group's log now ends at `index`, so entries above it were replaced. Without this they would never count as
-   * trimmed, if the group writes nothing more. If records here are lost without a trace, nothing changes.
+   * trimmed if the group writes nothing more. No-op if the segment has unidentifiable lost records.
    */
   endAt(group: GroupId, index: number): void {
     if (this.lost === 0 && (this.highest.get(group) ?? 0) > index) this.highest.set(group, index);

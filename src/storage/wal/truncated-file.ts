@@ -1,6 +1,6 @@
 /**
- * Finds out whether somebody cut short or removed a file at the end of the log: R6 of `recovered-log.ts`. Pure: it only
- * gets the lengths of the files.
+ * Detects whether a file at the end of the log was truncated or removed externally: R6 of `recovered-log.ts`. Pure: its
+ * only input is the file lengths.
  */
 import { alignUp, HEADER_BYTES, SECTOR_BYTES } from "./record-header.ts";
 import { segmentName } from "./segment-files.ts";
@@ -9,7 +9,7 @@ import { segmentName } from "./segment-files.ts";
 export interface FileEnd {
   readonly number: number;
   readonly length: number;
-  /** The length that its head names; undefined without a head. */
+  /** The length recorded in its head; undefined without a head. */
   fileBytes: number | undefined;
 }
 
@@ -17,7 +17,7 @@ export interface FileEnd {
 export interface LogEnd {
   readonly segment: number;
   readonly offset: number;
-  /** False: not one record was found. */
+  /** False if no record was found. */
   readonly hasRecords: boolean;
   /** The last record was the last one of its batch. */
   readonly batchEnded: boolean;
@@ -30,7 +30,7 @@ export interface Truncation {
   readonly segment: number;
   readonly offset: number;
   readonly why: string;
-  /** How many there can have been at most. */
+  /** An upper bound on the number of missing records. */
   readonly records: number;
 }
 
@@ -55,7 +55,7 @@ export function findTruncation(files: readonly FileEnd[], end: LogEnd, segmentBy
   return isTruncated(next, place) ? truncationOf(next, place, segmentBytes) : undefined;
 }
 
-/** True if the file stops before the header at `place`, and once had more room there than for a note. */
+/** True if the file ends before the header at `place`, and once had space there for more than a note. */
 function isTruncated({ fileBytes, length }: FileEnd, place: number): boolean {
   if (length >= place + HEADER_BYTES) return false;
   if (fileBytes !== undefined) return place < fileBytes - SECTOR_BYTES;
@@ -68,8 +68,8 @@ function truncationOf(file: FileEnd, place: number, segmentBytes: number): Trunc
   return { segment: number, offset: length, why, records: recordsIn(fileBytes - Math.min(place, length)) };
 }
 
-/** The most records that can have stood in so many bytes. */
+/** The maximum number of records that fit in this many bytes. */
 const recordsIn = (bytes: number): number => Math.ceil(bytes / HEADER_BYTES);
 
-/** Where the first record of a file stands or would stand. */
+/** The offset of a file's first record. */
 const firstPlace = ({ fileBytes }: FileEnd): number => (fileBytes === undefined ? 0 : HEADER_BYTES);

@@ -1,29 +1,29 @@
 /**
- * The write-ahead log (WAL): one per node, for all its groups. It has everything that a consensus core must not forget.
+ * The write-ahead log (WAL): one per node, for all its groups. It holds everything that a consensus core must persist.
  * Sources  group commit: Gray & Reuter 1992, section 9.4; what a checksum alone cannot tell, and why a bad record does
  *          not end the log: Alagappan et al., FAST'18; failed syncs: Rebello et al., ATC'20.
- * Owns     writing batches; the watermark (up to where the log is durable); copying sticky records.
- * Leaves   what records mean to the groups; file names to `segment-files.ts`; which segments are needed to
- *          `live-segments.ts`; judging damage to `recovered-log.ts`.
+ * Owns     writing batches; the watermark (how far the log is durable); copying sticky records.
+ * Leaves   the meaning of records to the groups; file names to `segment-files.ts`; which segments are needed to
+ *          `live-segments.ts`; classifying damage to `recovered-log.ts`.
  *
- * W1. There is one writer. A batch is written and synced before the next one is written, and is in one segment. So a
- *     crash can only tear one batch, and the watermark in each batch header is true:
- *     "everything before this batch is durable".
- * W2. Each record has a log sequence number (LSN), one higher than the record before, over all groups and segments. The
- *     header's checksum includes the segment number. So a missing record leaves a visible gap, and a record from
- *     an earlier use of the file is not taken for a new one.
+ * W1. There is one writer. A batch is written and synced before the next one is written, and never spans segments. So a
+ *     crash can tear only one batch, and the watermark in each batch header is true: "everything before this batch is
+ *     durable".
+ * W2. Each record has a log sequence number (LSN), one higher than the previous record's, across all groups and
+ *     segments. The header checksum includes the segment number. So a missing record leaves a visible gap, and a record
+ *     from an earlier use of the file is not mistaken for a new one.
  * W3. A batch begins at a new sector, so writing it never touches acknowledged bytes.
- * W4. Acknowledged means synced. If no batch follows for 50 ms, a note behind the last batch says that this batch is
- *     durable too, and is synced once. So only the last milliseconds are undecided after a crash. A note has no LSN.
- *     The next batch overwrites it, so a crash may tear the note too.
- * W5. The first batch of a segment, and the first after a start, begins with a copy of the newest sticky records
- *     (votes, for example). An older segment may go only when this copy is durable and its own entries are trimmed; the
- *     oldest goes first.
- * W6. After a disk error nothing is written or acknowledged any more. A full disk is no error: the batch waits, and is
- *     tried again together with those behind it, so that no record overtakes another. It gets the same LSNs
- *     and a higher batch number, so recovery ignores what the failed attempt left behind.
- * W7. A file has its full length, durably, before it gets its number (F2) and before its first batch. That batch begins
- *     with a head that names the length. So a crash never leaves a file shorter than its head says.
+ * W4. Acknowledged means synced. If no batch follows within 50 ms, a note is written after the last batch and synced
+ *     once, recording that this batch is durable too. So only the last milliseconds are undecided after a crash. A note
+ *     has no LSN. The next batch overwrites it, so a crash may tear the note too.
+ * W5. The first batch of a segment, and the first after startup, begins with a copy of the newest sticky records
+ *     (votes, for example). An older segment is released only when this copy is durable and its own entries are
+ *     trimmed, oldest segment first.
+ * W6. After a disk error nothing more is written or acknowledged. A full disk is not an error: the batch waits, and is
+ *     retried together with the later ones, so that records are never reordered. It gets the same LSNs and a higher
+ *     batch number, so recovery ignores what the failed attempt left behind.
+ * W7. A file durably has its full length before it gets its number (F2) and before its first batch. That batch begins
+ *     with a head that records the length. So a crash never leaves a file shorter than its head says.
  */
 import { AssertionError, assert } from "../../base/assert.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -52,7 +52,7 @@ const FULL_RETRY_MS = 250;
 export type WalPorts = Pick<Ports, "disk" | "kernels" | "observer" | "clock">;
 
 export interface WalOptions {
-  /** Relative to the data directory; made if it is missing. */
+  /** The directory, relative to the data directory. Created if it is missing. */
   readonly folder: string;
   /** Default 16 MiB; a multiple of 512. A larger record gets a segment of its own size. */
   readonly segmentBytes?: number;
@@ -96,7 +96,7 @@ export class Wal implements NodeLog {
   #lastFlushMs = 0;
   #flushedAtMs: number;
 
-  /** Recovers the log in `folder`, or begins one. Fails with DISK_FAILED, DATA_NEWER. */
+  /** Recovers the log in `folder`, or creates one. Fails with DISK_FAILED, DATA_NEWER. */
   static async open(
     ports: WalPorts,
     options: WalOptions,
@@ -174,12 +174,12 @@ export class Wal implements NodeLog {
   }
 
   hasRoomFor(newBytes: number, reusableBytes: number): boolean {
-    if (this.#retry !== undefined) return false; // a batch waits for space, and everything new would wait behind it
+    if (this.#retry !== undefined) return false; // a batch is waiting for space, and new writes would queue behind it
     const hasNextSegment = this.#files.prepared > 0 || this.#room.freeBytes >= this.#segmentBytes;
     return this.#room.hasRoomFor(newBytes, reusableBytes) && (hasNextSegment || this.#room.hasRoom);
   }
 
-  /** For others who write to the log's disk: true if there is room for their bytes beside the log and the reserve. */
+  /** For other writers on the log's disk: true if their bytes fit in addition to the log and the reserve. */
   takeRoom(bytes: number): boolean {
     return this.hasRoomFor(0, 0) && this.#room.take(bytes);
   }
@@ -276,7 +276,7 @@ export class Wal implements NodeLog {
     });
   }
 
-  /** The one writer (W1): writes batches as they gather, and a note when there are none. */
+  /** The single writer (W1): writes batches as they accumulate, and a note when there are none. */
   async #run(): Promise<void> {
     while (this.#state.type === "open" && this.#retry === undefined) {
       if (this.#gathering.done !== undefined) {
@@ -330,7 +330,7 @@ export class Wal implements NodeLog {
     });
   }
 
-  /** W6: puts the batch before all that gathered meanwhile. */
+  /** W6: requeues the batch ahead of the records appended since. */
   #waitForSpace(batch: Batch): void {
     this.#room.full();
     batch.join(this.#gathering);
@@ -382,7 +382,7 @@ export class Wal implements NodeLog {
     }
   }
 
-  /** Returns the active segment if `bytes` fit into it, otherwise a new one. A new segment takes any batch. */
+  /** Returns the active segment if `bytes` fit into it, otherwise a new one. A new segment accepts any batch. */
   async #activeFor(bytes: number): Promise<ActiveSegment> {
     const active = this.#active;
     if (active?.fits(this.#copyBytes(active) + bytes) === true) return active;
@@ -426,7 +426,7 @@ export class Wal implements NodeLog {
     });
   }
 
-  /** Work in parallel with the writer: recycles old segments, and prepares the next one before it is needed. */
+  /** Runs concurrently with the writer: recycles old segments, and prepares the next one before it is needed. */
   #maintain(): void {
     if (this.#state.type !== "open" || this.#maintenance !== undefined) return;
     if (this.#releasable() === undefined && !this.#wantsSegment()) return;
@@ -465,7 +465,7 @@ export class Wal implements NodeLog {
     await file?.close();
   }
 
-  /** W5: the oldest segment, if it may go. */
+  /** W5: returns the oldest segment, if it can be released. */
   #releasable(): Segment | undefined {
     const { oldest } = this.#segments;
     const active = this.#active;
@@ -475,8 +475,8 @@ export class Wal implements NodeLog {
   }
 
   /**
-   * True if no other segment is prepared and a quarter of the active one is used. Under the reserve the next segment is
-   * prepared at once, as long as it fits: deletions will need it, and nobody else can take its space then.
+   * True if no other segment is prepared and a quarter of the active one is used. Below the reserve the next segment is
+   * prepared immediately, if it fits: deletions will need it, and no other writer can then take its space.
    */
   #wantsSegment(): boolean {
     if (this.#files.prepared > 0) return false;

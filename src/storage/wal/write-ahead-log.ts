@@ -6,10 +6,10 @@ export interface WriteAheadLog {
   /** Adds records to the open batch, in order. Nothing is written before `flush`. */
   append(group: GroupId, records: readonly LogRecord[]): void;
   /**
-   * Makes everything appended so far durable, with one write and one fdatasync. While one flush is under way, the next
-   * batch gathers, and is written right after it. While the disk is full, the promise stays pending and the batch is
-   * tried again. Rejects if the log is closed, or with DISK_FAILED: then every later call rejects too, and the process
-   * must stop.
+   * Makes everything appended so far durable, with one write and one fdatasync. While one flush is in progress, the
+   * next batch accumulates, and is written right after it. While the disk is full, the promise stays pending and the
+   * batch is retried. Rejects if the log is closed, or with DISK_FAILED: then every later call rejects too, and the
+   * process must stop.
    */
   flush(): Promise<void>;
   /**
@@ -23,32 +23,32 @@ export interface WriteAheadLog {
   /** False while free space is under the reserve. Sticky records, such as votes, are still accepted then. */
   readonly hasRoom: boolean;
   /**
-   * Whether a store can take `newBytes` and leave the reserve as it is. `reusableBytes` of them fit into its own file,
-   * so they need no free space on the disk. False while the log itself cannot grow.
+   * Whether a store can write `newBytes` and leave the reserve intact. `reusableBytes` of them fit into its own file,
+   * so they need no free disk space. False while the log itself cannot grow.
    */
   hasRoomFor(newBytes: number, reusableBytes: number): boolean;
-  /** A store has refused a write that would reach into the reserve. The disk need not be full for that. */
+  /** Reports that a store rejected a write that would have used the reserve. The disk need not be full for that. */
   noteRefusal(): void;
-  /** True for half a minute after `noteRefusal`. Then all stores on this disk hurry to make room. */
+  /** True for 30 s after `noteRefusal`. All stores on this disk then reclaim space urgently. */
   readonly isRoomWanted: boolean;
-  /** True while a segment with damaged records exists: the next start would find them again. */
+  /** True while a segment with damaged records exists, so that the next startup would find them again. */
   readonly isDamaged: boolean;
   readonly stats: WalStats;
   close(): Promise<void>;
 }
 
-/** What a Paxos acceptor needs besides, because its records are slots. */
+/** The additional interface for a Paxos acceptor, whose records are slots. */
 export interface SlotLog extends WriteAheadLog {
   /**
-   * The group has everything back that it may have lost in damage of unknown content. Segments with such damage stay
-   * until every group with slots has said so, because the lost record may have been in any slot, and so no trim proves
-   * that it is not needed. A group without any slot in the log is not waited for. Such a group must not trim before it
-   * is repaired.
+   * Reports that the group has recovered everything that it may have lost to damage of unknown content. Segments with
+   * such damage are retained until every group with slots has reported this, because the lost record may have been in
+   * any slot, so no trim proves that it is not needed. The log does not wait for a group that has no slot in it. Such a
+   * group must not trim before it is repaired.
    */
   repaired(group: GroupId): void;
 }
 
-/** What a node needs on which groups are created and deleted. */
+/** The additional interface for a node that creates and deletes groups. */
 export interface NodeLog extends SlotLog {
   /**
    * The group is deleted, durably, and its number is never used again. Without this call its newest sticky records
@@ -72,9 +72,9 @@ export interface WalDamage {
   readonly why: string;
   /** How many records are missing here. */
   readonly records: number;
-  /** A file was cut short or removed, so the number is unknown: `records` is the highest possible one. */
+  /** A file was truncated or removed, so the number is unknown and `records` is an upper bound. */
   readonly isAtMost?: true;
-  /** No disk has failed: this node gave the group up earlier, and its records with it. */
+  /** Not a disk failure: this node abandoned the group earlier, along with its records. */
   readonly isGivenUp?: true;
   /** The record, if its header is intact. */
   readonly record:
@@ -89,7 +89,7 @@ export interface WalRecovery {
    * from the log's files when they are first used. That is possible until the group trims its log for the first time.
    */
   readonly groups: ReadonlyMap<GroupId, readonly LogRecord[]>;
-  /** Bytes of a last write that never became durable. They were cut off. */
+  /** The bytes of a last write that never became durable. They were discarded. */
   readonly tornBytes: number;
   /**
    * If not empty, acknowledged records are missing (Alagappan et al. 2018, "PAR"). The log is never shortened silently.

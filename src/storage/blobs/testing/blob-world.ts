@@ -1,4 +1,4 @@
-/** A blob store on a crash disk, and blobs whose content follows from their id and size. */
+/** A test fixture: a blob store on a crash disk, and blobs whose content is derived from their id and size. */
 import { assert } from "../../../base/assert.ts";
 import type { BufferPool } from "../../../base/buffer-pool.ts";
 import { AlthingError } from "../../../base/errors.ts";

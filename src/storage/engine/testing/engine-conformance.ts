@@ -1,6 +1,6 @@
 /**
- * What every engine must do, as cases that any test runner can run: comparisons with a simple sorted list under
- * fast-check, and single scenes. Each case gets an opener for an empty data directory of its own. Disk faults are not
+ * The conformance tests for engines, usable with any test runner: fast-check comparisons with a sorted list as the
+ * model, and individual scenarios. Each case gets an opener for its own empty data directory. Disk faults are not
  * tested here, because they depend on the implementation.
  */
 import fc from "fast-check";

@@ -1,12 +1,10 @@
 /**
- * A disk for tests that simulates what a crash may leave. It keeps every file twice, in the page cache and on the disk
- * surface (the platter), and file names likewise. Pure and deterministic: the given generator decides what is left to
- * chance.
+ * A test disk that simulates the effects of crashes. It keeps every file and directory entry twice: in the page cache
+ * and on the disk surface (the platter). Pure and deterministic: all randomness comes from the given generator.
  *
- * C1. Only `sync` moves content and length of a file to the platter, and only `syncDirectory` moves names.
- * C2. After a crash, a prefix of the name changes that were not synced is on the platter. Each 512-byte sector that was
- *     written and not synced is decided separately: kept, lost, torn between old and new, or garbage in the changed
- *     bytes.
+ * C1. Only `sync` persists a file's content and length, and only `syncDirectory` persists directory entries.
+ * C2. After a crash, a prefix of the unsynced directory changes is on the platter. Each unsynced 512-byte sector is
+ *     decided separately: kept, lost, torn between old and new, or garbage in the changed bytes.
  * C3. After a failed sync the cache counts as clean, and the platter does not have the data.
  */
 import { assert } from "../../../base/assert.ts";
@@ -25,7 +23,7 @@ class Inode {
   readonly cache: Content = { bytes: new Uint8Array(SECTOR), length: 0 };
   readonly platter: Content = { bytes: new Uint8Array(SECTOR), length: 0 };
   readonly dirty = new Set<number>();
-  /** The reserved or written part of the file. A file that was only made longer has no space for the rest. */
+  /** The allocated or written part of the file. The rest of a file that was only extended is sparse. */
   space = 0;
 
   write(bytes: Uint8Array, offset: number): void {
@@ -42,7 +40,7 @@ class Inode {
     }
     this.dirty.clear();
     this.platter.length = this.cache.length;
-    this.platter.bytes.fill(0, this.platter.length); // what was cut off
+    this.platter.bytes.fill(0, this.platter.length); // the truncated part
   }
 
   truncate(length: number): void {
@@ -167,7 +165,7 @@ export class CrashDisk {
     this.#wake();
   }
 
-  /** The process was killed, but the machine runs on: the page cache stays. */
+  /** Simulates killing the process while the machine keeps running: the page cache survives. */
   killProcess(): void {
     this.#wake();
   }
@@ -182,14 +180,14 @@ export class CrashDisk {
     return cache.bytes.slice(0, cache.length);
   }
 
-  /** Cuts a file short without anyone noticing, in the cache and on the platter. */
+  /** Silently truncates a file, in the cache and on the platter. */
   cut(path: string, length: number): void {
     const inode = this.#inode(path);
     inode.truncate(length);
     inode.sync();
   }
 
-  /** Flips bits without anyone noticing, in the cache and on the platter. */
+  /** Silently flips bits, in the cache and on the platter. */
   rot(path: string, offset: number, mask: number): void {
     const inode = this.#inode(path);
     for (const { bytes } of [inode.cache, inode.platter]) {

@@ -1,4 +1,4 @@
-/** A log on a crash disk, and records that all differ. */
+/** A test fixture: a log on a crash disk, and distinct records. */
 import { assert } from "../../../base/assert.ts";
 import { type GroupId, groupId, logIndex, term } from "../../../base/ids.ts";
 import type { LogRecord, RecordKind } from "../../../consensus/contract/record.ts";
