@@ -1,12 +1,12 @@
 /**
- * A replicated group on a Paxos acceptor: a node that keeps the log but no state (Lamport 2001, section 2.1). It has
- * the same handle as `group.ts`, so protocol servers and programs need no special case. But nothing is applied here, so
- * nothing can be read or proposed here: every such call fails at once and names the members that can serve it. It is
- * not forwarded, because the result of a write comes from the local replica and its sessions, and there are none here.
- * Owns    what the WAL may forget: everything below the start of the log, once that start is durable.
- * Leaves  when the log may be shortened to the core (P16 of `consensus/paxos/acceptor-trim.ts`).
+ * A replicated group on a Paxos acceptor: a node that stores the log but no state (Lamport 2001, section 2.1). It has
+ * the same handle as `group.ts`, so protocol servers and applications need no special case. Nothing is applied here, so
+ * every read or proposal fails immediately and names the members that can serve it. Such calls are not forwarded,
+ * because the result of a write comes from the local replica and its sessions, which an acceptor lacks.
+ * Owns    trimming the WAL: everything below the start of the log, once that start is durable.
+ * Leaves  when the log may be trimmed to the core (P16 of `consensus/paxos/acceptor-trim.ts`).
  *
- * K1. It serves no state: it neither sends nor accepts a snapshot.
+ * K1. An acceptor serves no state: it neither sends nor accepts a snapshot.
  * K2. If the configuration lists it as a member with state, its core acknowledges nothing and the node stops. Otherwise
  *     the others would count a copy of the state that does not exist.
  */
@@ -65,7 +65,7 @@ export class AcceptorGroup<Result, Query, Answer> implements GroupHandle<Result,
       changed: (configuration) => {
         this.#removal.follow(configuration);
         this.#leaderTracker.changed();
-        // Members change in the middle of a step and while the group is being created, so check after this turn.
+        // Members change mid-step and while the group is being created, so check after this event-loop iteration.
         clock.afterTurn(() => void (this.#driver.closed || checkMemberKind(this.#driver, { keepsState: false })));
       },
     });
@@ -247,7 +247,7 @@ export class AcceptorGroup<Result, Query, Answer> implements GroupHandle<Result,
       case "repaired":
         return noteRepaired(this.#driver);
       case "need-snapshot":
-        // The peer does not know yet that this node is an acceptor. It will ask another member.
+        // The peer does not know yet that this node is an acceptor. It will try another member.
         core.step(
           { type: "snapshot-sent", peer: event.peer, index: core.commit, ok: false },
           ports.clock.monotonicMs(),
@@ -290,7 +290,7 @@ export class AcceptorGroup<Result, Query, Answer> implements GroupHandle<Result,
       case "read-grant":
       case "snapshot-chunk":
       case "snapshot-progress":
-        return; // answers to frames that an acceptor never sends
+        return; // responses to frames that an acceptor never sends
     }
   }
 

@@ -1,13 +1,13 @@
 /**
  * Applies committed entries to the state machine.
  * Owns    the order and pace of applying (duty 5 of `consensus/contract/core.ts`): at most 20 ms at a time, so that a
- *         long queue does not delay ticks and messages. Also whether the machine's state is whole, which it is not
- *         while a snapshot replaces it.
+ *         long queue does not delay ticks and messages. Also whether the machine's state is complete, which it is not
+ *         during snapshot installation.
  *
- * Example: entry 7 deletes 100,000 keys. Applied at once, it would keep the node silent for a quarter of a second, and
- * the others might elect another leader. So each turn of the event loop does a slice of it. Entry 8 waits; so does a
- * checkpoint, because it could save only half of entry 7. The checkpoint comes before entry 8: under a steady load of
- * large entries, some entry is always half applied.
+ * Example: entry 7 deletes 100,000 keys. Applied in one go, it would block the node for 250 ms, and the others might
+ * elect another leader. So each event-loop iteration applies one slice of it. Entry 8 waits, and so does a checkpoint,
+ * which could save only half of entry 7. The checkpoint runs before entry 8: under a steady load of large entries, some
+ * entry is always partially applied.
  */
 import { AssertionError } from "../base/assert.ts";
 import { BytesError } from "../base/bytes.ts";
@@ -27,9 +27,9 @@ export interface ApplierPort {
   };
   /** One entry was applied. */
   applied(entry: LogRecord): void;
-  /** Some entries were applied, and perhaps more wait for the next turn. */
+  /** Some entries were applied. More may be queued for the next event-loop iteration. */
   advanced(): void;
-  /** Nothing is applied any more. */
+  /** True once applying has stopped. */
   isClosed(): boolean;
 }
 
@@ -37,13 +37,13 @@ export class Applier {
   readonly #port: ApplierPort;
   /** Committed and not yet applied. */
   #waiting: LogRecord[] = [];
-  /** What is left of the first of them, if it is applied in slices. */
+  /** The remaining slices of the first queued entry, if it is applied in slices. */
   #steps: Steps<void> | undefined;
   readonly #meter: SliceMeter;
-  /** The next slice belongs to a later turn. */
+  /** The next slice runs in a later event-loop iteration. */
   #isResting = false;
   #isWhole = true;
-  /** Those who wait for the end of the entry that is half applied. */
+  /** Callbacks that wait for the partially applied entry to finish. */
   readonly #awaitingEnd: (() => void)[] = [];
 
   constructor(port: ApplierPort) {
@@ -55,19 +55,19 @@ export class Applier {
     return this.#port.replica.applied;
   }
 
-  /** False while a snapshot is being installed: then the machine has neither the old state nor the new one. */
+  /** False during snapshot installation, when the machine has neither the old state nor the new one. */
   get isWhole(): boolean {
     return this.#isWhole;
   }
 
-  /** True between two slices of an entry: then no checkpoint or snapshot may begin. */
+  /** True between two slices of an entry, when no checkpoint or snapshot may start. */
   get isMidEntry(): boolean {
     return this.#port.replica.isMidEntry;
   }
 
   /**
-   * Resolves after the last slice of the entry that is half applied; the next entry begins in a later turn. Resolves
-   * earlier if the state is being replaced, or the group is closed.
+   * Resolves after the last slice of the partially applied entry; the next entry starts in a later event-loop
+   * iteration. Resolves earlier if the state is being replaced or the group is closed.
    */
   entryEnded(): Promise<void> {
     if (!this.isMidEntry || !this.#isWhole || this.#port.isClosed()) return Promise.resolve();
@@ -129,27 +129,27 @@ export class Applier {
     this.#endWaits();
   }
 
-  /** The machine's state is whole again, and may be newer than before. */
+  /** Resumes applying. The machine's state is complete again, and may be newer than before. */
   resume(): void {
     this.#isWhole = true;
   }
 
-  /** A snapshot brought the state up to `index`: entries up to there are not needed. */
+  /** Discards entries up to `index`, which a snapshot has covered. */
   forget(index: LogIndex): void {
     const first = this.#waiting[0];
     if (first !== undefined && first.index <= index) {
-      this.#steps?.return(); // it may be half applied; the new state has all of it
+      this.#steps?.return(); // it may be partially applied; the new state includes all of it
       this.#steps = undefined;
     }
     this.#waiting = this.#waiting.filter((entry) => entry.index > index);
   }
 
   /**
-   * True: the entry is applied. False: it goes on in the next turn.
+   * Returns true if the entry is applied, false if it continues in the next event-loop iteration.
    *
-   * `replica.applyInSlices` throws `BytesError` for an entry that it cannot read. Passed on, it would look like a bad frame
-   * from a peer, and only the connection would close. But a committed entry that cannot be read is a bug, so the node
-   * must stop.
+   * `replica.applyInSlices` throws `BytesError` for an entry that it cannot decode. If propagated, it would look like a
+   * bad frame from a peer and only close the connection. But an undecodable committed entry is a bug, so the node must
+   * stop.
    */
   #apply(entry: LogRecord): boolean {
     try {

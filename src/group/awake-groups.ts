@@ -1,29 +1,30 @@
 /**
- * Counts the groups of a node that are awake, and lets those that nobody waits for wake in turns.
+ * Counts a node's awake groups, and staggers the wake-up of groups that no caller is waiting for.
  * Source  ADR 37.
- * Owns    the queue. Leaves what it means to be awake to `quiescence.ts`.
+ * Owns    the queue. Leaves the meaning of "awake" to `quiescence.ts`.
  *
- * An awake group costs heartbeats and timers. When a node fails or returns, every group has something to do. If ten thousand
- * woke at once, their heartbeats would come too late, they would hold elections, and none would become quiescent again.
+ * An awake group costs heartbeats and timers. When a node fails or returns, every group has work. If ten thousand woke
+ * simultaneously, their heartbeats would be late, they would hold elections, and none would become quiescent again.
  *
- * Z5. Only a change of a connection and the start of the node wait for a turn. A request or a message wakes its group at once.
- * Z6. Every round gives a turn, however many groups are awake. So groups that are in use all the time starve nobody.
- * Z8. Requests can wake any number of groups. From twice the limit on, ticks come later the more groups are awake, so all
- *     of them together send no more heartbeats than before. A late tick is always safe (Z1 of `quiescence.ts`).
+ * Z5. Only wake-ups caused by a connection change or node startup are queued. A request or a message wakes its group
+ *     immediately.
+ * Z6. Every round admits a queued group, however many groups are awake. So always-busy groups starve no others.
+ * Z8. Requests can wake any number of groups. From twice the limit, ticks are delayed more as more groups are awake, so
+ *     the total heartbeat rate does not grow. A late tick is always safe (Z1 of `quiescence.ts`).
  *
- * Example for Z8: the limit is 64, and a heartbeat is due every 50 ms. With 640 groups awake each tick comes 400 ms late. A
- * leader sends a heartbeat every 450 ms, and its followers wait 400 ms longer than their election timeout.
+ * Example for Z8: the limit is 64, and a heartbeat is due every 50 ms. With 640 groups awake each tick is 400 ms late.
+ * A leader sends a heartbeat every 450 ms, and its followers wait 400 ms longer than their election timeout.
  */
 import type { Clock, Timer } from "../ports/clock.ts";
 
 const ROUND_MS = 100;
 /** Z6. */
 const TURNS_MIN = 1;
-/** The other nodes give turns at the same time, and their groups wake here only a moment later. */
+/** Other nodes admit groups at the same time, and those groups wake here only shortly afterwards. */
 const TURNS_MAX = 16;
 
 export interface WaitingGroup {
-  /** It wakes now, unless that would be of no use. */
+  /** Wakes the group now, unless that would be useless. */
   takeTurn(): void;
 }
 
@@ -32,7 +33,7 @@ export class AwakeGroups {
   readonly #countMax: number;
   readonly #heartbeatMs: number;
   readonly #awake = new Set<WaitingGroup>();
-  /** In the order of their arrival. */
+  /** In FIFO order. */
   readonly #waiting = new Set<WaitingGroup>();
   #timer: Timer | undefined;
 
@@ -42,12 +43,12 @@ export class AwakeGroups {
     this.#heartbeatMs = heartbeatMs;
   }
 
-  /** No further group should wake without need, and those that are awake should not stay so for long. */
+  /** True if no further group should wake unnecessarily, and awake groups should quiesce soon. */
   get isCrowded(): boolean {
     return this.#awake.size >= this.#countMax || this.#waiting.size > 0;
   }
 
-  /** Z8: how much later ticks and rounds come. */
+  /** Z8: the extra delay of ticks and rounds. */
   get slackMs(): number {
     return Math.max(0, Math.floor(this.#awake.size / this.#countMax) - 2) * this.#heartbeatMs;
   }
@@ -57,7 +58,7 @@ export class AwakeGroups {
     this.#awake.add(group);
   }
 
-  /** The group is quiescent or closed. */
+  /** Removes a group that is quiescent or closed. */
   remove(group: WaitingGroup): void {
     this.#waiting.delete(group);
     this.#awake.delete(group);

@@ -1,6 +1,6 @@
 /**
  * The body of a command entry in the log: one or more parts, each from one node. The proposing node encodes its part
- * once. The leader only puts parts one after another, so the bytes travel unchanged from there to every disk.
+ * once. The leader only concatenates parts, so the bytes reach every disk unchanged.
  */
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { type SessionId, sessionId } from "../base/ids.ts";
@@ -10,7 +10,7 @@ export interface CommandBatch {
   readonly type: "commands";
   readonly session: SessionId;
   readonly first: number;
-  /** The client has the results of all commands below this number, so replicas may forget them. */
+  /** The client has the results of all commands below this number, so replicas may discard them. */
   readonly resultsBelow: number;
   readonly commands: readonly Uint8Array[];
 }

@@ -12,7 +12,7 @@ export function observeCore(
   const { group } = at;
   switch (event.type) {
     case "role":
-      // A node that cannot reach a majority asks for votes every second, in each of its groups.
+      // A node that cannot reach a majority requests votes every second, in each of its groups.
       observer.observe({
         ...event,
         type: "role",

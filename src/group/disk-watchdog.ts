@@ -1,18 +1,18 @@
 /**
- * Notices a disk that hangs, and a disk that failed while nothing was being written. A leader whose disk hangs steps
- * down: its heartbeats would go on, and the followers would wait for it forever.
+ * Detects a stalled disk, and a disk that failed while idle. A leader whose disk stalls steps down: otherwise its
+ * heartbeats would continue, and the followers would wait for it forever.
  *
- * A late event loop is no slow disk. It only learns late that a write has ended.
+ * Event-loop lag is not disk latency. It only delays the notification that a write has completed.
  *
- * Example: a write takes 5 ms, but meanwhile the event loop is busy for 1,300 ms.
- *   check at 100 ms     the write has just begun
- *   check at 1,400 ms   open for 1,300 ms; only 200 ms of them count, because nobody could hear of its end
- *   check at 1,500 ms   it has ended
- * Without that rule the leader would give up its office for a disk that is well.
+ * Example: a write takes 5 ms, but meanwhile the event loop is blocked for 1,300 ms.
+ *   check at 100 ms     the write has just started
+ *   check at 1,400 ms   pending for 1,300 ms; only 200 ms count, because its completion could not be delivered
+ *   check at 1,500 ms   it has completed
+ * Without this rule the leader would step down although its disk is healthy.
  */
 import type { CoreDriver } from "./driver.ts";
 
-/** Time between two checks that counts; they come every 100 ms. */
+/** The most time that counts between two checks. Checks run every 100 ms. */
 const COUNTED_MS_MAX = 200;
 
 export type WatchedDriver = Pick<CoreDriver, "settings" | "ports" | "isFlushing" | "failed" | "step">;
@@ -21,7 +21,7 @@ export class DiskWatchdog {
   readonly #driver: WatchedDriver;
   #stalled = false;
   #checkedMs: number;
-  /** How long the oldest open write has taken, not counting time in which the event loop was blocked. */
+  /** Age of the oldest pending write, excluding time in which the event loop was blocked. */
   #waitedMs = 0;
 
   constructor(driver: WatchedDriver) {

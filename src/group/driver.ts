@@ -1,19 +1,18 @@
 /**
- * Drives the consensus core: gives it one input at a time and carries out the effects of each step, which are records
- * for the WAL, messages to other nodes, and committed entries.
- * Owns    duties 1–4 of `consensus/contract/core.ts`: one input at a time, ticks, sending, the order of the WAL. Also
- *         the end of a turn of the event loop, when work that gathered during the turn is done once.
+ * Drives the consensus core: feeds it one input at a time and executes the effects of each step, which are WAL records,
+ * messages to other nodes, and committed entries.
+ * Owns    duties 1–4 of `consensus/contract/core.ts`: one input at a time, ticks, sending, WAL order. Also the end of a
+ *         turn (an event-loop iteration), when the work accumulated during it runs as one batch.
  * Leaves  applying, reads and events to its listener.
  *
- * H1. Effects are carried out in the order of the steps. A record is appended to the WAL before anything that may
- *     depend on it.
+ * H1. Effects are executed in step order. A record is appended to the WAL before anything that may depend on it.
  *
- * Example: a follower gets entry 5 from its leader.
+ * Example: a follower receives entry 5 from its leader.
  *   1. step(message)      effects: persist entry 5 under ticket 7; send nothing yet
- *   2. end of the turn    wal.flush(): one sync for all that this turn has written
+ *   2. end of the turn    wal.flush(): one sync for all writes of this turn
  *   3. step(durable 7)    effects: send "I have entry 5" to the leader
- * The acknowledgement waits for the sync. Without that, a power cut could take entry 5 away after the leader has
- * counted this copy.
+ * The acknowledgement waits for the sync. Otherwise a power failure could lose entry 5 after the leader has counted
+ * this copy.
  */
 import type { LogIndex, NodeId } from "../base/ids.ts";
 import type { ConsensusCore, CoreEvent, Effects, Input, StepOutcome } from "../consensus/contract/core.ts";
@@ -23,7 +22,9 @@ import type { Ports } from "../ports/ports.ts";
 import type { GroupSettings } from "./group-options.ts";
 import { Line, type PeerFrame } from "./peers/frames.ts";
 
-/** What a step brings besides writes and messages: first `committed`, then `granted`, `event` and `stepped`. */
+/**
+ * Receives a step's effects other than writes and messages: first `committed`, then `granted`, `event` and `stepped`.
+ */
 export interface CoreDriverListener {
   committed(entries: readonly LogRecord[]): void;
   granted(context: number, index: LogIndex | undefined): void;
@@ -33,11 +34,11 @@ export interface CoreDriverListener {
   /** At the end of a turn for which `scheduleTurn` was called, before the WAL is flushed. */
   endOfTurn(nowMs: number): void;
   /**
-   * The group is quiescent and must wake: the core got an input other than a message or a tick, or it wants to send or
+   * The quiescent group must wake: the core received an input other than a message or a tick, or needs to send or
    * persist something.
    */
   mustWake?(): void;
-  /** Too few voters are connected for a leader. */
+  /** True if too few voters are connected to elect a leader. */
   lacksMajority?(): boolean;
 }
 
@@ -47,21 +48,21 @@ export class CoreDriver {
   readonly core: ConsensusCore;
   readonly #listener: CoreDriverListener;
   readonly #timers = new Set<Timer>();
-  /** The newest ticket whose records the WAL has, and the newest one that is durable. */
+  /** The newest ticket whose records are in the WAL, and the newest one that is durable. */
   #lastTicket = 0;
   #flushedTicket = 0;
   #flushing = false;
   #turnScheduled = false;
   #nextTick: { readonly timer: Timer; readonly atMs: number } | undefined;
   /**
-   * A follower takes a very late tick for a pause, and waits a moment more (E4 of `consensus/contract/election.ts`). The tick
-   * at that deadline gets no slack, or the follower would never campaign.
+   * A follower treats a very late tick as a process pause, and waits slightly longer (E4 of
+   * `consensus/contract/election.ts`). The tick at that deadline gets no slack, or the follower would never campaign.
    */
   #punctualMs: number | undefined;
   #ticksStopped = false;
   #quiescent = false;
   #lastActivityMs: number;
-  /** The nodes to which entries were on their way at the last message or tick. */
+  /** The nodes to which entries were in flight at the last message or tick. */
   #sendingTo: readonly NodeId[] = [];
   #closed = false;
 
@@ -89,7 +90,7 @@ export class CoreDriver {
     return this.#flushing;
   }
 
-  /** When the core last got an input other than messages and ticks, on the monotonic clock. */
+  /** When the core last received an input other than messages and ticks, on the monotonic clock. */
   get lastActivityMs(): number {
     return this.#lastActivityMs;
   }
@@ -111,7 +112,7 @@ export class CoreDriver {
     return effects.outcome;
   }
 
-  /** Duty 3: tells the core whose entries are still on their way, and once more when they have arrived. */
+  /** Duty 3: notifies the core of the nodes with entries still in flight, and again once those have arrived. */
   #tellSending(nowMs: number): void {
     const { peers, group } = this.settings;
     const to = peers.sendingTo(group, Line.entries);
@@ -120,7 +121,7 @@ export class CoreDriver {
     this.#sendingTo = to;
   }
 
-  /** Commands are on their way from here, to the leader or, in entries, to the followers. */
+  /** True if outgoing commands are in flight, to the leader or, as entries, to the followers. */
   get isSendingCommands(): boolean {
     const { peers, group } = this.settings;
     return peers.sendingTo(group, Line.forwards).length > 0 || peers.sendingTo(group, Line.entries).length > 0;
@@ -131,7 +132,7 @@ export class CoreDriver {
     return this.settings.peers.send(to, this.settings.group, frame);
   }
 
-  /** Lets the listener's `endOfTurn` run once, after the present turn of the event loop. */
+  /** Schedules one call of the listener's `endOfTurn` after the current event-loop iteration. */
   scheduleTurn(): void {
     if (this.#turnScheduled || this.#closed) return;
     this.#turnScheduled = true;
@@ -144,7 +145,7 @@ export class CoreDriver {
     });
   }
 
-  /** Calls back once, unless the group is closed before. */
+  /** Calls back once, unless the group is closed first. */
   timer(delayMs: number, callback: () => void): Timer {
     const timer = this.ports.clock.timer(delayMs, () => {
       this.#timers.delete(timer);
@@ -165,8 +166,8 @@ export class CoreDriver {
   }
 
   /**
-   * Stops the ticks of a removed node, so that it never starts an election (`removal.ts`). If it leads, it gets ticks
-   * until it finds that it has no quorum.
+   * Stops the ticks of a removed node, so that it never starts an election (`removal.ts`). A leader keeps ticking until
+   * it detects that it has no quorum.
    */
   stopTicks(): void {
     this.#ticksStopped = true;
@@ -179,22 +180,22 @@ export class CoreDriver {
     this.scheduleTick();
   }
 
-  /** Ends `quiesce`. A tick that is overdue comes at once. */
+  /** Undoes `quiesce`. An overdue tick fires immediately. */
   unquiesce(): void {
     this.#quiescent = false;
     this.#lastActivityMs = this.ports.clock.monotonicMs();
     this.scheduleTurn();
   }
 
-  /** Ends `stopTicks`. */
+  /** Undoes `stopTicks`. */
   resumeTicks(): void {
     this.#ticksStopped = false;
     this.scheduleTurn();
   }
 
   /**
-   * Sets the timer for the next tick that the core wants. An earlier timer stays, because nearly every message moves the
-   * deadline back, and a tick that comes too early costs less than a new timer for each.
+   * Sets the timer for the core's next tick. An earlier timer is left in place, because nearly every message postpones
+   * the deadline, and an early tick costs less than a new timer per message.
    */
   scheduleTick(): void {
     if (this.#closed) return;
@@ -216,7 +217,8 @@ export class CoreDriver {
 
   #tick(): void {
     const slackMs = this.#tickSlackMs;
-    if (slackMs > 0 && this.ports.clock.monotonicMs() < this.core.deadlineMs + slackMs) return; // it has moved
+    // The deadline has moved
+    if (slackMs > 0 && this.ports.clock.monotonicMs() < this.core.deadlineMs + slackMs) return;
     this.step({ type: "tick" });
     this.#punctualMs = slackMs > 0 && !this.isLeader ? this.core.deadlineMs : undefined;
   }
@@ -229,7 +231,7 @@ export class CoreDriver {
   get #tickSlackMs(): number {
     const { slackMs } = this;
     if (slackMs === 0 || this.core.deadlineMs === this.#punctualMs) return 0;
-    // A leader takes each very late tick for a pause too, so one that is cut off would never step down (E2).
+    // A leader also treats each very late tick as a pause, so a partitioned leader would never step down (E2).
     return this.isLeader && this.#listener.lacksMajority?.() === true ? 0 : slackMs;
   }
 
@@ -237,7 +239,7 @@ export class CoreDriver {
     return this.#quiescent || (this.#ticksStopped && !this.isLeader);
   }
 
-  /** After this there is no turn, tick or timer. */
+  /** Cancels all further turns, ticks and timers. */
   close(): void {
     this.#closed = true;
     for (const timer of this.#timers) timer.cancel();
@@ -273,7 +275,7 @@ export class CoreDriver {
           this.#flushedTicket = ticket;
           if (this.#closed) return;
           this.step({ type: "durable", ticket });
-          this.#flush(); // records that came during the sync are written at once
+          this.#flush(); // records that arrived during the sync are written immediately
         },
         (error: unknown) => this.failed(error),
       )

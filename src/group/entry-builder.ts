@@ -1,8 +1,8 @@
 /**
- * Brings parts with commands to the leader, where it joins them into log entries.
- * Owns    the route of a part (the leader may be this node or another one); joining the parts of one turn, from this
- *         node and from others, into as few entries as possible.
- * Leaves  numbering, resending and answering commands to `proposer.ts` of the node that they came from.
+ * Routes command parts to the leader, and batches them into log entries there.
+ * Owns    routing a part (the leader may be local or remote); packing the local and forwarded parts of one event-loop
+ *         iteration into as few entries as possible.
+ * Leaves  numbering, resending and completing commands to `proposer.ts` on the originating node.
  */
 import { assert } from "../base/assert.ts";
 import { BytesError, concatBytes, EMPTY_BYTES } from "../base/bytes.ts";
@@ -23,11 +23,11 @@ interface WaitingPart {
 
 export interface EntryBuilderPort {
   /**
-   * False before the voters are bound to their data directorys (M2 of `membership.ts`), and while the consensus engine has
-   * to finish something first. Both end with a new configuration, which causes another turn.
+   * False until the voters are bound to their data directories (M2 of `membership.ts`), and while the consensus engine
+   * must finish something first. Both end with a new configuration, which schedules another turn.
    */
   mayPropose(): boolean;
-  /** This node's own parts were refused and must be sent again. */
+  /** This node's own parts were rejected and must be resent. */
   resend(): void;
 }
 
@@ -46,8 +46,8 @@ export class EntryBuilder {
   }
 
   /**
-   * Sends a part of this node to the leader; if this node leads, the part waits for the end of the turn. False: the
-   * leader is unknown or cannot be reached.
+   * Sends a local part to the leader; on the leader, queues it until the end of the turn. Returns false if the leader
+   * is unknown or unreachable.
    */
   route(part: Uint8Array): boolean {
     const { leader } = this.#driver;
@@ -57,11 +57,11 @@ export class EntryBuilder {
     return true;
   }
 
-  /** Takes a part that another node forwarded. */
+  /** Accepts a part that another node forwarded. */
   forwarded(from: NodeId, part: Uint8Array): void {
     if (!this.#driver.isLeader) this.#refuse([{ from, part }], "not-leader");
     else if (!isReadable(part)) {
-      // In the log, this part would stop every replica each time that it is applied.
+      // Once in the log, this part would crash every replica each time it is applied.
       const { ports, settings } = this.#driver;
       ports.observer.observe({ type: "part-unreadable", level: "warn", group: settings.group, from });
     } else {
@@ -70,7 +70,7 @@ export class EntryBuilder {
     }
   }
 
-  /** Proposes the parts that have gathered. */
+  /** Proposes the queued parts. */
   proposeAll(): void {
     if (!this.#port.mayPropose()) return;
     while (this.#parts.length > 0) {
@@ -92,7 +92,7 @@ export class EntryBuilder {
     }
   }
 
-  /** This node no longer leads: it refuses the parts that have gathered, so that their nodes send them again. */
+  /** Rejects the queued parts after this node loses leadership, so that their senders resend them. */
   refuseAll(): void {
     for (const part of this.#parts.splice(0)) this.#refuse([part], "not-leader");
   }

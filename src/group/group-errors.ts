@@ -1,7 +1,7 @@
 /** Errors that several parts of a group use. */
 import { AlthingError } from "../base/errors.ts";
 
-/** For calls that still wait when the group closes. */
+/** For calls that are still pending when the group closes. */
 export function closedError(): AlthingError {
   return new AlthingError("CLOSED", "Cannot reach the group: the node is shutting down");
 }

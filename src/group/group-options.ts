@@ -1,4 +1,4 @@
-/** The options with which a group is opened. */
+/** Options for opening a group. */
 import type { GroupId, Incarnation, NodeId } from "../base/ids.ts";
 import type { Limits, Timings } from "../config/limits.ts";
 import type { Configuration } from "../consensus/contract/configuration.ts";
@@ -12,38 +12,38 @@ import type { StateMachine } from "./state-machine.ts";
 /** The settings that every part of a group may read. They do not depend on the state machine. */
 export interface GroupSettings {
   readonly group: GroupId;
-  /** Folder for checkpoints and incoming snapshots. */
+  /** Directory for checkpoints and incoming snapshots. */
   readonly folder: string;
   readonly nodeId: NodeId;
   readonly incarnation: Incarnation;
   readonly wal: SlotLog;
   readonly peers: Peers;
-  /** Name and client addresses of this node. If the member list says something else, this node tells the leader. */
+  /** Name and client addresses of this node. If the member list differs, this node notifies the leader. */
   readonly self: {
     readonly name: string;
     readonly clientUrls: readonly string[];
-    /** Where the other nodes find this one, if the operator has said so. */
+    /** The address at which other nodes reach this one, if the operator configured it. */
     readonly peerAddress?: string;
   };
   readonly priority: number;
   readonly limits: Limits;
   readonly timings: Timings;
   readonly snapshotBytesPerSecond: number;
-  /** With this, the group becomes quiescent while it has nothing to do (`quiescence.ts`): for nodes that have many groups. */
+  /** If set, the group becomes quiescent while idle (`quiescence.ts`). For nodes with many groups. */
   readonly awake?: AwakeGroups;
-  /** Nobody waits for the group: it is opened because the node starts (Z5 of `awake-groups.ts`). */
+  /** No caller is waiting for the group: it is opened at node startup (Z5 of `awake-groups.ts`). */
   readonly mayWaitForTurn?: boolean;
   /**
-   * The nodes that should hold this group according to another source than its log, such as the tablet directory. A
-   * replica that hears from nobody asks them too whether it is still a member, because all members that its own log
-   * names may have left.
+   * The nodes that should hold this group according to a source other than its log, such as the tablet directory. A
+   * replica that receives no messages also queries them about its membership, because all members named in its own log
+   * may have left.
    */
   readonly holders?: () => readonly NodeId[];
-  /** Called once, when the node cannot go on, for example because a disk has failed. */
+  /** Called once, when the node cannot continue, for example after a disk failure. */
   readonly fatal: (error: unknown) => void;
 }
 
-/** What the log of a group is recovered from. */
+/** The inputs for recovering a group's log. */
 export interface RecoveryOptions extends GroupSettings {
   readonly core: CoreFactory;
   /** This group's records from the WAL. */
@@ -62,10 +62,7 @@ export interface RecoveryOptions extends GroupSettings {
   readonly inherits?: boolean;
 }
 
-/**
- * The part of the options that a running group keeps. The recovered records are left out, because they are as long as
- * the log.
- */
+/** The options that a running group retains. Omits the recovered records, which are as large as the log. */
 export function settingsOf({ records: _, damage: __, ...settings }: RecoveryOptions): GroupSettings {
   return settings;
 }

@@ -1,13 +1,13 @@
 /**
- * A replicated group on one node, as the layers above use it (`handle.ts`). This file creates the parts of the group
- * and connects them.
- * Owns    which part is told about what; the order of starting and closing.
- * Leaves  everything else to the parts: `README.md` lists them and follows a command through them.
+ * A replicated group on one node, as the layers above use it (`handle.ts`). This file creates the group's components
+ * and wires them together.
+ * Owns    routing notifications between components; startup and shutdown order.
+ * Leaves  everything else to the components: `README.md` lists them and traces a command through them.
  *
- * H1. Effects are carried out in the order of the steps (`driver.ts`).
+ * H1. Effects are executed in step order (`driver.ts`).
  * H2. A checkpoint never claims more than is applied (`checkpoints.ts`).
- * H3. A disk that fails stops the node. A full disk stops only writes: a leader refuses new ones, and those that have
- *     begun wait for space.
+ * H3. A disk failure stops the node. A full disk stops only writes: a leader rejects new ones, and those in progress
+ *     wait for space.
  */
 import { type AlthingError, hasCode } from "../base/errors.ts";
 import type { LogIndex, NodeId, Term } from "../base/ids.ts";
@@ -244,12 +244,12 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
     return this.#leaderTracker.onChange(listener);
   }
 
-  /** Somebody needs the group, so it no longer waits for its turn to wake (Z5 of `awake-groups.ts`). */
+  /** A caller needs the group, so it skips the wake-up queue (Z5 of `awake-groups.ts`). */
   hurry(): void {
     this.#quiescence.wakeIfPostponed("it is needed");
   }
 
-  /** `holders` of the settings may name other nodes now. A group that has let its turn pass gets another one. */
+  /** The `holders` setting may now name other nodes. A group that skipped its wake-up is queued again. */
   holdersChanged(): void {
     this.#quiescence.holdersChanged();
   }
@@ -263,8 +263,8 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
   submit(command: Uint8Array, done: (outcome: Outcome<Result>) => void, options: CallOptions = {}): void {
     const { ports, settings } = this.#driver;
     const deadlineMs = ports.clock.monotonicMs() + (options.timeoutMs ?? settings.timings.callTimeoutMs);
-    // Only for commands of this node. Those that other nodes forward are still taken, until the layer above raises an
-    // alarm that stops writes on every node.
+    // Applies only to local commands. Forwarded commands are still accepted, until the layer above raises an alarm that
+    // stops writes on every node.
     const acceptedBytes = this.#proposer.pendingBytes + command.length;
     const full = options.urgent !== true && this.isLeader && !this.#checkpoints.room.admits(acceptedBytes);
     const cause = this.#refusal("write");
@@ -282,7 +282,7 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
     ports.clock.afterTurn(() => done({ type: "rejected", reason, leader, ...(cause === undefined ? {} : { cause }) }));
   }
 
-  /** Why no leader can answer now: this node was removed, or cannot reach a majority. */
+  /** The reason why no leader can respond now: this node was removed, or cannot reach a majority. */
   #refusal(doing: string): AlthingError | undefined {
     if (this.#removal.asOf !== undefined) return removedError(doing);
     const { missing } = this.#majority;
@@ -324,7 +324,7 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
   changeMembers(change: (members: readonly Member[]) => readonly Member[], options: ChangeOptions = {}): Promise<void> {
     const refusal = this.#refusal("change the members");
     if (refusal !== undefined) return Promise.reject(refusal);
-    this.#driver.scheduleTurn(); // the end of the turn schedules the round that ends late calls
+    this.#driver.scheduleTurn(); // the end of the turn schedules the round that expires calls
     return this.#admin.changeMembers(change, options);
   }
 
@@ -362,7 +362,10 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
 
   // ---------------------------------------------------------------- closing
 
-  /** `isNodeClosing`: the connections end next, which tells the other replicas. So a crowded node wakes nobody. */
+  /**
+   * `isNodeClosing`: the connections close next, which notifies the other replicas. So a crowded node wakes none of
+   * them.
+   */
   async close({ isNodeClosing = false }: { readonly isNodeClosing?: boolean } = {}): Promise<void> {
     if (this.#driver.closed) return;
     const isSilent = isNodeClosing && this.#quiescence.isQuiescent && this.#quiescence.isCrowded;
@@ -370,8 +373,8 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
     if (!isSilent && this.isLeader) await this.#admin.handOver();
     if (this.#driver.closed) return;
     await this.checkpoint().catch((error: unknown) => {
-      if (hasCode(error, "DISK_FAILED")) this.#driver.failed(error); // H3: the node may go on without this group
-    }); // other errors do no harm: the next start replays more of the log
+      if (hasCode(error, "DISK_FAILED")) this.#driver.failed(error); // H3: the node may continue without this group
+    }); // other errors are harmless: the next start replays more of the log
     this.#driver.close();
     this.#quiescence.close();
     this.#proposer.close();
@@ -392,7 +395,7 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
     this.#housekeeping.schedule();
   }
 
-  /** Nobody on this node waits for the group, and the members need no change. */
+  /** True if no local caller is waiting for the group, and the membership needs no change. */
   #isIdle(): boolean {
     if (
       this.#housekeeping.hasWaitingCalls ||
@@ -440,8 +443,8 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
   }
 
   /**
-   * A removed node refuses everything that waits, at once. A command that was never sent is `rejected`. One that was
-   * sent is `unknown`, because no other node will send its result any more.
+   * A removed node fails all pending requests immediately. A command that was never sent is `rejected`. One that was
+   * sent is `unknown`, because no other node will deliver its result any more.
    */
   #removalChanged(): void {
     if (this.#removal.asOf !== undefined) {
@@ -468,7 +471,7 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
         this.#members.follow(event.configuration);
         return;
       case "truncated":
-        // The entry with the configuration in force may have been truncated.
+        // The entry with the active configuration may have been truncated.
         this.#members.follow(core.status().configuration);
         return;
       case "need-snapshot":
@@ -500,8 +503,8 @@ export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, 
         this.#entries.forwarded(from, frame.part);
         return;
       case "forward-refused":
-        // This only marks the commands, and the next round of housekeeping sends them. Sent at once, they could be
-        // refused and sent again without end.
+        // This only marks the commands, and the next housekeeping round sends them. If sent immediately, they could be
+        // rejected and resent in an endless loop.
         this.#proposer.resend();
         return;
       case "read":

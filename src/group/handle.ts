@@ -1,5 +1,5 @@
 /**
- * What the layers above use of a replicated group. Every node has the same handle, whether it leads or not: it forwards
+ * The interface of a replicated group for the layers above. Every node has the same handle, leader or not: it forwards
  * proposals and read requests to the leader.
  */
 import type { AlthingError } from "../base/errors.ts";
@@ -11,7 +11,10 @@ import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
 import type { Outcome, ReadLevel } from "./outcome.ts";
 import type { PeerRefusal } from "./peers/hello.ts";
 
-/** `isStranger`: it has another data directory than the member of that id, so it has not that member's vote. */
+/**
+ * `isStranger`: the caller's data directory differs from that of the member with its id, so it lacks that member's
+ * vote.
+ */
 export interface Caller {
   readonly from: NodeId;
   readonly isStranger: boolean;
@@ -21,16 +24,14 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
   /** Default: the group's `callTimeoutMs`. */
   readonly timeoutMs?: number;
-  /**
-   * For writes that free space, or that report a full disk: they are taken even when free space is under the reserve.
-   */
+  /** For writes that free space or report a full disk: they are accepted even when free space is below the reserve. */
   readonly urgent?: boolean;
 }
 
 export const callOptionNames: readonly (keyof CallOptions)[] = ["signal", "timeoutMs", "urgent"];
 
 export interface ChangeOptions extends CallOptions {
-  /** The new quorums (Paxos). Absent: they stay, without the names of members that leave. */
+  /** The new quorums (Paxos). If absent, the current ones stay, minus the members that leave. */
   readonly quorums?: QuorumSpec;
   /** Declares the change idempotent, so it is resent if the leader does not respond. */
   readonly repeatable?: boolean;
@@ -69,14 +70,14 @@ export interface ReplicatedGroup<Result, Query, Answer> {
   onChange(listener: () => void): () => void;
 
   /**
-   * Replaces the set of members. Resolves when the new set is committed and the old one has no say any more. Fails with
-   * MEMBERSHIP_REFUSED if the set is invalid or its quorums are unsafe: then nothing has changed.
+   * Replaces the set of members. Resolves when the new set is committed and the old one is no longer part of any
+   * quorum. Fails with MEMBERSHIP_REFUSED, changing nothing, if the set is invalid or its quorums are unsafe.
    */
   changeMembers(change: (members: readonly Member[]) => readonly Member[], options?: ChangeOptions): Promise<void>;
   transferLeader(to: NodeId, options?: CallOptions): Promise<void>;
   /**
-   * Sends a request to the node that leads and returns the reply of the handler there (`onCall`). Fails with
-   * GROUP_NO_LEADER if no leader is known.
+   * Sends a request to the leader and returns the reply of its handler (`onCall`). Fails with GROUP_NO_LEADER if no
+   * leader is known.
    */
   callLeader(request: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /** Sends a request to a node and returns the reply of the handler there (`onCall`). */
@@ -90,20 +91,21 @@ export interface ReplicatedGroup<Result, Query, Answer> {
    * A consistent copy of the state, in chunks that `restore` of the same kind of machine accepts. Close it after use.
    */
   exportSnapshot(): { readonly index: LogIndex; readonly chunks: AsyncIterable<Uint8Array>; close(): void };
-  /** Makes everything applied so far durable in the machine's own store, and shortens the log. */
+  /** Makes everything applied so far durable in the machine's own store, and trims the log. */
   checkpoint(): Promise<void>;
 }
 
 /** The public interface, extended for Althing's own services. */
 export interface GroupHandle<Result, Query, Answer> extends ReplicatedGroup<Result, Query, Answer> {
   /**
-   * True if this node leads and may answer linearizable reads by itself, because of a lease or because it is the only voter. Ask *after* the read, and in
-   * the same turn: the process may have been paused during the read until the lease had ended.
+   * True if this node is the leader and may serve linearizable reads locally, because it holds a lease or is the only
+   * voter. Call it *after* the read, in the same event-loop iteration: the process may have been paused during the read
+   * until the lease expired.
    */
   mayReadNow(): boolean;
   /**
-   * True if no later leader than this node was elected before the caller sent its call: it was in `term` then, and the two are a quorum.
-   * Absent: never.
+   * True if no later leader than this node was elected before the caller sent its call: the caller was in `term` then,
+   * and the two form a quorum. If absent, treated as false.
    */
   leadsWith?(caller: Caller, term: number): boolean;
   /**
@@ -124,10 +126,10 @@ export interface GroupStatus extends CoreStatus {
   readonly diskFull: boolean;
   /** True while acknowledged entries are missing here, or while damaged records are still on the disk. */
   readonly damaged: boolean;
-  /** Why handshakes with other nodes fail at present: another cluster, for example, or another consensus engine. */
+  /** Current reasons for handshake failures with other nodes, such as a different cluster or consensus engine. */
   readonly refusals: readonly PeerRefusal[];
   /** The unreachable voters, if there is no quorum without them. Otherwise empty. */
   readonly missing: readonly NodeId[];
-  /** Set once this node knows that it is no longer a member: the log index at which that was so. */
+  /** Set once this node knows that it was removed: the log index as of which it is not a member. */
   readonly removedAsOf?: LogIndex;
 }

@@ -1,9 +1,9 @@
 /**
- * Periodic work of a group. It ends calls whose deadline has passed, sends again what got no answer, lets the leader
- * reconcile the members, writes checkpoints that are due, and checks whether the group may become quiescent.
+ * Periodic work of a group: expires calls past their deadline, resends unanswered requests, lets the leader reconcile
+ * the members, writes due checkpoints, and checks whether the group may become quiescent.
  * Owns    the timer between two rounds.
  *
- * A quiescent group has rounds only for two reasons: its last changes are not in a checkpoint yet, or somebody waits
+ * A quiescent group runs rounds for only two reasons: its last changes are not checkpointed yet, or a caller is waiting
  * for the group.
  */
 
@@ -23,7 +23,7 @@ import type { Snapshots } from "./snapshots/snapshots.ts";
 const ROUND_MS = 100;
 /** For a quiescent group whose last changes are not in a checkpoint yet. */
 const QUIESCENT_ROUND_MS = 1_000;
-/** The same on a crowded node, where thousands of groups may wait for their checkpoint. */
+/** The same interval on a crowded node, where thousands of groups may be waiting for a checkpoint. */
 const CROWDED_ROUND_MS = 16_000;
 
 export interface HousekeepingPort {
@@ -52,13 +52,15 @@ export class Housekeeping {
     this.#port = port;
   }
 
-  /** True if a command, a read or a call of this node waits for the group. */
+  /** True if a local command, read or call is pending. */
   get hasWaitingCalls(): boolean {
     const { proposer, reads, calls } = this.#port;
     return proposer.pendingCommands > 0 || !reads.isEmpty || !calls.isEmpty;
   }
 
-  /** Schedules the next round, unless that has happened already. A group that has become busy does not wait for a late one. */
+  /**
+   * Schedules the next round, unless one is scheduled. A group that has become busy does not wait for a distant round.
+   */
   schedule(): void {
     if (this.#next?.isSoon === true || this.#driver.closed) return;
     const { quiescence, checkpoints } = this.#port;

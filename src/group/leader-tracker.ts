@@ -1,8 +1,8 @@
 /**
- * Tells listeners who leads, and whether this node is a ready leader.
- * Owns    noticing a change of leader after a step; readiness. A leader is ready once it has applied an entry of its
- *         own term, because then it has every committed entry (Ongaro & Ousterhout 2014, section 8). It stays ready
- *         until it stops leading.
+ * Notifies listeners of the current leader, and of whether this node is a ready leader.
+ * Owns    detecting a leader change after a step; readiness. A leader is ready once it has applied an entry of its own
+ *         term, because then it has every committed entry (Ongaro & Ousterhout 2014, section 8). It stays ready until
+ *         it loses leadership.
  */
 import type { LogIndex, NodeId } from "../base/ids.ts";
 import type { CoreDriver } from "./driver.ts";
@@ -11,7 +11,7 @@ export interface LeaderTrackerPort {
   readonly state: { readonly applied: LogIndex; readonly isWhole: boolean; readonly isBehind: boolean };
   /** There is another leader, or none. */
   leaderChanged(): void;
-  /** This node leads, and has just become ready. */
+  /** This node is the leader, and has just become ready. */
   becameReady(): void;
 }
 
@@ -31,7 +31,9 @@ export class LeaderTracker {
     return this.#ready && this.#driver.isLeader;
   }
 
-  /** Calls `listener` on every change of leader, members, readiness or disk room. The result removes the listener. */
+  /**
+   * Calls `listener` on every change of leader, members, readiness or disk space. Returns a function that removes it.
+   */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

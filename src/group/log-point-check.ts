@@ -1,14 +1,15 @@
 /**
- * Checks points of a log (index and term) that another node sends outside of consensus messages: with an offered snapshot,
- * and with the news that this node was removed.
- * Source  T1 of `consensus/contract/term-leap.ts`: such numbers come from damaged memory or a faulty program.
+ * Validates log points (index and term) that another node sends outside consensus messages: in a snapshot offer, and in
+ * the notification that this node was removed.
+ * Source  T1 of `consensus/contract/term-leap.ts`: implausible numbers come from memory corruption or faulty software.
  *
- * T2. A point is used only if its term is not too far above this node's, and its index not too far above the committed one.
- *     A snapshot has the same point in its offer and in its metadata, and a leader's term is not below that of its log.
+ * T2. A point is used only if its term is not too far above this node's, and its index not too far above the commit
+ *     index. A snapshot has the same point in its offer and in its metadata, and a leader's term is not below that of
+ *     its log.
  *
- * Example: the leader offers a snapshot whose last entry has term 2^53 − 2. The node would install it, and after its next
- * start the term of its log would be its own. No later term exists, so neither this node nor one that hears from it could
- * ever vote again.
+ * Example: the leader offers a snapshot whose last entry has term 2^53 − 2. The node would install it, and adopt that
+ * term at its next start. No later term exists, so neither this node nor any node that receives its messages could ever
+ * vote again.
  */
 import { BytesError } from "../base/bytes.ts";
 import type { LogIndex, NodeId, Term } from "../base/ids.ts";
@@ -26,7 +27,7 @@ interface LogPoint {
   readonly term: Term;
 }
 
-/** T2. False: nothing may be done with the point, and the observer has been told why. */
+/** T2. If false, the point must not be used, and the reason has been reported to the observer. */
 export function isPlausible(driver: CoreDriver, from: NodeId, { index, term }: LogPoint): boolean {
   const { core } = driver;
   if (core.isLeap(term)) return refuse(driver, termRefused(from, term, core.term));

@@ -1,6 +1,6 @@
 /**
- * How a proposal ends. There are three types, because the caller has to act differently: use the result; send again; or
- * find out what happened. `unknown` is never turned into one of the others.
+ * The outcome of a proposal. There are three types, because the caller has to act differently: use the result; retry;
+ * or find out what happened. `unknown` is never converted into one of the others.
  */
 import type { AlthingError } from "../base/errors.ts";
 import type { LogIndex, NodeId } from "../base/ids.ts";

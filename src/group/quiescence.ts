@@ -1,33 +1,31 @@
 /**
- * Makes a group quiescent while it has nothing to do: none of its replicas has ticks, heartbeats or timers, until one
- * of them wakes it. A node can have thousands of groups, and most of them are idle.
+ * Makes an idle group quiescent: none of its replicas has ticks, heartbeats or timers, until one of them wakes it. A
+ * node can have thousands of groups, and most of them are idle.
  * Sources  quiescence of CockroachDB's ranges; hibernation of TiKV's regions. In both, a leader lets its followers
  *          sleep once they have its whole log, and heartbeats between nodes (`connection-heartbeats.ts`) replace those
- *          of the group. Waking is safe because a replica does not take a late tick for a silent leader: E4 of
+ *          of the group. Waking is safe because a replica does not mistake a late tick for a silent leader: E4 of
  *          `consensus/contract/election.ts`.
  * Owns     when a replica becomes quiescent, and which replica wakes which.
  * Leaves   the ticks to `driver.ts`; periodic work to `housekeeping.ts`.
  *
- * Z1. Quiescence changes no promise: the core gets its next tick later, and nothing else is different. A quiescent
- *     leader confirms no read and renews no lease, because both need rounds of heartbeats. A read wakes it and waits for
- *     such a round.
- * Z2. A follower becomes quiescent only if its leader asks it to, it has applied the leader's whole log, and it is
- *     connected to the leader. So the next entry wakes it, or the end of the connection does.
- * Z3. A leader becomes quiescent only when every replica that it can reach has become so. When a connection to a
- *     missing replica is made, the leader wakes. A node that stops leading wakes the replicas that became quiescent at
- *     its request.
- * Z4. A quiescent replica does not help to replace a leader that may be alive. Asked for a vote, it wakes itself and
- *     the leader and ignores the request. The other node will ask again.
- * Z7. On a node with many awake groups, waking is postponed (Z5 of `awake-groups.ts`). The core of a postponed replica gets
- *     no input, as in a process that is paused. When it wakes, it first hears of the connections that broke meanwhile (N2 of
- *     `peers/peers.ts`).
+ * Z1. Quiescence changes no guarantee: it only delays the core's next tick. A quiescent leader confirms no read and
+ *     renews no lease, because both need heartbeat rounds. A read wakes it and waits for such a round.
+ * Z2. A follower becomes quiescent only if its leader requests it, it has applied the leader's whole log, and it is
+ *     connected to the leader. So either the next entry or the loss of the connection wakes it.
+ * Z3. A leader becomes quiescent only after every reachable replica has. When a missing replica connects, the leader
+ *     wakes. A node that loses leadership wakes the replicas that became quiescent at its request.
+ * Z4. A quiescent replica does not help to replace a leader that may be alive. On a vote request, it wakes itself and
+ *     the leader and ignores the request. The other node will retry.
+ * Z7. On a node with many awake groups, waking is postponed (Z5 of `awake-groups.ts`). The core of a postponed replica
+ *     gets no input, as in a paused process. When it wakes, it is first notified of the connections that broke
+ *     meanwhile (N2 of `peers/peers.ts`).
  *
  * Example: n1 leads n2 and n3. Entry 40 is the last one, and all three have applied it.
  *   1. n1 has had no request for two election timeouts. It stops its ticks and calls n2 and n3: "quiesce at entry 40".
- *   2. n2 and n3 have entry 40 too. They stop their ticks and agree. No message is sent for this group any more.
+ *   2. n2 and n3 have entry 40 too. They stop their ticks and agree. No further message is sent for this group.
  *   3. A client writes through n2, which forwards the command to n1. n1 wakes and sends entry 41. That wakes n2 and n3.
- * Without Z2 a follower that lacks entry 40 could become quiescent, and nothing would tell it what it lacks until the
- * next write.
+ * Without Z2 a follower that lacks entry 40 could become quiescent, and would not learn of the entry until the next
+ * write.
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -44,12 +42,12 @@ const QUIESCE = 16;
 const WAKE = 17;
 
 export interface QuiescencePort {
-  /** Nothing on this node waits for the group, and the leader has no task left. */
+  /** True if nothing on this node is waiting for the group, and the leader has no task left. */
   isIdle(): boolean;
   readonly applied: number;
   isReadyLeader(): boolean;
   callNode(to: NodeId, request: Uint8Array, options: GroupCallOptions): Promise<Uint8Array>;
-  /** Too few voters are connected for a leader. */
+  /** True if too few voters are connected to elect a leader. */
   lacksMajority(): boolean;
   /** The replica is no longer quiescent. */
   woken(): void;
@@ -57,7 +55,7 @@ export interface QuiescencePort {
 
 type State =
   | { readonly type: "awake" }
-  /** The leader waits for the answers of its followers. */
+  /** The leader is waiting for its followers' responses. */
   | { readonly type: "quiescing"; readonly waiting: Set<NodeId> }
   | { readonly type: "quiescent"; readonly leader: NodeId }
   /** Z7. */
@@ -104,7 +102,7 @@ export class Quiescence implements WaitingGroup {
 
   // ---------------------------------------------------------------- the leader
 
-  /** Called by housekeeping. A leader that has had nothing to do for a while asks its followers to become quiescent. */
+  /** Called by housekeeping. A leader that has been idle for a while requests that its followers become quiescent. */
   quiesceIfIdle(nowMs: number): void {
     const { core, ports, settings } = this.#driver;
     const { electionMs, heartbeatMs } = settings.timings;
@@ -132,7 +130,7 @@ export class Quiescence implements WaitingGroup {
   }
 
   /**
-   * The followers that can be reached. Undefined: one of them lacks entries, or too many voters are away, so the group
+   * The reachable followers. Undefined if one of them lacks entries, or too many voters are unreachable: the group then
    * stays awake.
    */
   #followersToAsk(status: CoreStatus): readonly NodeId[] | undefined {
@@ -230,9 +228,9 @@ export class Quiescence implements WaitingGroup {
   // ---------------------------------------------------------------- waking
 
   /**
-   * Called before the core gets a message. False: the message must be dropped (Z4). A quiescent leader may still get
-   * answers to what it sent before, and these need not wake it. What does wake it is a message that it has to answer,
-   * such as a request for its vote: `mustWake` of `driver.ts`.
+   * Called before the core receives a message. Returns false if the message must be dropped (Z4). A quiescent leader
+   * may still receive responses to earlier messages, and these need not wake it. It does wake for a message that needs
+   * a response, such as a vote request: `mustWake` of `driver.ts`.
    */
   beforeMessage(from: NodeId): boolean {
     this.wakeIfPostponed("a message");
@@ -245,7 +243,10 @@ export class Quiescence implements WaitingGroup {
     return false;
   }
 
-  /** A connection to the peer was made or broke. If the replica is awake afterwards, the caller tells the core. */
+  /**
+   * A connection to the peer was established or broke. If the replica is awake afterwards, the caller notifies the
+   * core.
+   */
   connectionChanged(peer: NodeId, change: "made" | "broke"): void {
     const state = this.#state;
     if (state.type === "awake") return;
@@ -266,15 +267,15 @@ export class Quiescence implements WaitingGroup {
   }
 
   /**
-   * Without a majority the replica would stay awake for nothing, so it waits for the next connection. Not so one that should
-   * leave this node: it has to ask the other holders (`members/removal.ts`).
+   * Without a majority the replica would stay awake uselessly, so it waits for the next connection. The exception is a
+   * replica that should leave this node: it must query the other holders (`members/removal.ts`).
    */
   takeTurn(): void {
     const { holders, nodeId: self } = this.#driver.settings;
     if (!this.#port.lacksMajority() || holders?.().includes(self) === false) this.wake("its turn");
   }
 
-  /** `takeTurn` may decide otherwise now. */
+  /** `takeTurn` may decide differently now. */
   holdersChanged(): void {
     if (this.#state.type === "postponed" && !this.#driver.closed) this.#driver.settings.awake?.enqueue(this);
   }
@@ -283,7 +284,7 @@ export class Quiescence implements WaitingGroup {
     if (this.#state.type === "postponed") this.wake(why);
   }
 
-  /** Calls of this quiescent node get no answer: perhaps its leader no longer leads. */
+  /** Calls from this quiescent node get no response: its leader may have lost leadership. */
   callsUnanswered(): void {
     this.wakeIfPostponed("calls wait");
     const state = this.#state;

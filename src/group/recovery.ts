@@ -1,7 +1,7 @@
 /**
- * Opens a group from the disk: the last checkpoint, the log entries after it, and what is missing.
- * Source  Alagappan et al. 2018 ("PAR"): a damaged entry that was acknowledged is not a torn tail and must not be cut
- *         off.
+ * Opens a group from disk: loads the last checkpoint and the log entries after it, and determines what is missing.
+ * Source  Alagappan et al. 2018 ("PAR"): a damaged entry that was acknowledged is not a torn tail and must not be
+ *         truncated.
  */
 import { assert } from "../base/assert.ts";
 import { EMPTY_BYTES } from "../base/bytes.ts";
@@ -28,11 +28,11 @@ import type { DurableState } from "./state-machine.ts";
 export interface RecoveredGroup<Result, Query, Answer> extends CheckpointsStart {
   readonly replica: Replica<Result, Query, Answer>;
   readonly core: ConsensusCore;
-  /** The configuration at the start of the log, and the addresses of voters that it leaves. */
+  /** The configuration at the start of the log, and the addresses of the voters that it removes. */
   readonly head: MetaHead;
   /** Configurations that the log held before it was trimmed. */
   readonly configurations: readonly Configuration[];
-  /** Passes on the replica's callbacks to its target. */
+  /** Forwards the replica's callbacks to its target. */
   readonly relay: Relay<Result>;
 }
 
@@ -68,12 +68,12 @@ export async function recoverGroup<Result, Query, Answer>(
   const core = makeCore(ports, options, start, damagedUpTo);
   const configurations = configurationsOf(records);
   const endNoted = records.findLast(({ kind }) => kind === RecordKind.start)?.index;
-  // The WAL does not remember trims across a restart. After this call no recovered body can be read.
+  // The WAL does not persist trims across a restart. After this call no recovered body can be read.
   const isNoted = endNoted === start.index;
   const isEnd = isNoted && damagedUpTo === undefined && core.status().last === start.index;
   options.wal.trim(group, isNoted ? start.index : walTrimIndex(start.index), isEnd ? start.index : undefined);
-  // Without this, harmless damage would be found at each start. The damaged segments go once all that the log has now
-  // is in a checkpoint.
+  // Without this, harmless damage would be found at each start. The damaged segments are removed once a checkpoint
+  // covers the whole current log.
   const isHarmless = options.damage.length > 0 && damagedUpTo === undefined;
   const cleanUpTo = isHarmless ? newestIndex(records, start.index) : undefined;
   return { replica, core, relay, durable, file, head: { start, leaving }, configurations, cleanUpTo, endNoted };
@@ -81,8 +81,8 @@ export async function recoverGroup<Result, Query, Answer>(
 
 /**
  * For `inherits`: writes the first checkpoint before the group opens, so that it is durable before this node promises
- * anything. Undefined if there is nothing to write. If the log has records but the checkpoint is gone, this node has
- * lost what it may have acknowledged, so it must not start afresh.
+ * anything. Returns undefined if there is nothing to write. If the log has records but the checkpoint is gone, this
+ * node has lost data that it may have acknowledged, so it must not start from scratch.
  */
 async function bootstrapWithState(
   { bootstrap, inherits, records }: RecoveryOptions,
@@ -101,8 +101,8 @@ export interface RecoveredAcceptor {
 }
 
 /**
- * The same for an acceptor, which has a log but no state and so no checkpoint. Its newest start record says where the
- * log begins.
+ * Recovers an acceptor, which has a log but no state and so no checkpoint. Its newest start record says where the log
+ * begins.
  */
 export function recoverAcceptor(ports: Ports, options: RecoveryOptions): RecoveredAcceptor {
   const { group, records } = options;
@@ -124,7 +124,7 @@ function configurationsOf(records: readonly LogRecord[]): readonly Configuration
   return records.filter(({ kind }) => kind === RecordKind.configuration).map(({ body }) => decodeConfiguration(body));
 }
 
-/** For a folder without a checkpoint. */
+/** The head for a directory without a checkpoint. */
 function emptyHead(bootstrap: Configuration = EMPTY_CONFIGURATION): MetaHead {
   return { start: { index: logIndex(0), term: term(0), chain: 0, configuration: bootstrap }, leaving: [] };
 }
@@ -166,7 +166,7 @@ function makeCore(
 }
 
 /**
- * Passes on the replica's callbacks. The replica is created before the group that listens to it; until the group sets
+ * Forwards the replica's callbacks. The replica is created before the group that listens to it; until the group sets
  * itself as the target, this node has no commands, so nothing is lost.
  */
 export class Relay<Result> implements ReplicaListener<Result> {
@@ -196,8 +196,8 @@ function newestIndex(records: readonly LogRecord[], atLeast: LogIndex): LogIndex
 }
 
 /**
- * Reads the bodies that the log still needs, now: a recovered body is read from the WAL's file when it is first used,
- * and that file may soon be gone.
+ * Eagerly reads the bodies that the log still needs: a recovered body is read lazily from the WAL's file, and that file
+ * may soon be gone.
  */
 function ownCopies(records: readonly LogRecord[], after: LogIndex): readonly LogRecord[] {
   return records.flatMap((r) => {
@@ -220,7 +220,7 @@ export function findDamage(
   let last: number = start.index;
   for (const { kind, index } of options.records) {
     if (isEntry(kind))
-      last = index; // what was above it was not committed; or it was lost, and H4 keeps account of it
+      last = index; // anything above it was uncommitted, or was lost and is tracked by H4
     else if (!isPromise(kind)) newest = Math.max(newest, index);
   }
   newest = Math.max(newest, last);
@@ -240,8 +240,8 @@ export function findDamage(
 }
 
 /**
- * True if the log shows that records were there which are gone. Entries have no gaps. Slots may have gaps, but not
- * below the slot up to which all were known to be chosen.
+ * True if the log shows that records are missing. Entries have no gaps. Slots may have gaps, but not below the slot up
+ * to which all were known to be chosen.
  */
 function isIncomplete(
   { records, damage }: { readonly records: readonly LogRecord[]; readonly damage: readonly WalDamage[] },
@@ -273,7 +273,7 @@ function isIncomplete(
 
 /**
  * The highest term (or ballot) of a vote (or promise) that this node gave and can no longer read; undefined if none was
- * lost. 0: the group was given up on this node before it had given any.
+ * lost. 0: the group was dropped on this node before it had given any.
  */
 function findLostVote(damage: readonly WalDamage[]): Term | undefined {
   let lost: number | undefined;

@@ -5,9 +5,9 @@
  * Leaves  when to apply and when to write a checkpoint to `applier.ts` and `checkpoints.ts`.
  *
  * A1. State, sessions and applied index change together and are saved together. If a checkpoint had the state without
- *     the sessions, a command that is sent again after a restart would be applied twice: bug class 12
+ *     the sessions, a command that is retried after a restart would be applied twice: bug class 12
  *     (test/scenario/README.md).
- * A2. An entry that takes long is applied in slices. It counts as applied after the last of them.
+ * A2. A long-running entry is applied in slices. It counts as applied after the last slice.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
@@ -21,7 +21,7 @@ import type { PeerAddress } from "./peers/peer-address.ts";
 import { Sessions } from "./requests/sessions.ts";
 import type { Codec, StateMachine } from "./state-machine.ts";
 
-/** Tells this node's proposer what became of its own commands. */
+/** Reports the outcome of local commands to this node's proposer. */
 export interface ReplicaListener<Result> {
   sessionOpened(nonce: number, session: SessionId, index: LogIndex): void;
   executed(session: SessionId, sequence: number, index: LogIndex, result: Result): void;
@@ -30,16 +30,13 @@ export interface ReplicaListener<Result> {
   noSession(session: SessionId): void;
 }
 
-/** Version 2 adds the addresses of voters that a joint configuration leaves. It is written only if there are some. */
+/** Version 2 adds the addresses of voters that a joint configuration removes. It is written only if there are any. */
 const META_VERSION_MAX = 2;
 
-/** What a meta holds besides the sessions. */
+/** The contents of a meta other than the sessions. */
 export interface MetaHead {
   readonly start: LogStart;
-  /**
-   * Addresses of voters that the configuration in force is about to leave, because the configuration has only their
-   * ids.
-   */
+  /** Addresses of voters that the active configuration is about to remove. The configuration has only their ids. */
   readonly leaving: readonly PeerAddress[];
 }
 
@@ -79,7 +76,7 @@ export class Replica<Result, Query, Answer> {
     return this.#isMidEntry;
   }
 
-  /** `applyInSlices` at once. */
+  /** Runs `applyInSlices` to completion. */
   apply(entry: LogRecord): void {
     runToEnd(this.applyInSlices(entry, unlimited));
   }
@@ -136,7 +133,7 @@ export class Replica<Result, Query, Answer> {
     }
   }
 
-  /** Everything besides the machine's own state, as of the applied index. `start` describes that index. */
+  /** Encodes everything except the machine's own state, as of the applied index. `start` describes that index. */
   encodeMeta(start: LogStart, leaving: readonly PeerAddress[] = []): Uint8Array {
     const isWhole = start.index === this.#applied && !this.#isMidEntry;
     assert(isWhole, "A1: a checkpoint is taken at the applied point", { start: start.index });
@@ -159,7 +156,7 @@ export class Replica<Result, Query, Answer> {
     this.sessions.restore(input.bytes(), this.machine.results);
     input.end();
     this.#applied = head.start.index;
-    this.#isMidEntry = false; // the new state has all of that entry
+    this.#isMidEntry = false; // the new state includes all of that entry
     return head;
   }
 }

@@ -7,9 +7,7 @@ import type { CoreDriver } from "./driver.ts";
 /** Milliseconds between two attempts. */
 export const FULL_RETRY_MS = 1_000;
 
-/**
- * Calls `onDelay` each time that the disk is full. Fails if `work` fails for another reason, or if the group closes.
- */
+/** Calls `onDelay` each time the disk is full. Fails if `work` fails for another reason, or if the group closes. */
 export function retryWhileDiskFull(driver: CoreDriver, onDelay: () => void, work: () => Promise<void>): Promise<void> {
   const retryIf = (error: unknown): boolean => hasCode(error, "DISK_FULL") && !driver.closed;
   let lastError: unknown;

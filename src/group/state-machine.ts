@@ -1,6 +1,6 @@
 /**
  * The state machine that a group replicates. It must be deterministic: `apply` may depend only on the state, the
- * command and the apply point. If a command cannot be carried out, `apply` must return a *result* that says so. An
+ * command and the apply point. If a command cannot be executed, `apply` must return a *result* that says so. An
  * exception from `apply` stops the node.
  */
 import type { LogIndex, SessionId, Term } from "../base/ids.ts";
@@ -14,11 +14,11 @@ export interface ApplyPoint {
   readonly sequence: number;
 }
 
-/** Turns values into bytes and back: `decode(encode(v))` equals `v`. */
+/** Encodes and decodes values: `decode(encode(v))` equals `v`. */
 export interface Codec<T> {
   encode(value: T): Uint8Array;
   decode(bytes: Uint8Array): T;
-  /** True only if `encode` would give more than `bytes`. A codec of very large values saves that work with it. */
+  /** True only if `encode` would produce more than `bytes`. Lets a codec skip encoding very large values. */
   isOver?(value: T, bytes: number): boolean;
 }
 
@@ -30,19 +30,19 @@ export interface MachineSnapshot {
 }
 
 export interface StateMachine<Result, Query, Answer> {
-  /** Carries out one committed command. Called in log order, each command once. */
+  /** Executes one committed command. Called in log order, once per command. */
   apply(command: Uint8Array, point: ApplyPoint): Result;
   /**
-   * The same in slices, for a command that may take long; undefined: `apply` is to be called. Between the slices nothing
-   * else is applied, and no checkpoint or snapshot begins, but reads go on: they must see the state before the command.
-   * If the state is replaced meanwhile, the rest of the slices is never done.
+   * Like `apply`, in slices, for a long-running command; if it returns undefined, `apply` is called. Between slices
+   * nothing else is applied, and no checkpoint or snapshot starts, but reads continue: they must see the state before
+   * the command. If the state is replaced meanwhile, the remaining slices never run.
    */
   applyInSlices?(command: Uint8Array, point: ApplyPoint, meter: SliceMeter): Steps<Result> | undefined;
   /** Called after the last command of a log entry: the place to publish what the entry changed. */
   entryApplied?(index: LogIndex): void;
-  /** Reads the present state. */
+  /** Reads the current state. */
   query(query: Query): Answer;
-  /** Encodes results. They are kept per session, and go into snapshots, until the client has them. */
+  /** Encodes results. They are retained per session, and included in snapshots, until the client has them. */
   readonly results: Codec<Result>;
   snapshot(): MachineSnapshot;
   /**
@@ -58,8 +58,8 @@ export interface StateMachine<Result, Query, Answer> {
 
 export interface DurableState {
   /**
-   * The `meta` of the last checkpoint; the state on disk is exactly the one of that checkpoint. Undefined for an empty
-   * folder.
+   * The `meta` of the last checkpoint; the state on disk is exactly that of the checkpoint. Undefined for an empty
+   * directory.
    */
   load(): Promise<Uint8Array | undefined>;
   /**
@@ -75,8 +75,8 @@ export interface DurableState {
    */
   reusableBytes?(): number;
   /**
-   * How much the files grow when all data is deleted, before anything of it is gone. So much space is kept free. Absent,
-   * or 0: nothing to speak of.
+   * How much the files grow when all data is deleted, before any space is reclaimed. This much space is kept free.
+   * Absent, or 0: negligible.
    */
   deletionBytes?(): number;
 }

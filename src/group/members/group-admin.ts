@@ -1,7 +1,7 @@
 /**
- * Administrative requests to a group: change the members, transfer the leadership.
- * Owns    bringing the request to the leader and repeating it; carrying it out on the leader.
- * Leaves  which requests are valid, and their bytes, to `membership.ts`; joint consensus to the core.
+ * Administrative requests to a group: membership changes and leadership transfer.
+ * Owns    routing the request to the leader and retrying it; executing it on the leader.
+ * Leaves  request validation and encoding to `membership.ts`; joint consensus to the core.
  */
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
@@ -57,8 +57,8 @@ export class GroupAdmin {
   }
 
   /**
-   * The answer of the leader was lost. That happens often when a member gets another address, because the connection to the old one is closed. But
-   * this node sees for itself whether the members are the wanted ones.
+   * Handles a lost response from the leader. That is common when a member's address changes, because the connection to
+   * the old address is closed. This node can still observe locally whether the members are the requested ones.
    */
   async #comesTrue(wanted: string, quorums: QuorumSpec | undefined): Promise<boolean> {
     const { ports, settings } = this.#driver;
@@ -78,9 +78,9 @@ export class GroupAdmin {
   }
 
   /**
-   * Calls the leader until it has done it, refuses for good, or the time is over. If a call may have been carried out,
-   * only a repeatable request is sent again. Most changes of members are not: made from their own result, they would be
-   * another change.
+   * Calls the leader until it succeeds, rejects permanently, or the deadline passes. If a call may have been executed,
+   * only an idempotent request is retried. Most membership changes are not idempotent: applied to their own result,
+   * they would be a different change.
    */
   async #settle(
     options: CallOptions,
@@ -103,7 +103,7 @@ export class GroupAdmin {
         const again = retry === "safe" || (retry === "unsafe" && kind.repeatable);
         if (!again) throw error;
         if (retry === "unsafe") unknown = error;
-        // The last error may say that nothing was done, although an earlier attempt has done it.
+        // The last error may report that nothing was done, although an earlier attempt succeeded.
         if (clock.monotonicMs() >= deadlineMs || this.#driver.closed) throw unknown ?? error;
       }
       await sleep(clock, settings.timings.heartbeatMs);
@@ -112,7 +112,7 @@ export class GroupAdmin {
 
   // ---------------------------------------------------------------- at the leader
 
-  /** Carries out a request on the leader. Throws `BytesError` if it cannot be read. */
+  /** Executes a request on the leader. Throws `BytesError` if it cannot be decoded. */
   handle(bytes: Uint8Array): Promise<Uint8Array> {
     const request = decodeAdminRequest(bytes);
     if (request.type === "transfer") return this.#transfer(nodeId(request.to));
@@ -172,7 +172,7 @@ export class GroupAdmin {
     );
   }
 
-  /** A leader that shuts down transfers its role first, so that nobody has to wait for an election timeout. */
+  /** A leader that shuts down transfers leadership first, so that the group need not wait for an election timeout. */
   async handOver(): Promise<void> {
     const { configuration, peers } = this.#driver.core.status();
     const heirs = incomingVoters(configuration).filter(
@@ -189,7 +189,7 @@ export class GroupAdmin {
   }
 }
 
-/** Equal for equal sets of members. */
+/** A canonical string: equal for equal sets of members. */
 function membersText(members: readonly Member[]): string {
   return encodeConfiguration({ members: [...members].sort((a, b) => a.id - b.id), outgoing: [] }).join();
 }
@@ -198,7 +198,7 @@ function sameQuorums(there: QuorumSpec = { type: "majority" }, wanted: QuorumSpe
   return formatQuorums(there) === formatQuorums(wanted);
 }
 
-/** A reason that may disappear by itself gets a code that callers retry. */
+/** Transient reasons map to a retryable error code. */
 function mapRefusal(outcome: Extract<StepOutcome, { type: "refused" }>, what: string): AlthingError {
   const { error, retry } = refusal(outcome, what);
   return retry ? new AlthingError("NOT_LEADER", error.message) : error;

@@ -1,19 +1,19 @@
 /**
- * Knows when this node cannot reach enough voters for a leader, so that calls are refused at once instead of waiting
- * for one until their deadline.
+ * Detects when this node cannot reach enough voters for a leader, so that calls fail fast instead of waiting until
+ * their deadline.
  * Sources  Lamport 2001, section 2.3 (progress needs a majority); Chandra & Toueg 1996 (silence is no proof of failure:
- *          this is only used to refuse calls, never to decide anything).
- * Owns     since when there is no majority, and the error that says so.
- * Leaves   noticing silent connections to `peers/connection-heartbeats.ts`; ending calls to `group.ts`.
+ *          this is only used to reject calls, never to decide anything).
+ * Owns     the time since which there is no majority, and the corresponding error.
+ * Leaves   detecting silent connections to `peers/connection-heartbeats.ts`; failing calls to `group.ts`.
  *
- * Y1. A majority counts as lost only after a time that is longer than any election. Until then a call waits, because it
- *     will probably succeed: a client does not see an error for what heals by itself.
- * Y2. While connected to a known leader, or to enough voters, a node refuses nothing.
+ * Y1. A majority counts as lost only after a grace period longer than any election. Until then a call waits, because it
+ *     will probably succeed: a client sees no error for a transient failure.
+ * Y2. While connected to a known leader, or to enough voters, a node rejects nothing.
  *
  * Example: nodes 2 and 3 of three nodes fail, with an election timeout of 500 ms.
  *      0 ms   their connections break; a put at node 1 waits
- *   1000 ms   the put ends with "no majority: nodes 2 and 3 are unreachable"; later ones do so immediately. If it is in node
- *             1's log already, it ends as unknown, because it will happen if one of the others comes back
+ *   1000 ms   the put fails with "no majority: nodes 2 and 3 are unreachable"; later ones fail immediately. If it is
+ *             already in node 1's log, its outcome is unknown, because it will commit if one of the others returns
  *   5000 ms   node 2 is back and connected; a put waits again, for the election
  */
 import { AlthingError } from "../../base/errors.ts";
@@ -24,29 +24,29 @@ import type { CoreDriver } from "../driver.ts";
 
 /** Y1: an election takes up to two election timeouts. */
 const ELECTIONS = 2;
-/** The nodes of a new cluster, or of one that lost its power, do not start at the same moment. */
+/** The nodes of a new cluster, or of one that lost power, do not start simultaneously. */
 const START_MS = 5_000;
 
 export class MajorityCheck {
   readonly #driver: CoreDriver;
   readonly #changed: () => void;
-  /** Calls are refused from then on, unless a majority is reached before. Undefined: there is one. */
+  /** Calls are rejected from this time, unless a majority is reached first. Undefined: there is a majority. */
   #refuseAtMs: number | undefined;
   #missing: readonly NodeId[] = [];
 
-  /** `changed` is called when the majority is lost, and when it is back. */
+  /** `changed` is called when the majority is lost, and when it is regained. */
   constructor(driver: CoreDriver, changed: () => void) {
     this.#driver = driver;
     this.#changed = changed;
     this.#refuseAtMs = driver.ports.clock.monotonicMs() + START_MS;
   }
 
-  /** The voters that do not answer, if there is no majority without them. Empty: calls may succeed. */
+  /** The unresponsive voters, if there is no majority without them. Empty: calls may succeed. */
   get missing(): readonly NodeId[] {
     return this.#missing;
   }
 
-  /** At this moment, without the patience of Y1. */
+  /** True if there is no majority right now, ignoring the grace period of Y1. */
   get isLacking(): boolean {
     return this.#findMissing() !== undefined;
   }
@@ -78,14 +78,14 @@ export class MajorityCheck {
   }
 }
 
-/** True if the nodes that are reached can elect a leader and commit; with `leads`, if they can commit. */
+/** True if the reachable nodes can elect a leader and commit; with `leads`, if they can commit. */
 function isEnough(configuration: Configuration, isReached: (id: NodeId) => boolean, leads: boolean): boolean {
   if (configuration.quorums === undefined) {
     const halves = [incomingVoters(configuration), configuration.outgoing].filter((half) => half.length > 0);
     return halves.every((half) => half.filter(isReached).length >= majority(half.length));
   }
   const verdict = configurationQuorums(configuration);
-  if (verdict.type === "refused") return true; // a configuration in force has quorums, so this is no time to guess
+  if (verdict.type === "refused") return true; // an active configuration has quorums, so do not guess here
   const { system } = verdict;
   const mask = system.voters.reduce((bits, id, i) => (isReached(id) ? bits | (1 << i) : bits), 0);
   return system.isPhase2(mask) && (leads || system.isPhase1(mask));

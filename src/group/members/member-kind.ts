@@ -1,13 +1,13 @@
 /**
- * Checks that the configuration lists this node as what it is: a member with state, or an acceptor that keeps only a
- * log. The two have different files, and the other members rely on that when they shorten their logs (P16 of
+ * Checks that the configuration lists this node as the right kind: a member with state, or an acceptor that stores only
+ * a log. The two have different files, and the other members rely on the kind when they trim their logs (P16 of
  * `consensus/paxos/acceptor-trim.ts`).
  */
 import { AlthingError } from "../../base/errors.ts";
 import { findMember } from "../../consensus/contract/configuration.ts";
 import type { CoreDriver } from "../driver.ts";
 
-/** Stops the node with CONFIG_INVALID if the configuration in force lists it as the other kind. */
+/** Stops the node with CONFIG_INVALID if the active configuration lists it as the other kind. */
 export function checkMemberKind(driver: CoreDriver, node: { readonly keepsState: boolean }): void {
   const member = findMember(driver.core.status().configuration, driver.nodeId);
   if (member === undefined || (member.acceptor === undefined) === node.keepsState) return;

@@ -1,8 +1,8 @@
 /**
- * Follows the group's set of members.
- * Owns    which nodes this one connects to; which of them came with another data directory; when the leader reconciles the
- *         members; publishing this node's name and addresses.
- * Leaves  what the leader changes (M1, M2) to `membership.ts`; connections to `peers.ts`.
+ * Tracks the group's membership.
+ * Owns    which nodes this one connects to; which of them connected with a different data directory; when the leader
+ *         reconciles the members; publishing this node's name and addresses.
+ * Leaves  the leader's changes (M1, M2) to `membership.ts`; connections to `peers.ts`.
  */
 import { assert } from "../../base/assert.ts";
 import { type Incarnation, META_GROUP, type NodeId } from "../../base/ids.ts";
@@ -33,8 +33,8 @@ export class MemberTracker {
   readonly #strangers = new Map<NodeId, Stranger>();
   #publishAtMs = 0;
   /**
-   * The members have had the peer address of this node once since its start. If somebody changes it later, with `member update`, he knows
-   * better than the settings.
+   * True once the member list has had this node's peer address since startup. A later change by an operator, with
+   * `member update`, takes precedence over the settings.
    */
   #isPlaced: boolean;
   #isReplaced = false;
@@ -55,33 +55,33 @@ export class MemberTracker {
     return this.#driver.core.status().configuration.members;
   }
 
-  /** `head`: the start of the log; `configurations`: those found in the log at the start. */
+  /** `head`: the start of the log; `configurations`: those found in the log at startup. */
   begin({ start, leaving }: MetaHead, configurations: readonly Configuration[]): void {
     this.learn(start.configuration, leaving);
     for (const configuration of configurations) this.#remember(configuration);
     this.follow(this.#driver.core.status().configuration);
   }
 
-  /** The configuration in force may have changed. */
+  /** Called when the active configuration may have changed. */
   follow(configuration: Configuration): void {
     if (configuration === this.#followed) return;
     this.#followed = configuration;
     const members = this.#remember(configuration);
-    // During a joint change the old voters still decide, also among themselves: a majority of them may be two that are
-    // both leaving.
+    // During a joint change the old voters still form quorums, also among themselves: their majority may be two that
+    // are both leaving.
     this.#driver.settings.peers.setPeers([...members, ...this.leaving(configuration)], this.#driver.settings.group);
     this.#port.changed(configuration);
   }
 
-  /** Remembers the addresses in a configuration that is or was in force. */
+  /** Records the addresses in a current or former configuration. */
   learn(configuration: Configuration, leaving: readonly PeerAddress[]): void {
     for (const peer of leaving) this.#known.set(peer.id, peer);
     this.#remember(configuration);
   }
 
   /**
-   * Addresses of the voters that a joint configuration leaves, as far as earlier configurations have told them. The
-   * joint one has only their ids.
+   * Addresses of the voters that a joint configuration removes, as far as known from earlier configurations. The joint
+   * one has only their ids.
    */
   leaving({ members, outgoing }: Configuration): readonly PeerAddress[] {
     return outgoing.flatMap((id) => (members.some((m) => m.id === id) ? [] : (this.#known.get(id) ?? [])));
@@ -94,8 +94,8 @@ export class MemberTracker {
   }
 
   /**
-   * Records a node that came with another data directory, together with the folder that it replaces. If the configuration
-   * names yet another folder by now, another leader has settled the matter, and this evidence is out of date.
+   * Records a node that connected with a different data directory, together with the directory that it replaces. If the
+   * configuration now names yet another directory, another leader has resolved the mismatch, and this record is stale.
    */
   noteStranger(peer: NodeId, met: Incarnation | undefined): void {
     const insteadOf = this.#known.get(peer)?.incarnation ?? 0;
@@ -103,19 +103,19 @@ export class MemberTracker {
   }
 
   /**
-   * A node whose folder came back empty believes that it is a bootstrap member, until a peer says that it knows another
-   * folder under this id (N1 of `peers.ts`).
+   * A node that restarts with an empty data directory assumes that it is a bootstrap member, until a peer reports a
+   * different directory for this id (N1 of `peers.ts`).
    */
   noteReplaced(): void {
     const { group, peers } = this.#driver.settings;
-    // Other groups are created with the data directorys of their members.
+    // Other groups are created with the data directories of their members.
     if (this.#isReplaced || !peers.isReplaced || group !== META_GROUP) return;
     this.#isReplaced = true;
     this.#driver.step({ type: "replaced" });
     this.#driver.scheduleTick();
   }
 
-  /** On the leader: brings the members in line with the nodes that are there. */
+  /** On the leader: reconciles the members with the nodes that are present. */
   reconcile(): void {
     if (!this.#port.isReadyLeader()) return;
     const { settings, core } = this.#driver;
@@ -151,23 +151,23 @@ export class MemberTracker {
   publish(nowMs: number): void {
     const mine = this.#mine;
     if (mine === undefined) return;
-    // In each round, because somebody may change the address again before the next attempt.
+    // Checked in each round, because an operator may change the address again before the next attempt.
     if (mine.address === this.#driver.settings.self.peerAddress) this.#isPlaced = true;
     if (nowMs < this.#publishAtMs || this.#driver.leader === undefined || this.#correct(mine) === mine) return;
     this.#publishAtMs = nowMs + PUBLISH_RETRY_MS;
     const change = (members: readonly Member[]): readonly Member[] =>
       members.map((one) => (one.id === mine.id ? this.#correct(one) : one));
-    this.#port.changeMembers(change, { timeoutMs: PUBLISH_RETRY_MS }).catch(ignoreOperatingError); // it is repeated
+    this.#port.changeMembers(change, { timeoutMs: PUBLISH_RETRY_MS }).catch(ignoreOperatingError); // it is retried
   }
 
-  /** Undefined: this node is no member, or the list still has another folder. */
+  /** Undefined if this node is not a member, or the list still has a different data directory. */
   get #mine(): Member | undefined {
     const { nodeId: id, incarnation } = this.#driver.settings;
     const mine = this.list.find((m) => m.id === id);
     return mine?.incarnation === incarnation ? mine : undefined;
   }
 
-  /** The same member with what this node says about itself; the same object if nothing differs. */
+  /** Returns the member updated with this node's own settings, or the same object if nothing differs. */
   #correct(member: Member): Member {
     const { name, clientUrls, peerAddress = member.address } = this.#driver.settings.self;
     const address = this.#isPlaced ? member.address : peerAddress;

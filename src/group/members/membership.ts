@@ -1,18 +1,18 @@
 /**
- * How the leader keeps the set of members correct, and the requests with which users change it.
- * Owns    binding members to their data directorys; making a member with a new, empty folder a learner; the bytes of
- *         `changeMembers` and `transferLeader`.
+ * Membership reconciliation on the leader, and the requests with which users change the members.
+ * Owns    binding members to their data directories; demoting a member with a new, empty directory to learner; the
+ *         encoding of `changeMembers` and `transferLeader`.
  *
  * M1. A member whose disk was lost returns as a learner. It becomes a voter again only when it has caught up.
  * M2. Every voter is bound to one data directory before the first command is proposed. A voter without a binding could
  *     acknowledge an entry, lose its disk, come back empty, and vote as if it had never seen the entry. The first
- *     binding needs a majority of the bootstrap members. Those that the leader has not met become learners, and voters
- *     again when they have come and caught up.
+ *     binding needs a majority of the bootstrap members. Those that have not connected to the leader become learners,
+ *     and are promoted once they have connected and caught up.
  *
  * Example for M1: n1, n2 and n3 are voters. Entry 9 is committed, because n1 and n3 have it.
  *   1. n3 loses its disk, and comes back with an empty directory under the same id.
  *   2. If n3 kept its vote and n1 failed, n3 could elect n2, which lacks entry 9: a committed entry would be lost.
- *   3. As a learner n3 has no vote. The leader n1 sends it the log, and makes it a voter again once it has entry 9.
+ *   3. As a learner n3 has no vote. The leader n1 sends it the log, and promotes it once it has entry 9.
  */
 
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
@@ -31,13 +31,13 @@ import { majority } from "../../consensus/quorum/quorum.ts";
 import type { QuorumSpec } from "../../consensus/quorum/quorum-spec.ts";
 import { decodeQuorums, encodeQuorums, hasOnlyIntegers } from "../../consensus/quorum/spec-codec.ts";
 
-/** A node that came with a data directory other than the one that the configuration named at that time. */
+/** A node that connected with a data directory other than the one that the configuration named at that time. */
 export interface Stranger {
   readonly met: Incarnation;
   readonly insteadOf: number;
 }
 
-/** What `reconcileMembers` needs to know and do. */
+/** The dependencies of `reconcileMembers`. */
 export interface MembershipPort {
   readonly nodeId: NodeId;
   readonly incarnation: Incarnation;
@@ -47,14 +47,14 @@ export interface MembershipPort {
   change(members: readonly Member[]): StepOutcome;
 }
 
-/** No member is bound to a data directory: a new cluster before its first binding (M2). */
+/** True if no member is bound to a data directory: a new cluster before its first binding (M2). */
 export function isUnbound(configuration: Configuration): boolean {
   return configuration.members.length > 0 && configuration.members.every((m) => m.incarnation === 0);
 }
 
 /**
- * Proposes at most one change of members, if one is needed. `strangers` are nodes that came with another data directory;
- * those that a newer configuration has dealt with are removed from it. Returns true if a change was proposed.
+ * Proposes at most one membership change, if one is needed. `strangers` are nodes that connected with a different data
+ * directory; those that a newer configuration has resolved are removed from it. Returns true if a change was proposed.
  */
 export function reconcileMembers(port: MembershipPort, strangers: Map<NodeId, Stranger>): boolean {
   if (!port.isReadyLeader) return false;
@@ -76,7 +76,8 @@ export function reconcileMembers(port: MembershipPort, strangers: Map<NodeId, St
     const met = metBy(m);
     if (m.incarnation === 0 && met !== undefined) {
       changed = true;
-      if (m.role === "voter" && isReplacement(met)) return { ...m, incarnation: met, role: "learner", promote: true }; // M1
+      // M1
+      if (m.role === "voter" && isReplacement(met)) return { ...m, incarnation: met, role: "learner", promote: true };
       return { ...m, incarnation: met };
     }
     if (isFirst && m.role === "voter" && met === undefined) return { ...m, role: "learner", promote: true }; // M2
@@ -95,9 +96,9 @@ export function reconcileMembers(port: MembershipPort, strangers: Map<NodeId, St
 }
 
 /**
- * If members with state lose their votes, some acceptors could be a quorum without any of them, and such a
- * configuration would be refused. Then no member could ever become a learner, and one that lost its disk could never
- * return (M1). So these acceptors lose their votes too, and get them back later.
+ * If members with state are demoted, some acceptors could form a quorum without any of them, and such a configuration
+ * would be rejected. Then no member could ever become a learner, and one that lost its disk could never return (M1). So
+ * these acceptors are demoted too, and promoted again later.
  */
 function withoutRulingAcceptors(members: readonly Member[], quorums: Configuration["quorums"]): readonly Member[] {
   let left = members;
@@ -115,10 +116,9 @@ function withoutRulingAcceptors(members: readonly Member[], quorums: Configurati
 }
 
 /**
- * A control call: "make these the members, if the members are still those that I know". `base` is the checksum of the
- * configuration from which the change was made. An index would not do, because nodes that start from different
- * checkpoints have different ones. `quorums`: change the quorums too. Fails with MEMBERSHIP_REFUSED if the set is
- * invalid.
+ * Encodes a control call that is a compare-and-swap on the members. `base` is the checksum of the configuration from
+ * which the change was derived. An index would not work, because nodes that start from different checkpoints have
+ * different ones. `quorums`: change the quorums too. Fails with MEMBERSHIP_REFUSED if the set is invalid.
  */
 export function encodeChange(base: number, members: readonly Member[], quorums?: QuorumSpec): Uint8Array {
   if (new Set(members.map((m) => m.id)).size !== members.length) throw invalid("two members have the same id");
@@ -143,7 +143,7 @@ export type AdminRequest =
     }
   | { readonly type: "transfer"; readonly to: number };
 
-/** Throws `BytesError` if the bytes cannot be read, and REQUEST_INVALID for an unknown request. */
+/** Throws `BytesError` if the bytes cannot be decoded, and REQUEST_INVALID for an unknown request. */
 export function decodeAdminRequest(bytes: Uint8Array): AdminRequest {
   const input = new ByteReader(bytes);
   const tag = input.u8();
@@ -168,7 +168,7 @@ function invalid(why: string): AlthingError {
   return new AlthingError("MEMBERSHIP_REFUSED", `Cannot change the members: ${why}`);
 }
 
-/** The error that a caller gets for a refused step. `retry` says whether it may succeed a little later. */
+/** The error that a caller gets for a rejected step. `retry` says whether it may succeed shortly. */
 export function refusal(
   outcome: Extract<StepOutcome, { type: "refused" }>,
   what: string,

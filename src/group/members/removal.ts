@@ -1,26 +1,26 @@
 /**
- * Finds out whether this node was removed from the group. A removed member seldom sees the entry that removes it,
- * because the leader stops sending to it. Left alone, it would start elections forever. So a node that gets consensus
- * messages from a non-member answers that it was removed.
- * Owns    telling other nodes that they were removed; deciding whether to believe it; stopping the ticks of a removed
- *         node that still takes itself for a voter, so that it starts no election. (Without a vote it starts none
- *         anyway and keeps its ticks: in Paxos it may still have to tell the new voters about the change.)
+ * Detects whether this node was removed from the group. A removed member seldom sees the entry that removes it, because
+ * the leader stops sending to it. It would then start elections forever. So a node that receives consensus messages
+ * from a non-member responds that the sender was removed.
+ * Owns    notifying other nodes of their removal; deciding whether to trust such a notification; stopping the ticks of
+ *         a removed node that still considers itself a voter, so that it starts no election. (A non-voter starts none
+ *         anyway and keeps ticking: in Paxos it may still have to notify the new voters of the change.)
  *
- * A removed node keeps listening. If a later configuration contains it again, it takes part again. (An etcd member
- * exits when it is removed. Here the data directory may be added again, and an embedding program must not be stopped.)
+ * A removed node keeps listening, and rejoins if a later configuration contains it again. (An etcd member exits when it
+ * is removed. Here the data directory may be added again, and an embedding application must not be stopped.)
  *
- * D1. A node says "you were removed" only if its configuration in force is committed and not joint, and it says as of
- *     which committed index.
- * D2. The other node believes this unless its own log goes further. If its log lacks the entry at that index, nothing
- *     in the log can make it a member, and no majority would elect it with such a log (Ongaro & Ousterhout 2014,
- *     section 5.4.1), so nobody needs it as a candidate.
- * D3. Members tell one that has just left, as soon as D1 allows. Otherwise it would miss its leader first, and ask for votes; its clients would
- *     wait so long before they go to another node.
+ * D1. A node sends "you were removed" only if its active configuration is committed and not joint, and includes the
+ *     commit index as of which this holds.
+ * D2. The receiver trusts this unless its own log goes further. If its log lacks the entry at that index, nothing in
+ *     the log can make it a member, and no majority would elect it with such a log (Ongaro & Ousterhout 2014, section
+ *     5.4.1), so it is not needed as a candidate.
+ * D3. Members notify a node that was just removed as soon as D1 allows. Otherwise it would first time out on its leader
+ *     and request votes, and its clients would wait that long before failing over to another node.
  *
- * Example: n3 is away while entry 50 removes it. n3's log ends at 40.
- *   1. n3 comes back, hears no leader, and asks n1 for a pre-vote.
- *   2. n1 does not list n3 as a member and answers "not a member as of index 50".
- *   3. n3's log does not reach 50, so n3 believes it: it stops its ticks, and calls on n3 fail at once.
+ * Example: n3 is offline while entry 50 removes it. n3's log ends at 40.
+ *   1. n3 returns, receives nothing from a leader, and requests a pre-vote from n1.
+ *   2. n1 does not list n3 as a member and responds "not a member as of index 50".
+ *   3. n3's log does not reach 50, so n3 trusts it: it stops its ticks, and calls on n3 fail immediately.
  */
 import type { LogIndex, NodeId, Term } from "../../base/ids.ts";
 import { type Configuration, isJoint, isVoter, replicas } from "../../consensus/contract/configuration.ts";
@@ -35,13 +35,13 @@ export class Removal {
   readonly #driver: CoreDriver;
   /** Called when this node learns that it is no longer a member, or is one again. */
   readonly #changed: () => void;
-  /** Members of either half of the configuration in force. */
+  /** Members of either half of the active configuration. */
   #memberIds: ReadonlySet<NodeId> = new Set();
   /** D3. */
   readonly #leavers = new Set<NodeId>();
-  /** Set while this node knows that it was removed: the index as of which. */
+  /** The index as of which this node was removed. Set only while it knows of its removal. */
   #asOf: LogIndex | undefined;
-  /** Another node's consensus message came since the last check. */
+  /** True if a consensus message has arrived since the last check. */
   #hasHeard = false;
   #silentSinceMs: number;
   #queryAtMs = 0;
@@ -52,7 +52,7 @@ export class Removal {
     this.#silentSinceMs = driver.ports.clock.monotonicMs();
   }
 
-  /** The index as of which this node is known to be no member; undefined while it may be one. */
+  /** The index as of which this node is known not to be a member; undefined while it may be one. */
   get asOf(): LogIndex | undefined {
     return this.#asOf;
   }
@@ -65,14 +65,15 @@ export class Removal {
     this.#checkReturn();
   }
 
-  /** A consensus message came from another node. */
+  /** Handles a consensus message from another node. */
   onMessage(from: NodeId): void {
     this.#hasHeard = true;
     if (!this.#memberIds.has(from)) this.onMemberQuery(from);
   }
 
   /**
-   * Another node asks whether it is a member, or should ask. Members get no answer, because the leader speaks to them.
+   * Handles an explicit or implied membership query from another node. Members get no response, because the leader
+   * contacts them.
    */
   onMemberQuery(from: NodeId): void {
     const { core } = this.#driver;
@@ -93,7 +94,7 @@ export class Removal {
     this.#updateTicks(status.configuration);
     ports.observer.observe({
       type: "removed-from-group",
-      // Tablets move between nodes all the time, and the node that hosts the group gives up its replica.
+      // Tablets move between nodes all the time, and the node that hosts the group drops its replica.
       level: settings.awake === undefined ? "warn" : "debug",
       group: settings.group,
       asOf: index,
@@ -103,10 +104,10 @@ export class Removal {
   }
 
   /**
-   * Called by housekeeping. If this node hears from nobody, it asks the other nodes whether it is still a member, in
-   * these cases: its own log ends with its removal; or it may not start an election (a learner, or a node with a
-   * damaged log), so that nobody would hear from it and answer. Nodes that should hold the group now (`holders`) are
-   * asked in any case, because all members that the log names may have left.
+   * Called by housekeeping. If this node receives no messages, it queries the other nodes about its membership in two
+   * cases: its own log ends with its removal; or it may not start an election (a learner, or a node with a damaged
+   * log), so that it would send nothing that triggers a response. Nodes that should hold the group now (`holders`) are
+   * always queried, because all members named in the log may have left.
    */
   check(nowMs: number): void {
     if (this.#hasHeard) {
@@ -122,7 +123,7 @@ export class Removal {
     const { members } = status.configuration;
     if (members.length === 0) return; // it waits until it is added
     const isOut = isSettled(status) && !holds(status.configuration, nodeId);
-    // They get a message whenever this node starts an election.
+    // The members receive a message whenever this node starts an election.
     const isHeard = !isOut && core.deadlineMs < Number.POSITIVE_INFINITY;
     const asked = new Set([...(isHeard ? [] : members.map(({ id }) => id)), ...(settings.holders?.() ?? [])]);
     this.#queryAtMs = nowMs + QUERY_EVERY_MS;
@@ -133,7 +134,7 @@ export class Removal {
   /** D3. */
   #tellLeavers(): void {
     if (this.#leavers.size === 0 || !isSettled(this.#driver.core.status())) return;
-    for (const id of this.#leavers) this.onMemberQuery(id); // it gets no answer if it is back
+    for (const id of this.#leavers) this.onMemberQuery(id); // it gets no response if it has rejoined
     this.#leavers.clear();
   }
 
@@ -165,7 +166,7 @@ function holds(configuration: Configuration, id: NodeId): boolean {
 }
 
 /**
- * True if the configuration in force is committed, not joint, and not the empty one of a node that waits until it is
+ * True if the active configuration is committed, not joint, and not the empty one of a node that is waiting to be
  * added.
  */
 function isSettled({ configuration, configurationIndex, commit }: CoreStatus): boolean {

@@ -1,17 +1,19 @@
 /**
- * Connections for the bytes of files, beside the usual ones that the groups share (ADR 34). A lost packet of a file then delays no vote, and a log entry does
- * not take turns with a blob.
- * Owns    when such a connection is made, to which process, and when it ends.
- * Leaves  the handshake with the cluster's secret, the send window and streams to `peer-link.ts`, as for every connection; silence to `peers.ts`; what goes
- *         over it to `node-calls.ts`.
+ * Dedicated connections for file data, in addition to the regular ones that the groups share (ADR 34). A lost packet of
+ * a file then delays no vote, and a log entry is not interleaved with a blob.
+ * Owns    when such a connection is opened, to which process, and when it closes.
+ * Leaves  the authenticated handshake, the send window and streams to `peer-link.ts`, as for every connection; silent
+ *         connections to `peers.ts`; the traffic to `node-calls.ts`.
  *
- * V1. A node dials a bulk connection when it first has bulk data for a peer. Until it is established, the data use the
- *     usual connection. So nothing depends on a bulk connection.
- * V2. A bulk connection leads to the same process as the usual ones, and ends when one of them ends. So N1 and N2 of `peers.ts` hold for it too.
- * V3. If a bulk connection ends, the one in the other direction ends too, with all streams and calls on them. The groups notice nothing.
- * V4. Its frames are only lent (`Connection.lendFrames`).
+ * V1. A node dials a bulk connection when it first has bulk data for a peer. Until it is established, the data uses the
+ *     regular connection. So nothing depends on a bulk connection.
+ * V2. A bulk connection leads to the same process as the regular ones, and closes when one of them closes. So N1 and N2
+ *     of `peers.ts` hold for it too.
+ * V3. If a bulk connection closes, so does the one in the other direction, with all streams and calls on them. The
+ *     groups are unaffected.
+ * V4. Its frames are only borrowed (`Connection.lendFrames`).
  *
- * Calls and streams begin at the node that has dialled. Replies and credit come back on the same connection.
+ * Calls and streams start at the node that dialled. Replies and credit return on the same connection.
  */
 import type { NodeId } from "../../base/ids.ts";
 import type { Connection } from "../../ports/network.ts";
@@ -20,13 +22,13 @@ import type { PeerFrame } from "./frames.ts";
 import type { RemoteProcess } from "./hello.ts";
 import type { PeerLink } from "./peer-link.ts";
 
-/** From one attempt to dial to the next. */
+/** Delay between dial attempts. */
 const PAUSE_MS = 1_000;
 
-/** What `peers.ts` does for these connections. */
+/** The services that `peers.ts` provides for these connections. */
 export interface BulkPort {
   usualLink(id: NodeId): PeerLink | undefined;
-  /** The address at which the peer has answered last. */
+  /** The address at which the peer last responded. */
   reachedAt(id: NodeId): string | undefined;
   dial(address: string): Promise<Connection>;
   /** `welcome` is called after the handshake. */
@@ -49,9 +51,9 @@ export interface BulkLinks {
 export class BulkConnections {
   readonly #ports: Pick<Ports, "clock" | "observer">;
   readonly #port: BulkPort;
-  /** Those whose handshake is done. */
+  /** Links that have completed the handshake. */
   readonly #links = new Map<NodeId, BulkLinks>();
-  /** When each peer may be dialled again. Infinity: an attempt is under way, or has succeeded. */
+  /** When each peer may be dialled again. Infinity: an attempt is in progress, or has succeeded. */
   readonly #dialsAtMs = new Map<NodeId, number>();
   #isStopped = false;
   listener: BulkListener | undefined;
@@ -72,13 +74,13 @@ export class BulkConnections {
     return this.#links.get(id);
   }
 
-  /** A peer has dialled one. */
+  /** Accepts a bulk connection that a peer dialled. */
   accept(link: PeerLink, from: RemoteProcess): void {
     if (this.#links.get(from.id)?.accepted !== undefined) this.close(from.id, "the peer has dialled again");
     this.#add(link, from, "accepted");
   }
 
-  /** A link has ended, which may be one that was never used. */
+  /** Called when a link has closed, even one that was never used. */
   ended(link: PeerLink, reason: string): void {
     const id = link.peer?.id;
     const links = id === undefined ? undefined : this.#links.get(id);

@@ -1,9 +1,9 @@
 /**
- * The key of a cluster, which each member stores in its data directory: a random identity and a secret.
+ * The cluster key, which each member stores in its data directory: a random identity and a secret.
  *
- * The identity says which cluster a folder belongs to. Everybody may know it. A name cannot do that, because two
- * clusters may have the same one: the clusters of two machines that were set up alike, or a cluster and the one that
- * took its place. The secret proves that a node is a member (`handshake.ts`). It is never written to a log.
+ * The identity says which cluster a data directory belongs to, and is public. A name cannot serve this purpose, because
+ * two clusters may share one: the clusters of two identically configured machines, or a cluster and its replacement.
+ * The secret proves that a node is a member (`handshake.ts`). It is never logged.
  */
 import { BytesError } from "../../base/bytes.ts";
 import type { Random } from "../../ports/random.ts";
@@ -17,12 +17,12 @@ export const IDENTITY_BYTES = 16;
 export const SECRET_BYTES = 32;
 export const PROOF_BYTES = 32;
 
-/** A new cluster. `secret`: the one that its operator chose. */
+/** Generates the key of a new cluster. `secret`: the one that the operator chose. */
 export function drawClusterKey(random: Random, secret: Uint8Array = random.bytes(SECRET_BYTES)): ClusterKey {
   return { identity: random.bytes(IDENTITY_BYTES), secret };
 }
 
-/** Takes the same time wherever the two differ, so that nobody can guess a proof byte by byte. */
+/** Compares in constant time, so that an attacker cannot guess a proof byte by byte. */
 export function isSameProof(a: Uint8Array, b: Uint8Array): boolean {
   let difference = a.length ^ b.length;
   for (let i = 0; i < a.length; i++) difference |= (a[i] as number) ^ (b[i] ?? 0); // in range by the loop bound
@@ -35,12 +35,12 @@ export function toHex(bytes: Uint8Array): string {
   return text;
 }
 
-/** Throws `BytesError` unless the text has exactly `length` bytes in hexadecimal digits. */
+/** Throws `BytesError` unless the string encodes exactly `length` bytes in hexadecimal. */
 export function fromHex(text: string, length: number): Uint8Array {
   if (text.length !== 2 * length || !/^[0-9a-f]*$/i.test(text))
     throw new BytesError(`not ${2 * length} hexadecimal digits`);
   return Uint8Array.from({ length }, (_, i) => Number.parseInt(text.slice(2 * i, 2 * i + 2), 16));
 }
 
-/** The beginning of an identity: enough for people to tell two clusters apart. */
+/** A prefix of an identity, long enough for people to distinguish two clusters. */
 export const shortIdentity = (identity: Uint8Array): string => toHex(identity.subarray(0, 4));

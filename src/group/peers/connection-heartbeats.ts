@@ -1,31 +1,30 @@
 /**
- * Heartbeats on connections between nodes: they find out whether the other end is still there. There is one heartbeat
- * per pair of nodes and interval, however many groups they share. Quiescent groups (`quiescence.ts`) have no other.
+ * Heartbeats on connections between nodes, which detect whether the peer is still alive. There is one heartbeat per
+ * pair of nodes and interval, however many groups they share. Quiescent groups (`quiescence.ts`) have no other.
  * Sources  coalesced heartbeats of CockroachDB (one per pair of nodes, for ranges that are quiescent) and TiKV
  *          (hibernating regions); silence is no proof of failure: Chandra & Toueg 1996. So a closed connection is only
  *          a hint that the node has failed.
  *
- * U1. A connection on which something was sent and nothing comes back is closed. TCP alone would notice a cut cable
- *     only after many retransmissions. Where something has come since the last round, nothing is asked: the silence begins after it, and there are
- *     many rounds until it ends the connection.
- * U2. Sent bytes need time to arrive, so each megabyte that was sent extends the timeout by a second. At the other end,
- *     a part of a frame counts as a sign that the connection works, because a large frame may take longer than the
- *     timeout.
- * U3. A process that was paused itself closes no connection because of silence. The missing answers may wait in its
- *     sockets.
+ * U1. A connection is closed if data was sent on it and nothing comes back. TCP alone would detect a cut cable only
+ *     after many retransmissions. No ping is sent if data has arrived since the last round: the silence starts after
+ *     that, and the timeout spans many rounds.
+ * U2. Sent bytes need time to arrive, so each megabyte sent extends the timeout by a second. At the receiver, a partial
+ *     frame counts as a sign of life, because a large frame may take longer than the timeout.
+ * U3. A process that was itself paused closes no connection because of silence. The missing responses may be waiting in
+ *     its socket buffers.
  */
 import type { Clock, Timer } from "../../ports/clock.ts";
 
 const BYTES_PER_MS = 1_000;
 
 export interface HeartbeatTiming {
-  /** Between two heartbeats. */
+  /** The heartbeat interval. */
   readonly everyMs: number;
   /** Silence after which a connection is closed; several times `everyMs`. */
   readonly failAfterMs: number;
 }
 
-/** What is known about one connection. */
+/** The activity of one connection. */
 export class ConnectionActivity {
   /** Set by the code that reads from the connection. */
   hasReceived = true;
@@ -58,7 +57,7 @@ export class ConnectionHeartbeats {
     this.#port = port;
   }
 
-  /** A connection was opened. Heartbeats go on until there is none. */
+  /** Called when a connection opens. Heartbeats continue until none is left. */
   begin(): void {
     if (this.#timer === undefined && !this.#closed) this.#arm();
   }

@@ -1,20 +1,20 @@
 /**
- * How a node gets the key of its cluster: at the founding, when it joins, and after the loss of its data directory.
- * Owns    drawing the key, giving it to members that have none, taking it.
- * Leaves  storing it to its caller; who is a member to `peers.ts`, which asks the groups; using it to `handshake.ts`.
+ * How a node obtains its cluster key: at bootstrap, when it joins, and after the loss of its data directory.
+ * Owns    generating the key, sending it to members that have none, receiving it.
+ * Leaves  storing it to the caller; membership to `peers.ts`, which queries the groups; using it to `handshake.ts`.
  *
- * K3. A member gives the key only on a connection that it dialled itself, to the address that the configuration names.
- *     A node with a list of members takes it only from one of them that it has dialled at the address in its list: the
- *     cookie that it sent there must come back. If the operators told the nodes a secret, both sides must prove it, and
- *     it is never sent.
- * K4. A cluster gets its key once. Only the member with the lowest id draws it, and only while every other member holds
- *     still: it has no key and takes none from anybody else.
+ * K3. A member sends the key only on a connection that it dialled itself, to the address in the configuration. A node
+ *     with a member list accepts the key only from a member that it has dialled at the listed address: the cookie that
+ *     it sent there must come back. If the operators configured a secret on the nodes, both sides must prove it, and it
+ *     is never sent.
+ * K4. A cluster gets its key once. Only the member with the lowest id generates it, and only while every other member
+ *     is on hold: it has no key and accepts none from any other node.
  *
  * Example for K4: nodes 1 and 2 of three lost their disks, and node 3, which has all data, is switched off.
- *   1. Nodes 1 and 2 start with empty folders and the old list of members. Two of three would be a majority, and could
- *      found a second cluster under the old name.
- *   2. Node 1 draws no key, because node 3 does not hold still. So nothing is founded, and the status says why.
- *   3. Node 3 comes back. It has the key, and invites the other two to the cluster that they belong to.
+ *   1. Nodes 1 and 2 start with empty data directories and the old member list. Two of three would be a majority, and
+ *      could bootstrap a second cluster under the old name.
+ *   2. Node 1 generates no key, because node 3 is not on hold. So no cluster is bootstrapped, and the status says why.
+ *   3. Node 3 returns. It has the key, and invites the other two to their original cluster.
  */
 import { BytesError, concatBytes, equalBytes } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -42,17 +42,17 @@ import {
   readWelcome,
 } from "./invitation-frames.ts";
 
-/** What the data directory and the settings say. */
+/** Inputs from the data directory and the settings. */
 export interface EnrolmentOptions {
-  /** Undefined: the folder has none. */
+  /** Undefined: the data directory has no key. */
   readonly key: ClusterKey | undefined;
-  /** The secret that the operators gave to every node of the cluster, if they did. */
+  /** The secret that the operators configured on every node of the cluster, if any. */
   readonly toldSecret?: Uint8Array | undefined;
   /** The node has seen a committed entry. A single voter can commit one before its key is durable. */
   readonly hasJoined: boolean;
   /** The settings name the node as an initial member of a new cluster. */
   readonly isFounder: boolean;
-  /** Makes the key durable. Nothing is proven with it before. */
+  /** Makes the key durable. No proof uses it before that. */
   readonly keep: (key: ClusterKey) => Promise<void>;
 }
 
@@ -61,7 +61,7 @@ export interface EnrolmentPort {
   members(): readonly { readonly id: NodeId; readonly address: string }[];
   /** True if a group has this node in its configuration. */
   isListed(): boolean;
-  /** The node has a key now. */
+  /** Called once the node has a key. */
   enrolled(): void;
   failed(why: string, code?: RefusalCode): void;
 }
@@ -76,9 +76,9 @@ interface Invitation {
   readonly to: NodeId;
   readonly invite: Invite;
   connection: Connection | undefined;
-  /** The answer, once the node holds still. */
+  /** The response, once the node is on hold. */
   held: Uint8Array | undefined;
-  /** It has proven the secret that the operators told it. */
+  /** The peer has proven the operator-configured secret. */
   isProven: boolean;
   timeout: Timer | undefined;
 }
@@ -86,7 +86,7 @@ interface Invitation {
 const DIAL_MS = 1_000;
 const ANSWER_MS = 2_000;
 const RETRY_MS = 500;
-/** Strangers can say it under any id. */
+/** Bounded, because unauthenticated peers can report a missing key under any id. */
 const LACKING_MAX = 256;
 const BUSY = "another node is giving it a key";
 const HELD = Uint8Array.of(3);
@@ -97,12 +97,12 @@ export class Enrolment implements Membership {
   readonly #self: HandshakeIdentity;
   readonly #options: EnrolmentOptions;
   readonly #port: EnrolmentPort;
-  /** From this the cookies are made. */
+  /** Cookies are derived from this key. */
   readonly #cookieKey: Uint8Array;
   readonly #abort = new AbortController();
-  /** Nodes that said that they have no key, with the cookie that each has sent, if it has dialled. */
+  /** Nodes that reported having no key, each with the cookie that it sent, if it dialled. */
   readonly #lacking = new Map<NodeId, Uint8Array | undefined>();
-  /** Nodes that said that they have a key. */
+  /** Nodes that reported having a key. */
   readonly #enrolled = new Set<NodeId>();
   readonly #invitations = new Map<NodeId, Invitation>();
   #key: ClusterKey | undefined;
@@ -143,7 +143,7 @@ export class Enrolment implements Membership {
     return `a new cluster starts when all its initial members have connected, and ${nodes} did not respond yet`;
   }
 
-  /** Also before the groups are open: the settings or the log have the list then. */
+  /** Works before the groups are open too: the list then comes from the settings or the log. */
   get hasMembers(): boolean {
     return this.#options.isFounder || this.#options.hasJoined || this.#port.members().length > 0;
   }
@@ -155,7 +155,7 @@ export class Enrolment implements Membership {
       return;
     }
     this.#enrolled.delete(from);
-    // Whether it is a member is asked later, because this node may not have opened its groups yet.
+    // Membership is checked later, because this node may not have opened its groups yet.
     const cookie = isDialled ? this.#lacking.get(from) : part.cookie.slice();
     if (cookie === undefined && part.hasMembers) return; // it will dial
     this.#lacking.delete(from); // a map keeps the order of insertion
@@ -182,9 +182,9 @@ export class Enrolment implements Membership {
     for (const invitation of [...this.#invitations.values()]) this.#end(invitation);
   }
 
-  // ---------------------------------------------------------------- giving the key
+  // ---------------------------------------------------------------- sending the key
 
-  /** Invites the members that have no key, if this node has it or is the one that draws it. */
+  /** Invites the members that have no key, if this node has the key or is the one that generates it. */
   consider(): void {
     if (this.#closed || this.#keeping || this.#holding !== undefined) return;
     const members = this.#port.members();
@@ -252,7 +252,8 @@ export class Enrolment implements Membership {
     const { to, invite } = invitation;
     const refusal = readRefusal(frame);
     if (refusal !== undefined) {
-      if (refusal.why !== BUSY) this.#port.failed(`node ${to} takes no key from us: ${refusal.why}`, refusal.code); // it gets one, so nothing is wrong
+      // It gets one, so nothing is wrong
+      if (refusal.why !== BUSY) this.#port.failed(`node ${to} takes no key from us: ${refusal.why}`, refusal.code);
       return this.#end(invitation);
     }
     if (invitation.held !== undefined) return;
@@ -302,9 +303,12 @@ export class Enrolment implements Membership {
     });
   }
 
-  // ---------------------------------------------------------------- taking the key
+  // ---------------------------------------------------------------- receiving the key
 
-  /** An incoming connection began with an invitation. Undefined: it is refused. Throws `BytesError`. */
+  /**
+   * Handles an incoming connection that began with an invitation. Returns undefined if it is rejected. Throws
+   * `BytesError`.
+   */
   invited(connection: Connection, frame: Uint8Array): HeldConnection | undefined {
     const invite = readInvite(frame);
     const key = this.#key;
@@ -358,7 +362,7 @@ export class Enrolment implements Membership {
     };
   }
 
-  /** Why this node does not take a key from the sender. */
+  /** The reason why this node does not accept a key from the sender. */
   #objection(invite: Invite): string | undefined {
     const { clusterId, nodeId: self } = this.#self;
     const { from, to, cookie, identity } = invite;
@@ -398,7 +402,7 @@ export class Enrolment implements Membership {
     return this.#ports.kernels.hmacSha256(secret, concatBytes([role, body]));
   }
 
-  /** A frame that cannot be read ends the connection, and nothing else. */
+  /** An undecodable frame closes the connection, and has no other effect. */
   #guard(connection: Connection, run: () => void): void {
     try {
       run();

@@ -1,20 +1,20 @@
 /**
- * Sends frames of any size over one connection so that small frames never wait for large ones.
- * Sources  RFC 9113, section 5 (streams that take turns); Nagle 1987, "On packet switches with infinite storage" (one
- *          queue for each sender, served in turn).
- * Owns     the queues of one connection, and cutting frames into pieces.
- * Leaves   the pieces themselves to `frame-pieces.ts`; how much may be on its way to `send-window.ts`; which frames keep
- *          their order to `frames.ts`; streams of any length, which use one line, to `streams/peer-streams.ts`.
+ * Multiplexes frames of any size over one connection, so that small frames never wait for large ones.
+ * Sources  RFC 9113, section 5 (interleaved streams); Nagle 1987, "On packet switches with infinite storage" (one
+ *          queue for each sender, served round-robin).
+ * Owns     the queues ("lines") of one connection, and splitting frames into pieces.
+ * Leaves   the piece format to `frame-pieces.ts`; the limit on bytes in flight to `send-window.ts`; which frames stay
+ *          ordered to `frames.ts`; streams of any length, which use one line, to `streams/peer-streams.ts`.
  *
- * F1. Frames of one line arrive complete and in the order in which they were sent. Lines do not wait for each other.
- * F2. A small frame without a line is sent at once. On a slow link it waits for the window, and not for a large frame.
- * F3. At most `QUEUED_BYTES_MAX` wait here, and one frame of streams. A frame above that is not sent, and the caller
- *     learns it.
+ * F1. Frames of one line arrive complete and in send order. Lines do not block each other.
+ * F2. A small frame without a line is sent immediately. On a slow link it waits for the window, not for a large frame.
+ * F3. At most `QUEUED_BYTES_MAX` are queued here, plus one stream frame. A frame beyond that is not sent, and the
+ *     caller is notified.
  *
  * Example: the leader sends an entry of 16 MB over a link of 1 MB/s.
- *   1. The entry is cut. The first pieces fill the window of 16 KB. The rest waits here.
- *   2. After 50 ms a heartbeat is due. It has no line, so it is sent at once, and arrives 16 ms later.
- *   3. Another group has an entry of 1 KB. Its line gets the next turn, after one piece of the large entry.
+ *   1. The entry is split. The first pieces fill the window of 16 KB. The rest is queued here.
+ *   2. After 50 ms a heartbeat is due. It has no line, so it is sent immediately, and arrives 16 ms later.
+ *   3. Another group has an entry of 1 KB. Its line is served next, after one piece of the large entry.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
@@ -23,20 +23,22 @@ import type { Connection } from "../../ports/network.ts";
 import { encodePiece, FrameAssembler, OPEN_BYTES_MAX, OPEN_FRAMES_MAX, PIECE } from "./frame-pieces.ts";
 import { SendWindow } from "./send-window.ts";
 
-/** Asks the peer to return the position in it (`send-window.ts`). */
+/** Requests that the peer echo the position in this frame (`send-window.ts`). */
 const MARK = 249;
 const MARK_RETURNED = 250;
 /** F2. */
 const SMALL_BYTES = 8 * 1024;
-/** A frame up to this size is not cut while the window has room: the usual entries of many small writes. */
+/**
+ * A frame up to this size is not split while the window has capacity. It covers typical entries of many small writes.
+ */
 const WHOLE_BYTES = 96 * 1024;
 const QUEUED_BYTES_MAX = 256 * 1024 * 1024;
 /** The line of all streams. Those of the groups have higher numbers (`frames.ts`). */
 export const STREAMS_LINE = 0;
 
-/** Frames that keep their order, and the position in the first of them. */
+/** A FIFO queue of frames, and the offset in the first of them. */
 interface Line {
-  /** Undefined: one frame that has no order. */
+  /** Undefined: a single unordered frame. */
   readonly key: number | undefined;
   readonly frames: Uint8Array[];
   offset: number;
@@ -52,14 +54,14 @@ export class FrameMultiplexer {
   /** Lines with frames to send. The first one is next. */
   #waiting: Line[] = [];
   readonly #lines = new Map<number, Line>();
-  /** Where the newest frame of a line that had to wait ends, until it has arrived. */
+  /** Per line, the end position of the newest frame that had to be queued, until it has arrived. */
   readonly #underWay = new Map<number, number>();
   #queuedBytes = 0;
   #openFrames = 0;
   #openBytes = 0;
   #nextNumber = 1;
   #isSendingWaiting = false;
-  /** Called when no frame of `STREAMS_LINE` waits here any more. */
+  /** Called when no frame of `STREAMS_LINE` is queued here any more. */
   onStreamsSent: () => void = () => undefined;
 
   constructor(connection: Connection, clock: Clock) {
@@ -73,8 +75,8 @@ export class FrameMultiplexer {
   }
 
   /**
-   * Frames of one `line` keep their order. Without a line the frame may overtake all others. False: too much is waiting
-   * (F3). The frame must not be changed afterwards.
+   * Frames of one `line` stay ordered. Without a line the frame may overtake all others. Returns false if too much is
+   * queued (F3). The frame must not be modified afterwards.
    */
   send(frame: Uint8Array, line?: number): boolean {
     const isUrgent = line === undefined && frame.length <= SMALL_BYTES;
@@ -88,13 +90,14 @@ export class FrameMultiplexer {
       return true;
     }
     if (this.#queuedBytes + frame.length > QUEUED_BYTES_MAX && line !== STREAMS_LINE) return false; // F3
-    if (this.#waiting.length === 0 && this.#window.isIdle) this.#mark(); // shows the round trip without a queue
+    // Measures the round trip without queueing delay
+    if (this.#waiting.length === 0 && this.#window.isIdle) this.#mark();
     this.#enqueue(frame, line);
     this.#sendWaiting();
     return true;
   }
 
-  /** The size up to which a frame is not cut at present. */
+  /** The current size up to which a frame is not split. */
   get pieceBytes(): number {
     return Math.floor(this.#window.pieceBytes);
   }
@@ -104,12 +107,12 @@ export class FrameMultiplexer {
     return this.#lines.has(line);
   }
 
-  /** True if frames of the line had to wait, and the peer may not have the last of them yet. */
+  /** True if frames of the line had to be queued, and the peer may not have the last of them yet. */
   isSending(line: number): boolean {
     return this.#underWay.has(line);
   }
 
-  /** Takes what arrived. Returns a frame if one is complete. Throws `BytesError`. */
+  /** Consumes received bytes. Returns a frame if one is complete. Throws `BytesError`. */
   receive(bytes: Uint8Array): Uint8Array | undefined {
     switch (bytes[0]) {
       case PIECE:
@@ -139,9 +142,9 @@ export class FrameMultiplexer {
     this.#underWay.set(key, Number.POSITIVE_INFINITY);
   }
 
-  /** Sends one piece of each line in turn, while the window has room. */
+  /** Sends one piece of each line round-robin, while the window has capacity. */
   #sendWaiting(): void {
-    if (this.#isSendingWaiting) return; // called by `onStreamsSent`: the loop below goes on
+    if (this.#isSendingWaiting) return; // called by `onStreamsSent`: the loop below continues
     this.#isSendingWaiting = true;
     let skipped = 0;
     while (this.#waiting.length > 0 && !this.#window.isFull) {
@@ -159,7 +162,7 @@ export class FrameMultiplexer {
     this.#isSendingWaiting = false;
   }
 
-  /** False: the frame cannot begin before another one ends (G1). */
+  /** Returns false if the frame cannot start until another one ends (G1). */
   #sendPiece(line: Line): boolean {
     const [frame] = line.frames;
     assert(frame !== undefined, "a waiting line has a frame");

@@ -1,15 +1,15 @@
 /**
- * The pieces of large frames: their bytes, and putting them together again.
- * Source  RFC 9113, section 4 (frames of several streams take turns on one connection).
- * Owns    the limits on what a peer may leave unfinished.
- * Leaves  when a frame is cut, and which piece is next, to `frame-multiplexer.ts`.
+ * Pieces of large frames: encoding and reassembly.
+ * Source  RFC 9113, section 4 (frames of several streams are interleaved on one connection).
+ * Owns    the limits on a peer's incomplete frames.
+ * Leaves  when a frame is split, and which piece is next, to `frame-multiplexer.ts`.
  *
- * G1. At most `OPEN_FRAMES_MAX` frames are unfinished on a connection, with `OPEN_BYTES_MAX` together. The sender keeps
- *     to this. A peer that does not is disconnected before anything is stored for it.
+ * G1. At most `OPEN_FRAMES_MAX` frames are incomplete on a connection, totalling at most `OPEN_BYTES_MAX`. The sender
+ *     respects this. A peer that does not is disconnected before anything is buffered for it.
  * G2. Memory grows with the bytes that have arrived, not with the length that a piece announces.
  *
  * A piece is `251, number of the frame, length of the whole frame, bytes`. Frames are numbered from 1 in the order in
- * which they begin. The pieces of one frame arrive in order, because the connection keeps the order.
+ * which they start. The pieces of one frame arrive in order, because the connection preserves order.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
@@ -19,7 +19,7 @@ export const PIECE = 251;
 export const OPEN_FRAMES_MAX = 16;
 /** Two frames of the largest size. */
 export const OPEN_BYTES_MAX: number = 128 * 1024 * 1024;
-/** The first buffer of a frame. A longer frame doubles it as needed. */
+/** The initial buffer size of a frame. A longer frame doubles it as needed. */
 const FIRST_BUFFER_BYTES = 256 * 1024;
 const HEADER_BYTES = 16;
 

@@ -1,20 +1,20 @@
 /**
  * The frames that nodes exchange. A frame is `kind, group, body`. A frame of an unknown kind is reported and ignored,
- * so that a newer version can add kinds. Kinds from 248 on belong to the connection: streams
+ * so that a newer version can add kinds. Kinds from 248 up belong to the connection: streams
  * (`streams/stream-frames.ts`), pieces and marks (`frame-multiplexer.ts`) and heartbeats (`peers.ts`).
  *
- * Frames may overtake each other, except within a line (`lineOf`):
+ * Frames may overtake each other, except within a line, which is a FIFO queue (`lineOf`):
  *
  *   line of a group   frames                        what depends on their order
- *   entries           `consensus` with entries      An entry that overtakes another one is refused, and both are sent
- *                                                   again (duty 3 of `consensus/contract/core.ts`).
+ *   entries           `consensus` with entries      An entry that overtakes another one is rejected, and both are
+ *                                                   resent (duty 3 of `consensus/contract/core.ts`).
  *   forwards          `forward`                     The commands of a session have consecutive numbers. After a gap the
- *                                                   leader refuses them, and the follower sends all again.
- *   snapshots         `snapshot-offer`, `-chunk`    A chunk without its offer, or after a gap, is thrown away.
- *   none              all others                    Nothing. Heartbeats, votes, acknowledgements and answers to reads
+ *                                                   leader rejects them, and the follower resends all of them.
+ *   snapshots         `snapshot-offer`, `-chunk`    A chunk without its offer, or after a gap, is discarded.
+ *   none              all others                    Nothing. Heartbeats, votes, acknowledgements and read responses
  *                                                   carry the term, round or context that they belong to. Calls and
- *                                                   replies carry ids, and a caller who needs an order waits for the
- *                                                   reply: calls never had one, because a node may have two
+ *                                                   replies carry ids, and a caller that needs an order waits for the
+ *                                                   reply: calls were never ordered, because a node may have two
  *                                                   connections to another one.
  */
 import { ByteReader, BytesError } from "../../base/bytes.ts";
@@ -24,14 +24,14 @@ import type { LogStart } from "../../consensus/contract/core.ts";
 import { decodeStart, encodeStart } from "../replica.ts";
 
 export type PeerFrame =
-  /** A message of the consensus core. `hasEntries` only decides about its line, and is not sent. */
+  /** A message of the consensus core. `hasEntries` only selects its line, and is not sent. */
   | { readonly type: "consensus"; readonly frame: Uint8Array; readonly hasEntries?: boolean }
   /** A follower's commands for the leader's next entry (`batch.ts`). */
   | { readonly type: "forward"; readonly part: Uint8Array }
-  /** The forwarded commands were refused: none of them will be executed. */
+  /** The forwarded commands were rejected: none of them will be executed. */
   | { readonly type: "forward-refused"; readonly reason: number }
   | { readonly type: "read"; readonly context: number }
-  /** `index` 0: not granted; the follower has to ask again. */
+  /** `index` 0: not granted; the follower has to retry. */
   | { readonly type: "read-grant"; readonly context: number; readonly index: LogIndex }
   | { readonly type: "call"; readonly id: number; readonly control: boolean; readonly request: Uint8Array }
   | { readonly type: "reply"; readonly id: number; readonly ok: boolean; readonly body: Uint8Array }
@@ -50,7 +50,9 @@ export type PeerFrame =
       readonly last: boolean;
       readonly bytes: Uint8Array;
     }
-  /** The receiver has everything below `offset`. `done`: it is installed. `refused`: the receiver does not take it. */
+  /**
+   * The receiver has everything below `offset`. `done`: the snapshot is installed. `refused`: the receiver rejects it.
+   */
   | {
       readonly type: "snapshot-progress";
       readonly snapshot: number;
@@ -59,7 +61,7 @@ export type PeerFrame =
     }
   /** As of this committed entry, the node that gets this frame is not a member. */
   | { readonly type: "not-member"; readonly index: LogIndex; readonly term: Term }
-  /** "Am I still a member?" The answer is `not-member` or none. */
+  /** "Am I still a member?" The response is `not-member`, or nothing. */
   | { readonly type: "member-query" };
 
 const kinds = {
@@ -81,8 +83,8 @@ const kinds = {
 const CONNECTION_KINDS = 248;
 
 /**
- * True for handshakes, streams, pieces, marks and heartbeats: the connection itself needs them, so they are never lost
- * without it.
+ * True for handshakes, streams, pieces, marks and heartbeats. The connection itself needs them, so they are lost only
+ * if the connection is.
  */
 export function isConnectionFrame(bytes: Uint8Array): boolean {
   return (bytes[0] ?? 0) >= CONNECTION_KINDS;
@@ -97,7 +99,7 @@ export function lineNumber(group: GroupId, line: Line): number {
   return group * LINES + line;
 }
 
-/** The line in which a frame keeps its order. Undefined: it may overtake all others. */
+/** The line within which a frame stays ordered. Undefined: it may overtake all others. */
 export function lineOf(group: GroupId, frame: PeerFrame): number | undefined {
   switch (frame.type) {
     case "consensus":

@@ -1,19 +1,19 @@
 /**
- * Remembers failed handshakes. A wrongly configured peer dials again and again, so the log reports each reason once a
- * minute, and the status shows it as long as it lasts.
+ * Tracks failed handshakes. A misconfigured peer redials continuously, so each reason is logged once a minute, and the
+ * status shows it as long as it persists.
  */
 import type { PeerRefusal, RefusalCode } from "./hello.ts";
 
 const TELL_AGAIN_MS = 60_000;
-/** Longer than the longest pause between two attempts to dial. */
+/** Longer than the longest delay between two dial attempts. */
 const LASTS_MS = 5_000;
-/** Peers can send any reason they like, so the list needs a limit. */
+/** Peers can send arbitrary reasons, so the list needs a limit. */
 const REASONS_MAX = 16;
 
 export class HandshakeFailures {
   readonly #reasons = new Map<string, { readonly code: RefusalCode; toldMs: number; lastMs: number }>();
 
-  /** Returns true if the log should report it. */
+  /** Returns true if the failure should be logged. */
   note(why: string, nowMs: number, code: RefusalCode = "other"): boolean {
     const known = this.#reasons.get(why);
     if (known !== undefined) {
@@ -27,7 +27,7 @@ export class HandshakeFailures {
     return true;
   }
 
-  /** Why this node and its peers refuse each other at present. */
+  /** The current reasons why this node and its peers reject each other. */
   current(nowMs: number): readonly PeerRefusal[] {
     return [...this.#reasons]
       .filter(([, { lastMs }]) => nowMs - lastMs < LASTS_MS)

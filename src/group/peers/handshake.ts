@@ -1,5 +1,5 @@
 /**
- * The handshake on one connection between two nodes: a step machine for either end. Frames of groups are delivered only
+ * The handshake on one connection between two nodes: a step machine for either end. Group frames are delivered only
  * after it.
  * Source  challenge and response with a shared secret, as in RFC 5802 (SCRAM) and ISO/IEC 9798-4.
  * Owns    which frames are exchanged, and when the other end counts as a member.
@@ -11,14 +11,14 @@
  *   proof over both hellos                →
  *
  * K1. If this node has a key, the other end has proven the same secret before any of its frames is delivered. Each
- *     proof covers all bytes of both hellos: node ids, data directorys, processes, the cluster's identity, and a nonce of
- *     each side. So a recorded proof fits no other connection, process or node, and the acceptor's proof cannot be sent
- *     back as the dialler's.
+ *     proof covers all bytes of both hellos: node ids, data directories, processes, the cluster's identity, and a nonce
+ *     from each side. So a recorded proof is invalid for any other connection, process or node, and the acceptor's
+ *     proof cannot be reflected as the dialler's.
  * K2. A node without a key completes no handshake, so it receives no frames.
  *
- * Example for K1: someone records how node 2 connects to node 1, and sends the same bytes to node 1 a day later. Node 1
- * answers with a new nonce. The recorded proof covers the old one, so it is refused, and the connection of the real
- * node 2 is not touched.
+ * Example for K1: an attacker records node 2's handshake with node 1, and replays it to node 1 a day later. Node 1
+ * responds with a new nonce. The recorded proof covers the old one, so it is rejected, and the real node 2's connection
+ * is unaffected.
  */
 import { concatBytes, equalBytes } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -40,14 +40,14 @@ import {
   type RemoteProcess,
 } from "./hello.ts";
 
-/** What this node knows of its cluster. It changes while the node runs. */
+/** This node's view of its cluster. It changes at run time. */
 export interface Membership {
   readonly key: ClusterKey | undefined;
-  /** This node knows other members, by the settings or by its log. */
+  /** True if this node knows other members, from the settings or its log. */
   readonly hasMembers: boolean;
-  /** What a node said about its key. `isDialled`: this node dialled it, so its hello has no cookie. */
+  /** Reports a peer's key state. `isDialled`: this node dialled the peer, so the peer's hello has no cookie. */
   heard(from: NodeId, part: MembershipPart, isDialled: boolean): void;
-  /** What this node sends to the node that it dials (K3 of `enrolment.ts`). */
+  /** The cookie that this node sends to a node that it dials (K3 of `enrolment.ts`). */
   cookieFor(to: NodeId): Uint8Array;
 }
 
@@ -57,7 +57,7 @@ export interface HandshakeParts {
   readonly membership: Membership;
   readonly kernels: Pick<Kernels, "hmacSha256">;
   readonly random: Random;
-  /** The data directory by which this node knows the other one; 0: by none. */
+  /** The data directory that this node has on record for the other one; 0: none. */
   readonly knownAs: (id: NodeId) => number;
   readonly send: (frame: Uint8Array) => void;
 }
@@ -71,7 +71,7 @@ export type HandshakeResult =
       readonly isBulk: boolean;
     }
   | ({ readonly type: "refused" } & PeerRefusal)
-  /** One of the two has no key yet. The one that has a key, or will draw it, invites the other. */
+  /** One of the two has no key yet. The one that has a key, or will generate it, invites the other. */
   | { readonly type: "not-enrolled" }
   /** More frames are needed. */
   | undefined;
@@ -82,7 +82,7 @@ const DIALS = Uint8Array.of(2);
 
 type State =
   /**
-   * The other side's hello is expected. `sent`: our own; undefined at the acceptor, which answers. `key`: the one that
+   * Waiting for the other side's hello. `sent`: our own; undefined at the acceptor, which responds. `key`: the one that
    * our hello names, because this node may get its key meanwhile.
    */
   | { readonly type: "greeting"; readonly sent: undefined }
@@ -97,7 +97,7 @@ export class Handshake {
     this.#parts = parts;
   }
 
-  /** The dialler begins. */
+  /** Starts the handshake at the dialler. */
   begin(to: NodeId, isBulk = false): void {
     const { membership } = this.#parts;
     const sent = this.#hello(to, membership.cookieFor(to), isBulk);
@@ -112,7 +112,7 @@ export class Handshake {
     const refusal = readRefusal(bytes);
     if (refusal !== undefined)
       return { type: "refused", code: refusal.code, why: `the peer rejected the connection: ${refusal.why}` };
-    // Frames that were sent behind the proof cannot overtake it, except in the simulator's datagram mode.
+    // Frames sent after the proof cannot overtake it, except in the simulator's datagram mode.
     if (bytes[0] !== PROOF) return undefined;
     if (!isSameProof(state.expected, bytes.subarray(1)))
       return this.#refuse(wrongSecret(state.hello), "secret-mismatch");
@@ -139,7 +139,7 @@ export class Handshake {
     return sent === undefined ? this.#challenge(hello, bytes, key) : this.#prove(hello, sent, bytes, key);
   }
 
-  /** The acceptor answers with its proof, and waits for the other one. */
+  /** The acceptor responds with its proof, and waits for the dialler's. */
   #challenge(hello: Hello, theirs: Uint8Array, key: ClusterKey): undefined {
     const ours = this.#hello(hello.process.id);
     this.#parts.send(concatBytes([ours, this.#proof(key, ACCEPTS, theirs, ours)]));
@@ -147,7 +147,7 @@ export class Handshake {
     return undefined;
   }
 
-  /** The dialler checks the acceptor's proof, and gives its own. */
+  /** The dialler verifies the acceptor's proof, and sends its own. */
   #prove(hello: Hello, ours: Uint8Array, bytes: Uint8Array, key: ClusterKey): HandshakeResult {
     const theirs = bytes.subarray(0, -PROOF_BYTES);
     const { proof } = hello.membership;
@@ -171,7 +171,7 @@ export class Handshake {
 
   #proof(key: ClusterKey, role: Uint8Array, dialler: Uint8Array, acceptor: Uint8Array): Uint8Array {
     const { kernels } = this.#parts;
-    // Each hello on its own, so that no byte can move from the end of one to the beginning of the other.
+    // Hash each hello separately, so that no byte can move from the end of one to the start of the other.
     const parts = [dialler, acceptor].map((hello) => kernels.hmacSha256(key.secret, hello));
     return kernels.hmacSha256(key.secret, concatBytes([role, ...parts]));
   }

@@ -1,6 +1,6 @@
 /**
- * The hello: the first frame in each direction on a connection between two nodes, and the refusal that may follow.
- * Owns    the bytes, and the refusals that need nothing but the two hellos.
+ * The hello: the first frame in each direction on a connection between two nodes, and the rejection that may follow.
+ * Owns    the encoding, and the rejections that depend only on the two hellos.
  * Leaves  the proof of the secret to `handshake.ts`; the invariants N1–N3 to `peers.ts`.
  */
 import { ByteReader, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -10,7 +10,7 @@ import { IDENTITY_BYTES, PROOF_BYTES } from "./cluster-key.ts";
 
 export interface HandshakeIdentity {
   readonly clusterId: number;
-  /** Its name, for the text of a refusal. */
+  /** The cluster's name, for rejection messages. */
   readonly clusterName?: string;
   readonly nodeId: NodeId;
   readonly incarnation: Incarnation;
@@ -26,23 +26,23 @@ export interface HandshakeIdentity {
 export interface RemoteProcess {
   readonly id: NodeId;
   readonly incarnation: Incarnation;
-  /** A random number that each process draws when it starts (N2). */
+  /** A random number that each process generates at startup (N2). */
   readonly bootId: number;
   /** The `HELLO_VERSION` of the process. */
   readonly helloVersion: number;
 }
 
-/** What a node says about its cluster's key. */
+/** The part of a hello that describes the sender's cluster key. */
 export interface MembershipPart {
   /** Undefined: the node has no key yet. */
   readonly identity: Uint8Array | undefined;
-  /** It has a list of members, and takes a key only from one that it has dialled (K3 of `enrolment.ts`). */
+  /** The sender has a member list, and accepts a key only from a member that it has dialled (K3 of `enrolment.ts`). */
   readonly hasMembers: boolean;
-  /** It has dialled this connection for bulk data. */
+  /** The sender dialled this connection for bulk data. */
   readonly isBulk?: boolean;
   /** Random, so that no two handshakes are alike. */
   readonly nonce: Uint8Array;
-  /** Shows an invitation to be from the node that was dialled (K3 of `enrolment.ts`). Zeros in an answer. */
+  /** Proves that an invitation is from the node that was dialled (K3 of `enrolment.ts`). Zeros in a response. */
   readonly cookie: Uint8Array;
   /** The acceptor's proof; zeros in the dialler's hello, whose proof is a frame of its own. */
   readonly proof: Uint8Array;
@@ -50,7 +50,7 @@ export interface MembershipPart {
 
 export interface Hello {
   readonly process: RemoteProcess;
-  /** The data directory by which the peer knows this node; 0: by none. */
+  /** The data directory that the peer has on record for this node; 0: none. */
   readonly knownAs: number;
   readonly membership: MembershipPart;
 }
@@ -67,7 +67,7 @@ export interface PeerRefusal {
 
 export type HelloResult =
   | ({ readonly type: "hello" } & Hello)
-  /** `byPeer`: the refusal came from the other side; otherwise it must be sent there. */
+  /** `byPeer`: the rejection came from the other side; otherwise it must be sent there. */
   | ({ readonly type: "refused"; readonly byPeer: boolean } & PeerRefusal);
 
 const MAGIC = 0x414c_5448; // "ALTH"
@@ -79,11 +79,11 @@ export const HELLO = 0;
 const REFUSED = 255;
 export const NONCE_BYTES = 16;
 export const COOKIE_BYTES = 16;
-/** The log repeats what a peer says about itself, so it must be short and have plain characters only. */
+/** A peer's self-description is logged, so it must be short and contain only plain characters. */
 const BOOTSTRAP_TEXT = /^[\w :,=/]{1,200}$/;
 const REASON_BYTES_MAX = 300;
 
-/** The proof stands at the end, so that it can cover everything before it. */
+/** The proof comes last, so that it can cover everything before it. */
 export function encodeHello(
   self: HandshakeIdentity,
   to: { readonly id: NodeId; readonly knownAs: number; readonly bootId: number },
@@ -105,7 +105,10 @@ export function encodeRefusal(why: string, code: RefusalCode = "other"): Uint8Ar
   return new ByteWriter(64).u8(REFUSED).u8(refusalCodes.indexOf(code)).raw(utf8(why)).finish();
 }
 
-/** Undefined: the frame is no refusal. The log and the status repeat the text, whoever sent it, so it is cleaned. */
+/**
+ * Returns undefined if the frame is not a rejection. The message is untrusted and appears in the log and the status, so
+ * it is sanitized.
+ */
 export function readRefusal(frame: Uint8Array): PeerRefusal | undefined {
   if (frame[0] !== REFUSED) return undefined;
   const why = fromUtf8(frame.subarray(2, 2 + REASON_BYTES_MAX)).replace(/[^\x20-\x7e]/g, "?");

@@ -1,4 +1,4 @@
-/** The frames with which a member gives the cluster's key to a node that has none. `enrolment.ts` says when. */
+/** The frames with which a member sends the cluster key to a node that has none. `enrolment.ts` decides when. */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import { IDENTITY_BYTES, PROOF_BYTES, SECRET_BYTES } from "./cluster-key.ts";
@@ -8,22 +8,22 @@ export interface Invite {
   readonly clusterId: number;
   readonly from: NodeId;
   readonly to: NodeId;
-  /** Undefined: the cluster is being founded, and gets its key when every member holds still. */
+  /** Undefined: the cluster is being bootstrapped, and gets its key when every member is on hold. */
   readonly identity: Uint8Array | undefined;
   readonly nonce: Uint8Array;
   readonly cookie: Uint8Array;
 }
 
-/** The answers to an invitation. */
+/** The responses to an invitation. */
 export type InviteAnswer =
-  /** The node has no key, and takes none from anybody else now. `proof`: it was told the secret. */
+  /** The node has no key, and now accepts none from any other node. `proof`: it has a configured secret. */
   | { readonly type: "held"; readonly nonce: Uint8Array; readonly proof: Uint8Array | undefined }
   /** The node has a key already. */
   | { readonly type: "keyed"; readonly identity: Uint8Array };
 
 export interface Welcome {
   readonly identity: Uint8Array;
-  /** To a node that was told the secret goes a proof of it. To all others goes the secret itself. */
+  /** A node with a configured secret receives a proof of it. All others receive the secret itself. */
   readonly secret: Uint8Array | undefined;
   readonly proof: Uint8Array | undefined;
 }

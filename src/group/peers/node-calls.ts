@@ -1,15 +1,15 @@
 /**
- * Calls between nodes that belong to no group. They use the connections that the groups have, or a bulk connection.
- * Owns    which service handles a call; calls of a node to itself; deadlines; the limits on queued bytes.
+ * RPCs between nodes that are not tied to a group. They use the groups' connections, or a bulk connection.
+ * Owns    dispatch to services; calls of a node to itself; deadlines; the limits on queued bytes.
  * Leaves  connections to `peers.ts`; ids, errors on the wire and broken connections (L1) to `pending-calls.ts`.
- * Source  Birrell & Nelson 1984, section 3: a call is carried out at most once, and after a broken connection the
- *         caller hears that its outcome is unknown.
+ * Source  Birrell & Nelson 1984, section 3: a call is executed at most once, and after a broken connection the caller
+ *         learns that its outcome is unknown.
  *
- * C1. A request is sent at most once: nothing here repeats it. So a handler sees it at most once.
- * C2. UNREACHABLE means that no handler has seen the request. The caller may try again, there or elsewhere.
- * C3. There are no calls and streams to or from a node whose data directory the cluster does not know.
+ * C1. A request is sent at most once: nothing here retries it. So a handler sees it at most once.
+ * C2. UNREACHABLE means that no handler has seen the request. The caller may retry, on the same node or another.
+ * C3. There are no calls or streams to or from a node whose data directory the cluster does not know.
  * C4. Replies do not delay heartbeats. A large reply waits while other large ones are queued for the same connection.
- *     Otherwise the heartbeats behind them would come too late, and the connection would be closed, with all frames of
+ *     Otherwise the heartbeats behind them would be late, and the connection would be closed, dropping the frames of
  *     all groups.
  */
 import { AssertionError } from "../../base/assert.ts";
@@ -43,27 +43,27 @@ export interface NodeCalls {
    * TIMEOUT (it may have been), CLOSED, or the error of the handler.
    */
   call(to: NodeId, service: CallService, request: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
-  /** Sends a message without a reply. Nobody learns whether it arrives. */
+  /** Sends a one-way message, with no delivery confirmation. */
   notify(to: NodeId, service: CallService, message: Uint8Array): void;
   /** Sets the handler of a service. It gets the messages of `notify` too; its result is then ignored. */
   handle(service: CallService, handler: (request: Uint8Array, from: NodeId) => Promise<Uint8Array>): void;
 }
 
 /**
- * Stands on the wire where other frames have the id of their group. Ids below 1,000 are reserved, and tablets begin at
- * 1,000. 127 is the last number that takes one byte.
+ * Takes the place of the group id on the wire. Ids below 1,000 are reserved, and tablets begin at 1,000. 127 is the
+ * largest number that fits in one byte.
  */
 export const CALLS_GROUP: GroupId = groupId(127);
-/** The limit for a request or a reply. Callers have to split what is larger. */
+/** The size limit of a request or a reply. Callers must split larger payloads. */
 export const CALL_BYTES_MAX: number = 32 * 1024 * 1024;
-/** Limit on the bytes queued for one node's connection. Above it, new calls are refused. */
+/** Limit on the bytes queued for one node's connection. Above it, new calls are rejected. */
 const UNSENT_BYTES_MAX = 64 * 1024 * 1024;
-/** C4: how much of it may be replies. */
+/** C4: the share of the queued bytes that may be replies. */
 const UNSENT_REPLIES_MAX = 8 * 1024 * 1024;
 /** C4: smaller replies never wait. */
 const LARGE_BYTES = 64 * 1024;
 const POLL_MS = 5;
-/** How late a passed deadline or an abort may be noticed. */
+/** The maximum delay in detecting an expired deadline or an abort. */
 const EXPIRE_EVERY_MS = 25;
 /** The id of a message without a reply. The ids of calls begin at 1. */
 const NO_REPLY = 0;
@@ -74,8 +74,8 @@ export interface PeerCallsOptions {
   readonly nodeId: NodeId;
   readonly callTimeoutMs: number;
   /**
-   * The members of the meta group, with their data directorys (C3). Absent: the members are unknown, so a node whose
-   * folder replaced a lost one counts as a stranger.
+   * The members of the meta group, with their data directories (C3). If absent, the members are unknown, so a node
+   * whose directory replaced a lost one counts as a stranger.
    */
   readonly members?: () => readonly Member[];
 }
@@ -89,14 +89,14 @@ export class PeerCalls implements NodeCalls {
   readonly #callTimeoutMs: number;
   readonly #members: () => readonly Member[];
   readonly #pendingCalls: PendingCalls;
-  /** Calls on bulk connections. They have numbers of their own, and end with those connections. */
+  /** Calls on bulk connections. They have their own ids, and fail when those connections close. */
   readonly #bulkCalls: PendingCalls;
   readonly #handlers = new Map<number, CallHandler>();
-  /** Bytes of large replies that are sent in this turn. */
+  /** Bytes of large replies that are sent in this event-loop iteration. */
   readonly #leavingBytes = new Map<NodeId, number>();
   #expiry: { readonly timer: Timer; readonly atMs: number } | undefined;
   #isClosed = false;
-  /** How often a connection with another node has broken: perhaps that node has restarted. */
+  /** The number of broken connections to other nodes. Each may mean that the node has restarted. */
   losses = 0;
 
   constructor({ peers, clock, nodeId, callTimeoutMs, members = () => [] }: PeerCallsOptions) {
@@ -135,7 +135,7 @@ export class PeerCalls implements NodeCalls {
     });
   }
 
-  /** `isBulk`: the request or its reply has the bytes of a file, so it goes over a bulk connection if there is one. */
+  /** `isBulk`: the request or its reply carries file data, so it uses a bulk connection if there is one. */
   async call(
     to: NodeId,
     service: CallService,
@@ -168,7 +168,7 @@ export class PeerCalls implements NodeCalls {
     this.#handlers.set(service, handler);
   }
 
-  /** As `Peers.openStream`, for what belongs to no group. It goes over a bulk connection if there is one. */
+  /** Like `Peers.openStream`, for streams not tied to a group. Uses a bulk connection if there is one. */
   openStream(to: NodeId, kind: StreamKind, header: Uint8Array): StreamWriter | undefined {
     if (this.#isClosed || this.#isStranger(to)) return undefined;
     const bulk = this.#peers.bulk.to(to);
@@ -176,7 +176,10 @@ export class PeerCalls implements NodeCalls {
     return this.#peers.openStream(to, CALLS_GROUP, kind, header);
   }
 
-  /** The header and the bytes of such a stream are only lent: the handler copies what it keeps (V4 of `bulk-connections.ts`). */
+  /**
+   * The header and the bytes of such a stream are only borrowed: the handler copies what it retains (V4 of
+   * `bulk-connections.ts`).
+   */
   onStream(kind: StreamKind, handler: StreamHandler): void {
     this.#peers.onStream(CALLS_GROUP, kind, (from, reader) => {
       if (this.#isClosed || this.#isStranger(from)) reader.abort("this node does not take streams now");
@@ -184,7 +187,7 @@ export class PeerCalls implements NodeCalls {
     });
   }
 
-  /** Fails all open calls and accepts no new ones. Other nodes get an error while there are connections. */
+  /** Fails all pending calls and accepts no new ones. Other nodes get an error while connections remain. */
   close(): void {
     this.#isClosed = true;
     this.#expiry?.timer.cancel();
@@ -193,7 +196,7 @@ export class PeerCalls implements NodeCalls {
     this.#bulkCalls.close();
   }
 
-  /** True: the frame was sent. */
+  /** Returns true if the frame was sent. */
   #send(to: NodeId, frame: PeerFrame): boolean {
     if (to === this.#self) {
       queueMicrotask(() => this.#received(to, frame));
@@ -237,11 +240,11 @@ export class PeerCalls implements NodeCalls {
       await sleep(this.#clock, POLL_MS);
     }
     this.#leavingBytes.set(to, leaving() + bytes);
-    // Then it is in the connection's queue.
+    // By then the reply is in the connection's queue.
     this.#clock.afterTurn(() => void this.#leavingBytes.set(to, leaving() - bytes));
   }
 
-  /** What waits on the bulk connection, or without one on the usual connection. Nothing waits on one that has ended. */
+  /** Bytes queued on the bulk connection, or on the regular one if there is none. Zero for a closed connection. */
   #bufferedBytes(to: NodeId, bulk: PeerLink | undefined): number {
     if (bulk === undefined) return this.#peers.bufferedBytes(to);
     const links = this.#peers.bulk.linksOf(to);

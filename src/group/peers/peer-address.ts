@@ -4,6 +4,6 @@ import type { NodeId } from "../../base/ids.ts";
 export interface PeerAddress {
   readonly id: NodeId;
   readonly address: string;
-  /** 0: the id is not bound to a folder yet, so any folder is accepted. */
+  /** 0: the id is not bound to a data directory yet, so any directory is accepted. */
   readonly incarnation: number;
 }

@@ -1,7 +1,7 @@
 /**
- * One connection to another node: first the handshake or an invitation, then frames of groups.
- * Owns    what a frame means at each stage; ending a handshake that takes too long.
- * Leaves  the handshake itself to `handshake.ts`; large frames, and what overtakes them, to `frame-multiplexer.ts`;
+ * One connection to another node: first the handshake or an invitation, then group frames.
+ * Owns    the meaning of a frame at each stage; the handshake timeout.
+ * Leaves  the handshake itself to `handshake.ts`; splitting and interleaving large frames to `frame-multiplexer.ts`;
  *         streams to `streams/peer-streams.ts`; the frames themselves to `peers.ts`.
  */
 import { BytesError } from "../../base/bytes.ts";
@@ -21,7 +21,7 @@ import { isInvite } from "./invitation-frames.ts";
 import type { UnprovenConnections } from "./unproven-connections.ts";
 
 const HANDSHAKE_MS = 2_000;
-/** Before the handshake is done, nobody can make this node store more than this. */
+/** The most that a peer can make this node buffer before the handshake completes. */
 const HANDSHAKE_BYTES_MAX = 4 * 1024;
 
 export interface PeerLinkParts {
@@ -32,12 +32,15 @@ export interface PeerLinkParts {
 }
 
 export interface PeerLinkListener {
-  /** Frames of groups may come from now on. `knownAs`: the data directory by which the peer knows this node; 0: by none. */
+  /**
+   * Group frames may arrive from now on. `knownAs`: the data directory that the peer has on record for this node; 0:
+   * none.
+   */
   accepted(from: RemoteProcess, knownAs: number): void;
-  /** The two nodes refuse each other. */
+  /** The handshake was rejected. */
   refused(why: string, code: RefusalCode): void;
   frame(from: RemoteProcess, bytes: Uint8Array): void;
-  /** The peer has opened a stream. False: nobody here wants it. */
+  /** The peer has opened a stream. Returns false if no handler accepts it. */
   stream(from: RemoteProcess, group: GroupId, reader: StreamReader): boolean;
   unreadable(why: string, from: NodeId | undefined): void;
 }
@@ -91,7 +94,7 @@ export class PeerLink {
     return this.#isBulk;
   }
 
-  /** This node has dialled the connection, so it speaks first. */
+  /** Starts the handshake. This node dialled the connection, so it sends first. */
   greet(to: NodeId, isBulk = false): void {
     this.#isBulk = isBulk;
     this.#handshake.begin(to, isBulk);

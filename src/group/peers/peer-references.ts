@@ -1,15 +1,15 @@
 /**
- * What the groups of this node know about one other node: whether they want a connection to it, its address, and the
- * data directory that each group has under its id (N1 of `peers.ts`).
+ * The per-group references to one other node: whether each group wants a connection to it, its address, and the data
+ * directory that each group has for its id (N1 of `peers.ts`).
  *
- * Groups learn about a change at different times, so each has its own entry. If they have different addresses, the
- * group with the lowest number decides, because addresses are changed in the meta group.
+ * Groups learn about a change at different times, so each has its own entry. If their addresses differ, the group with
+ * the lowest number wins, because addresses are changed in the meta group.
  */
 import type { GroupId } from "../../base/ids.ts";
 
 interface Reference {
   readonly address: string;
-  /** 0: no folder is bound to the id yet. */
+  /** 0: no data directory is bound to the id yet. */
   readonly folder: number;
   readonly isWanted: boolean;
 }
@@ -17,7 +17,7 @@ interface Reference {
 export class PeerReferences {
   readonly #references = new Map<GroupId, Reference>();
   #wanted = 0;
-  /** The lowest group that wants a connection. It is remembered, because there may be thousands of groups. */
+  /** The lowest group that wants a connection. Cached, because there may be thousands of groups. */
   #lowestWanted: GroupId | undefined;
 
   /** True while a group wants a connection. */
@@ -40,13 +40,14 @@ export class PeerReferences {
   }
 
   /**
-   * The data directory that the group's configuration names; 0 if it names none, or if the group does not know the node.
+   * The data directory that the group's configuration names; 0 if it names none, or if the group does not know the
+   * node.
    */
   folderFor(group: GroupId): number {
     return this.#references.get(group)?.folder ?? 0;
   }
 
-  /** True if a group knows the node by this folder. */
+  /** True if any group has this data directory on record for the node. */
   hasFolder(folder: number): boolean {
     for (const reference of this.#references.values()) if (reference.folder === folder) return true;
     return false;
@@ -58,7 +59,7 @@ export class PeerReferences {
     if (this.#lowestWanted !== undefined && group < this.#lowestWanted) this.#lowestWanted = group;
   }
 
-  /** The node is no longer a member. The folder is still remembered, so that a replacement is recognised. */
+  /** The node is no longer a member. Its data directory stays on record, so that a replacement is detected. */
   leave(group: GroupId): void {
     const reference = this.#references.get(group);
     if (reference?.isWanted !== true) return;

@@ -1,33 +1,32 @@
 /**
  * Connections between the nodes of a cluster. All groups share them.
- * Owns    dialling with back-off; who is at the other end; reporting that a connection broke.
- * Leaves  the meaning of frames to the groups; framing, checksums and batching of writes to the Network port; the
- *         handshake to `handshake.ts`, and giving the cluster's key to nodes that have none to `enrolment.ts`; what each
- *         group knows about a node to `peer-references.ts`; silence to `connection-heartbeats.ts`; the connections
- *         for the bytes of files to `bulk-connections.ts`.
+ * Owns    dialling with backoff; the identity of the peer; reporting broken connections.
+ * Leaves  the meaning of frames to the groups; framing, checksums and write batching to the Network port; the handshake
+ *         to `handshake.ts`, and distributing the cluster key to `enrolment.ts`; each group's view of a node to
+ *         `peer-references.ts`; silent connections to `connection-heartbeats.ts`; connections for file data to
+ *         `bulk-connections.ts`.
  *
  * Every node dials every other one. A frame is sent on the connection that this node dialled, or else on the one that
- * the peer dialled. Frames for a peer that cannot be reached are dropped, because every protocol above repeats what
- * matters.
+ * the peer dialled. Frames for an unreachable peer are dropped, because every protocol above retries what matters.
  *
- * N1. A node id stands for one data directory, the one that the configuration names. A node that lost its disk and returns
- *     under its old id has another folder (another incarnation), so it is a stranger. Frames of strangers are marked,
- *     and their votes and acknowledgements do not count. What a stranger sends as a leader does count, because our own
- *     configuration may be out of date. If the configuration comes to name another folder, an older connection is
- *     closed and made again, so that the decision rests on a new handshake. A folder that replaced a lost one is a
- *     stranger even while the configuration names no folder. In the handshake each side says by which folder it knows
- *     the other. So a node whose folder came back empty hears that it is no bootstrap member, before it can bootstrap
- *     anything.
- * N2. A process that restarted may have less on its disk than it once acknowledged. So each process draws a random boot
- *     id. Once we have met a newer process of a peer, no frame of an older one is delivered any more, and the older
+ * N1. A node id identifies one data directory, the one that the configuration names. A node that lost its disk and
+ *     returns under its old id has a different directory (another incarnation), so it is a stranger. Frames from
+ *     strangers are marked, and their votes and acknowledgements do not count. What a stranger sends as a leader does
+ *     count, because our own configuration may be stale. If the configuration changes to name another directory, an
+ *     older connection is closed and reopened, so that the decision rests on a new handshake. A directory that replaced
+ *     a lost one is a stranger even while the configuration names no directory. In the handshake each side states which
+ *     directory it has on record for the other. So a node that restarts with an empty directory learns that it is not a
+ *     bootstrap member before it can bootstrap anything.
+ * N2. A restarted process may have less on its disk than it once acknowledged. So each process generates a random boot
+ *     id. Once a newer process of a peer has connected, no frame from an older one is delivered, and the older
  *     connections are reported as broken before the new one is reported as open.
  * N3. Nodes that bootstrap a cluster must agree on its members and quorums. Until the log has a configuration, a node
  *     knows only its own settings. If these differ, each of two nodes could find a quorum where the other finds none.
- *     So such nodes refuse each other.
+ *     So such nodes reject each other.
  *
  * Example for N2: n2 sends "I have entry 9". It restarts, and entry 9 has become unreadable on its disk.
  *   1. n2 starts again and connects to the leader n1.
- *   2. Only now the old frame reaches n1, over the old connection. If n1 counted it, it would count a missing copy.
+ *   2. Only now does the old frame reach n1, over the old connection. If n1 counted it, it would count a missing copy.
  *   3. n1 drops the frame, because it belongs to an older process of n2.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
@@ -53,18 +52,18 @@ import { UnprovenConnections } from "./unproven-connections.ts";
 
 export interface PeerIdentity extends HandshakeIdentity {
   /**
-   * Where the operator says that other nodes are. These addresses are tried in turn with those of the configuration, because all nodes may have
-   * moved while the cluster was stopped. Whoever answers there has to prove that he is that node.
+   * Operator-configured addresses of other nodes. They are tried alternately with those in the configuration, because
+   * all nodes may have moved while the cluster was stopped. The responder must prove that it is the expected node.
    */
   readonly toldAddress?: (id: NodeId) => string | undefined;
   /** The cluster's key, or how this node gets it. */
   readonly enrolment: EnrolmentOptions;
-  /** Absent: silence ends no connection. */
+  /** If absent, silent connections are never closed. */
   readonly heartbeats?: HeartbeatTiming;
 }
 
 export interface PeerListener {
-  /** `isStranger`: the sender has another data directory than the configuration names (N1). */
+  /** `isStranger`: the sender's data directory differs from the one that the configuration names (N1). */
   frame(from: NodeId, frame: PeerFrame, isStranger: boolean): void;
   connected(peer: NodeId, incarnation: Incarnation): void;
   /** A connection to or from the peer broke. */
@@ -73,7 +72,7 @@ export interface PeerListener {
   stranger(peer: NodeId, incarnation: Incarnation): void;
 }
 
-/** Takes a stream that another node has opened, and sets the reader's listeners. */
+/** Accepts a stream that another node has opened, and sets the reader's listeners. */
 export type StreamHandler = (from: NodeId, reader: StreamReader) => void;
 
 /** Heartbeats of the connection. They belong to no group. */
@@ -87,17 +86,17 @@ interface Peer {
   readonly id: NodeId;
   address: string;
   readonly references: PeerReferences;
-  /** Boot id of the newest process that we have met (N2); 0: none yet. */
+  /** Boot id of the newest process seen (N2); 0: none yet. */
   bootId: number;
   dialled: PeerLink | undefined;
   accepted: PeerLink | undefined;
-  /** The address at which the peer has answered last. */
+  /** The address at which the peer last responded. */
   reachedAt: string | undefined;
   dialling: boolean;
   retry: Timer | undefined;
   /** Consecutive failed dials. */
   failures: number;
-  /** The next address to try is the one that the operator has told. */
+  /** True if the next address to try is the operator-configured one. */
   isElsewhere: boolean;
 }
 
@@ -118,10 +117,10 @@ export class Peers {
   readonly #handshakeFailures = new HandshakeFailures();
   readonly #abort = new AbortController();
   readonly #heartbeats: ConnectionHeartbeats | undefined;
-  /** It is here because all groups share the connections. */
+  /** Lives here because all groups share the connections. */
   readonly snapshotSlots: SnapshotLimiter = new SnapshotLimiter();
   readonly bulk: BulkConnections;
-  /** Called when a frame comes for a group that is not on this node. */
+  /** Called when a frame arrives for a group that is not on this node. */
   onUnknown: ((group: GroupId, from: NodeId) => void) | undefined;
   #listener: Listener | undefined;
   #isReplaced = false;
@@ -167,14 +166,14 @@ export class Peers {
   }
 
   /**
-   * A peer knows another data directory under this node's id (N1). Perhaps it has not heard yet that this folder replaced
-   * it.
+   * True if a peer has a different data directory on record for this node's id (N1). The peer may not know yet that
+   * this directory replaced it.
    */
   get isReplaced(): boolean {
     return this.#isReplaced;
   }
 
-  /** Why handshakes with other nodes fail at present. */
+  /** Current reasons for handshake failures with other nodes. */
   get refusals(): readonly PeerRefusal[] {
     const { waitsFor } = this.#enrolment;
     const failures = this.#handshakeFailures.current(this.#ports.clock.monotonicMs());
@@ -197,7 +196,7 @@ export class Peers {
     for (const peer of this.#peers.values()) peer.references.forget(group);
   }
 
-  /** The nodes to which a group needs connections. The connections of other nodes stay until they close. */
+  /** Sets the nodes to which a group needs connections. Connections to other nodes stay until they close. */
   setPeers(addresses: readonly PeerAddress[], group: GroupId = META_GROUP): void {
     const wanted = new Set(addresses.map((a) => a.id));
     if (wanted.has(this.#self.nodeId)) this.#listedIn.add(group);
@@ -226,15 +225,15 @@ export class Peers {
   }
 
   /**
-   * Opens a stream to another node, where `onStream` takes it. Undefined: there is no connection, or too many streams
-   * are open. `header` has at most `STREAM_HEADER_BYTES_MAX`.
+   * Opens a stream to another node, where `onStream` accepts it. Returns undefined if there is no connection, or too
+   * many streams are open. `header` is at most `STREAM_HEADER_BYTES_MAX` long.
    */
   openStream(to: NodeId, group: GroupId, kind: StreamKind, header: Uint8Array): StreamWriter | undefined {
     const peer = this.#peers.get(to);
     return (peer?.dialled ?? peer?.accepted)?.streams?.open(group, kind, header);
   }
 
-  /** Sets who takes the group's streams of one kind, until `unregister`. */
+  /** Sets the handler for the group's streams of one kind, until `unregister`. */
   onStream(group: GroupId, kind: StreamKind, handler: StreamHandler): void {
     const handlers = this.#streamHandlers.get(group) ?? new Map<number, StreamHandler>();
     this.#streamHandlers.set(group, handlers.set(kind, handler));
@@ -246,7 +245,7 @@ export class Peers {
     return (peer?.dialled ?? peer?.accepted)?.frames?.bufferedBytes ?? 0;
   }
 
-  /** The nodes to which large frames of one of the group's lines are still on their way. */
+  /** The nodes to which large frames of one of the group's lines are still in flight. */
   sendingTo(group: GroupId, line: Line): readonly NodeId[] {
     let nodes = NOBODY;
     for (const { id, dialled, accepted } of this.#peers.values()) {
@@ -267,7 +266,7 @@ export class Peers {
     return (peer?.dialled ?? peer?.accepted)?.peer?.incarnation;
   }
 
-  /** Of the newest process of a node that this one has met (N2). 0: none yet. */
+  /** The boot id of the newest process seen for a node (N2). 0: none yet. */
   bootIdOf(id: NodeId): number {
     return this.#peers.get(id)?.bootId ?? 0;
   }
@@ -299,7 +298,7 @@ export class Peers {
     this.#ports.network.dial(address, { signal: this.#abort.signal, timeoutMs: DIAL_MS }).then(
       (connection) => {
         if (this.#closed) return connection.close();
-        let isDialling = true; // an older connection that closes later must not end a newer attempt to dial
+        let isDialling = true; // an older connection that closes later must not end a newer dial attempt
         const settled = (): void => {
           if (isDialling) peer.dialling = false;
           isDialling = false;
@@ -400,14 +399,14 @@ export class Peers {
   }
 
   /**
-   * N1: closes connections to other data directorys than the configuration names now. Such a folder may be newer than the
-   * configuration, or may be gone for long.
+   * N1: closes connections to data directories other than the one that the configuration now names. Such a directory
+   * may be newer than the configuration, or long gone.
    */
   #dropOtherFolders(peer: Peer, named: number): void {
     if (named === 0) return;
     for (const link of [peer.dialled, peer.accepted]) {
       if (link?.peer === undefined || link.peer.incarnation === named) continue;
-      // Another group names this folder, and may be more up to date.
+      // Another group names this directory, and may be more up to date.
       if (peer.references.hasFolder(link.peer.incarnation)) continue;
       this.#abandon(link, "the member is another data directory");
     }
@@ -438,7 +437,7 @@ export class Peers {
 
   #deliver(from: RemoteProcess, bytes: Uint8Array, link: PeerLink): void {
     if (bytes.length === 1 && bytes[0] === PING[0]) return link.connection.send(PONG);
-    if (bytes.length === 1 && bytes[0] === PONG[0]) return; // its arrival is its whole meaning
+    if (bytes.length === 1 && bytes[0] === PONG[0]) return; // it only signals liveness
     const decoded = decodePeerFrame(bytes);
     if (decoded === undefined) {
       this.#ports.observer.observe({ type: "peer-frame-unknown", from: from.id, kind: bytes[0] });
@@ -453,7 +452,10 @@ export class Peers {
     listener.frame(from.id, frame, isStranger);
   }
 
-  /** U1: watches every open connection, but sends heartbeats only on those that frames go out on. Replies go out on an accepted bulk connection. */
+  /**
+   * U1: monitors every open connection, but sends heartbeats only on those that carry outgoing frames. An accepted bulk
+   * connection carries outgoing replies.
+   */
   *#openConnections(): Generator<{
     readonly activity: ConnectionActivity;
     ping(): void;
@@ -518,7 +520,7 @@ export class Peers {
     this.#ports.observer.observe({ type: "folder-replaced", level: "warn", why });
   }
 
-  /** So that a wrong address is found in the log of either node. */
+  /** Names this node and the dialled address, so that a wrong address shows up in the log of either node. */
   #whoCalled(address: string): string {
     const self = this.#self;
     const name = self.clusterName === undefined ? "" : ` ${ofCluster(self)}`;

@@ -1,14 +1,14 @@
 /**
- * Calls between nodes that wait for their reply: ids, deadlines, and what happens when a connection breaks.
+ * Calls between nodes that are awaiting a reply: ids, deadlines, and broken connections.
  *
- * L1. A reply reaches only the process that made the call. Each process numbers its calls from 1, so after a restart it
- *     uses the same numbers again. So a call is not answered once another process of that node has connected. A broken
- *     connection alone is no reason to keep the reply back: two nodes have two connections, and the caller may have seen
- *     the one break before it called over the other. It would wait until its deadline.
+ * L1. A reply reaches only the process that made the call. Each process numbers its calls from 1, so it reuses the ids
+ *     after a restart. A reply is therefore dropped once another process of that node has connected. A broken
+ *     connection alone is no reason to drop it: two nodes have two connections, and the caller may have seen one break
+ *     before it called over the other. It would then wait until its deadline.
  *
- * Example: n1 sends call 5, "delete a", to n2, and restarts before the reply comes.
+ * Example: n1 sends call 5, "delete a", to n2, and restarts before the reply arrives.
  *   1. The new process of n1 sends its own call 5, "read b".
- *   2. n2 finishes the first call. Without L1 it would send "5: deleted", and n1 would take that for the value of b.
+ *   2. n2 finishes the first call. Without L1 it would send "5: deleted", and n1 would mistake that for the value of b.
  */
 import { AssertionError } from "../../base/assert.ts";
 import { BytesError, fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -30,7 +30,7 @@ export class PendingCalls {
   readonly #open = new Map<number, OpenCall>();
   #next = 1;
 
-  /** `callerAt`: a value that stands for whoever gets what is sent to a node now (L1). */
+  /** `callerAt`: a token for the process that currently receives what is sent to a node (L1). */
   constructor(send: (to: NodeId, frame: PeerFrame) => boolean, callerAt: (node: NodeId) => unknown) {
     this.#send = send;
     this.#callerAt = callerAt;
@@ -91,8 +91,9 @@ export class PendingCalls {
   }
 
   /**
-   * Ends calls whose time is over, or whose caller has given up. Returns when the next one may end: a call may wait for minutes, and whoever looks every few
-   * milliseconds keeps an idle node awake. Infinity: none is open.
+   * Fails calls that have timed out or were aborted. Returns the earliest time at which the next one may end: a call
+   * may wait for minutes, and polling every few milliseconds would keep an idle node awake. Infinity: no call is
+   * pending.
    */
   expire(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY;

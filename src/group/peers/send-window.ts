@@ -1,41 +1,47 @@
 /**
- * How many bytes of large frames may be on their way to a peer. Sockets and routers keep what a link cannot carry yet,
- * first in, first out, so a heartbeat arrives after everything that was sent before it. The window keeps that short.
- * Sources  Brakmo & Peterson 1995 (TCP Vegas: a longer round trip shows a queue before anything is lost); RFC 6817
- *          (LEDBAT: a target for the time in the queue); RFC 5681, section 3.1 (doubling, and halving).
+ * The send window: how many bytes of large frames may be in flight to a peer. Sockets and routers buffer, in FIFO
+ * order, what a link cannot carry yet, so a heartbeat arrives after everything sent before it. The window bounds that
+ * delay.
+ * Sources  Brakmo & Peterson 1995 (TCP Vegas: a longer round trip reveals a queue before anything is lost); RFC 6817
+ *          (LEDBAT: a target queueing delay); RFC 5681, section 3.1 (doubling, and halving).
  *
- * W1. Some bytes may always be sent, unless a mark is on its way whose answer makes room. So sending never stops.
- * W2. The window becomes smaller only if that would help. A peer whose machine is busy answers late too, but then it returns all marks at once. On a slow
- *     link they come one after the other, as fast as the link carries the bytes between them.
+ * W1. Some bytes may always be sent, unless a mark is in flight whose echo will free capacity. So sending never stalls.
+ * W2. The window shrinks only if that would help. A peer on a busy machine also responds late, but then returns all
+ *     marks in a burst. On a slow link they arrive spaced out, as fast as the link carries the bytes between them.
  *
- * After some bytes the sender sends a mark, and the peer returns it at once. The link delivers in order, so everything
- * before the mark has arrived, and the time of the round trip shows how long the queue was.
+ * After some bytes the sender sends a mark, and the peer echoes it immediately. The link delivers in order, so
+ * everything before the mark has arrived, and the round-trip time reveals the queueing delay.
  *
  * Example: a link of 1 MB/s with a round trip of 2 ms.
- *   1. 64 KB are sent at once. The last mark returns after 66 ms: 64 ms of that were in a queue. The window becomes 32 KB.
+ *   1. 64 KB are sent in a burst. The last mark returns after 66 ms, 64 ms of them queued. The window becomes 32 KB.
  *   2. Now marks return after 34 ms, which is still above the target. The window becomes 16 KB.
  *   3. Marks return after 18 ms. The window grows again, and so on. A heartbeat waits for 40 ms at most.
  */
 import { BytesError } from "../../base/bytes.ts";
 
-/** How long bytes may wait in queues. Much less than an election timeout, and enough to keep a link busy. */
+/** The target queueing delay. Much less than an election timeout, and enough to keep a link busy. */
 const QUEUE_MS_MAX = 25;
-/** On a long way the queue may take this part of the round trip: a link to another continent needs a larger window. */
+/**
+ * On a long path, queueing may take this fraction of the round trip: an intercontinental link needs a larger window.
+ */
 const QUEUE_SHARE_MAX = 0.75;
 const WINDOW_BYTES_LEAST = 8 * 1024;
 const WINDOW_BYTES_FIRST = 32 * 1024;
 const WINDOW_BYTES_MAX = 8 * 1024 * 1024;
 const PIECE_BYTES_MAX = 256 * 1024;
-/** Until the first queue the window doubles in each round trip. After that it grows by this part. */
+/** The window doubles in each round trip until a queue first appears. After that it grows by 1/SLOWER. */
 const SLOWER = 8;
 /** Marks in a full window. */
 const MARKS = 4;
-/** W2: a mark that was sent in this part of its round trip before another one returned was not on its way together with it. */
+/**
+ * W2: a mark sent within this fraction of its round trip before another one returned does not count as in flight
+ * together with it.
+ */
 const TOGETHER_SHARE = 1 / 8;
-/** The shortest round trip is forgotten after one to two of these times, because the route may have changed. */
+/** The minimum round-trip time expires after one to two of these periods, because the route may have changed. */
 const ROUTE_MS = 10_000;
 
-/** After a pause of this length nothing is known about the link any more. */
+/** After an idle period of this length, the link estimates are stale. */
 const PAUSE_MS = 1_000;
 
 interface Return {
@@ -46,21 +52,21 @@ interface Return {
 interface Mark {
   readonly position: number;
   readonly sentMs: number;
-  /** How many bytes were on their way with it. Only what was tried shows what the link can carry (RFC 7661). */
+  /** Bytes in flight together with the mark. Only a window that was used shows what the link can carry (RFC 7661). */
   readonly underWayBytes: number;
 }
 
 export class SendWindow {
   #bytes = WINDOW_BYTES_FIRST;
-  /** All bytes that were sent, and how many of them have arrived for certain. */
+  /** Total bytes sent, and how many of them are known to have arrived. */
   #sent = 0;
   #arrived = 0;
   #marks: Mark[] = [];
-  /** The last marks that have returned, the newest at the end. */
+  /** The most recently returned marks, newest last. */
   readonly #returns: Return[] = [];
   #markedAt = 0;
   #markedMs = 0;
-  /** Marks up to here were sent before the window was last made smaller. They say nothing about the new one. */
+  /** Marks up to here were sent before the window last shrank. They say nothing about the new window. */
   #reducedAt = 0;
   #shortestMs = Number.POSITIVE_INFINITY;
   #shortestBeforeMs = Number.POSITIVE_INFINITY;
@@ -70,7 +76,7 @@ export class SendWindow {
     return this.#sent - this.#arrived >= this.#bytes;
   }
 
-  /** No mark is on its way. */
+  /** True if no mark is in flight. */
   get isIdle(): boolean {
     return this.#marks.length === 0;
   }
@@ -94,7 +100,9 @@ export class SendWindow {
     this.#sent += bytes;
   }
 
-  /** True if a mark should follow now. `isWaiting`: more has to be sent, or somebody waits for the arrival (W1). */
+  /**
+   * True if a mark should follow now. `isWaiting`: more has to be sent, or a caller is waiting for the arrival (W1).
+   */
   isMarkDue(isWaiting: boolean): boolean {
     return this.#sent - this.#markedAt >= this.#bytes / MARKS || (isWaiting && this.#marks.length === 0);
   }
@@ -108,7 +116,7 @@ export class SendWindow {
     return this.#sent;
   }
 
-  /** The peer has returned a mark. Throws `BytesError` if there was none. */
+  /** Handles a mark that the peer echoed. Throws `BytesError` if no such mark was sent. */
   returned(position: number, nowMs: number): void {
     const at = this.#marks.findIndex((mark) => mark.position === position);
     const mark = this.#marks[at];
@@ -134,7 +142,7 @@ export class SendWindow {
     }
   }
 
-  /** W2: how long the link needs for what was on its way with the mark. Undefined: the next marks will show it. */
+  /** W2: the link's transmission time for the bytes in flight with the mark. Undefined: the next marks will show it. */
   #ownQueueMs({ position, sentMs, underWayBytes }: Mark, nowMs: number): number | undefined {
     const togetherMs = sentMs + (nowMs - sentMs) * TOGETHER_SHARE;
     const first = this.#returns.find(({ atMs }) => atMs > togetherMs);

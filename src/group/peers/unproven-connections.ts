@@ -1,18 +1,18 @@
 /**
- * The incoming connections that have not finished their handshake. Anybody can open a connection, so their number is
- * limited, and a surplus never keeps a member out.
+ * Incoming connections that have not finished their handshake. Any host can open a connection, so their number is
+ * limited, and a flood never locks a member out.
  *
- * K5. A new connection is always taken. If there are too many, the one that has waited longest without a word is
- *     closed, and one that has said something only if all have. So a member that returns gets through a thousand silent
- *     connections: its hello follows within a round trip.
+ * K5. A new connection is always accepted. If there are too many, the oldest silent one is closed; one that has sent
+ *     something is closed only if all have. So a returning member gets past a thousand silent connections: its hello
+ *     follows within a round trip.
  */
 import type { Connection } from "../../ports/network.ts";
 
-/** More than a large cluster that starts all at once, and little memory. */
+/** Enough for a large cluster whose nodes all start simultaneously, and cheap in memory. */
 const UNPROVEN_MAX = 64;
 
 export class UnprovenConnections {
-  /** In the order in which they came. */
+  /** In arrival order. */
   readonly #silent = new Set<Connection>();
   readonly #speaking = new Set<Connection>();
 
@@ -20,7 +20,7 @@ export class UnprovenConnections {
     return this.#silent.size + this.#speaking.size;
   }
 
-  /** Returns the connection that has to be closed for the new one, if there is one. */
+  /** Returns the connection to evict for the new one, if any. */
   add(connection: Connection): Connection | undefined {
     const surplus = this.size < UNPROVEN_MAX ? undefined : (first(this.#silent) ?? first(this.#speaking));
     if (surplus !== undefined) this.remove(surplus);
@@ -28,12 +28,12 @@ export class UnprovenConnections {
     return surplus;
   }
 
-  /** A readable frame of the handshake came. */
+  /** A valid handshake frame arrived. */
   spoke(connection: Connection): void {
     if (this.#silent.delete(connection)) this.#speaking.add(connection);
   }
 
-  /** The connection is proven or closed. */
+  /** Removes a connection that is authenticated or closed. */
   remove(connection: Connection): void {
     this.#silent.delete(connection);
     this.#speaking.delete(connection);

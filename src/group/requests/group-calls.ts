@@ -1,7 +1,7 @@
 /**
  * Calls between the nodes of one group.
- * Owns    which handler answers: the group's own (control calls: members, leadership, quiescence) or the one of the
- *         layer above.
+ * Owns    dispatch to the group's own handler (control calls: members, leadership, quiescence) or to that of the layer
+ *         above.
  * Leaves  ids and deadlines to `pending-calls.ts`.
  */
 import { AlthingError } from "../../base/errors.ts";
@@ -36,7 +36,7 @@ export class GroupCalls {
     this.#adminHandler = control;
   }
 
-  /** No call of this node waits for a reply. */
+  /** True if no call from this node is awaiting a reply. */
   get isEmpty(): boolean {
     return this.#pendingCalls.isEmpty;
   }
@@ -60,7 +60,7 @@ export class GroupCalls {
     return this.#pendingCalls.call(to, request, options);
   }
 
-  /** Another node calls this one. */
+  /** Handles a call from another node. */
   onRequest(from: NodeId, frame: Extract<PeerFrame, { type: "call" }>, isStranger = false): void {
     this.#pendingCalls.reply(from, frame.id, this.#execute(from, frame.request.slice(), frame.control, isStranger));
   }

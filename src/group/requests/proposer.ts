@@ -1,14 +1,13 @@
 /**
  * Sends this node's own commands to the leader, until each has its result.
- * Owns    the session and the numbers of its commands; sending again until the result has come back from the local
- *         replica.
+ * Owns    the session and the sequence numbers of its commands; resending until the local replica returns the result.
  * Leaves  finding the leader, and sending the bytes, to `entry-builder.ts`.
  *
- * P1. Commands are sent in the order of `submit`, and their numbers have no gap. If a part is refused or lost,
- *     everything from the first unanswered command on is sent again (go-back-N). Replicas recognise a repeated command
- *     by its number (S1 of `sessions.ts`), so each is executed at most once.
- * P2. A command that was never sent ends as `rejected`. One that was sent and whose result did not come ends as
- *     `unknown`, because it may be in the log of a leader.
+ * P1. Commands are sent in `submit` order, and their numbers have no gaps. If a part is rejected or lost, everything
+ *     from the first outstanding command on is resent (go-back-N). Replicas detect a duplicate by its number (S1 of
+ *     `sessions.ts`), so each command is executed at most once.
+ * P2. A command that was never sent ends as `rejected`. One that was sent and whose result did not arrive ends as
+ *     `unknown`, because it may be in a leader's log.
  */
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -36,12 +35,12 @@ export function proposerLimits(limits: Limits): ProposerLimits {
 }
 
 interface Pending<Result> {
-  /** Rises along the queue. */
+  /** Increases along the queue. */
   readonly ordinal: number;
-  /** Empty once it is executed, because the array that it is in is cut only from time to time. */
+  /** Emptied once the command is executed, because the queue's array is compacted only occasionally. */
   command: Uint8Array;
   /**
-   * Undefined once the caller has its answer. The command stays in the queue, because its number must not be missing
+   * Undefined once the caller has its outcome. The command stays in the queue, because its number must not be skipped
    * (P1).
    */
   done: ((outcome: Outcome<Result>) => void) | undefined;
@@ -50,13 +49,13 @@ interface Pending<Result> {
   readonly onAbort: (() => void) | undefined;
 }
 
-/** The way to the leader. Returns false if the part could not be sent. */
+/** The route to the leader. Returns false if the part could not be sent. */
 export interface ProposerRoute {
   send(part: Uint8Array): boolean;
 }
 
 const PARTS_IN_FLIGHT_MAX = 8;
-/** A slow link between the leader and another node. */
+/** The assumed throughput of a slow link between the leader and another node. */
 const SLOW_BYTES_PER_MS = 100;
 
 type SessionState =
@@ -69,21 +68,18 @@ export class Proposer<Result> {
   readonly #route: ProposerRoute;
   readonly #nonce: () => number;
   #session: SessionState = { type: "none" };
-  /**
-   * Unanswered commands in order: first those that were sent (numbers `#base`, `#base + 1`, …), then those that were
-   * not.
-   */
+  /** Outstanding commands in order: first the sent ones (numbers `#base`, `#base + 1`, …), then the unsent ones. */
   #queue: Pending<Result>[] = [];
-  /** The queue begins here. The consumed part of the array is removed from time to time. */
+  /** The head of the queue. The consumed part of the array is removed occasionally. */
   #head = 0;
   #nextOrdinal = 1;
-  /** How many commands in the queue were answered although they were never sent. */
+  /** How many commands in the queue were completed without ever being sent. */
   #withdrawn = 0;
   #sent = 0;
   #base = 1;
   /**
-   * Commands of earlier sessions. Each session numbers its commands from 1, but `nextNumber` and `answeredBelow` must
-   * never go back.
+   * The number of commands in earlier sessions. Each session numbers its commands from 1, but `nextNumber` and
+   * `answeredBelow` must never decrease.
    */
   #answeredEarlier = 0;
   /** Numbers below this one were sent at least once in this session. */
@@ -118,12 +114,12 @@ export class Proposer<Result> {
     return this.#answeredEarlier + this.#base + this.pendingCommands;
   }
 
-  /** All commands below this number are answered. */
+  /** All commands below this number are completed. */
   get answeredBelow(): number {
     return this.#answeredEarlier + this.#base;
   }
 
-  /** Undefined if the command was taken. Otherwise the reason why not, and then `done` is never called. */
+  /** Returns undefined if the command was accepted. Otherwise returns the reason, and `done` is never called. */
   submit(
     command: Uint8Array,
     done: (outcome: Outcome<Result>) => void,
@@ -144,7 +140,7 @@ export class Proposer<Result> {
     return undefined;
   }
 
-  /** Sends what may be sent now. Called once a turn while there is a leader. */
+  /** Sends what may be sent now. Called once per event-loop iteration while there is a leader. */
   flush(nowMs: number): void {
     if (this.#closed) return;
     this.#removeWithdrawn();
@@ -179,21 +175,21 @@ export class Proposer<Result> {
     return true;
   }
 
-  /** The leader changed, or a part was refused or lost: start again from the first unanswered command. */
+  /** Restarts from the first outstanding command, because the leader changed, or a part was rejected or lost. */
   resend(): void {
     this.#sent = 0;
     this.#partEnds = [];
     if (this.#session.type === "opening") this.#session = { type: "none" };
   }
 
-  /** What this node sent for its commands is still on its way, so no result can have come yet. */
+  /** Notes that this node's commands are still in flight, so no result can have arrived yet. */
   underWay(nowMs: number): void {
     if (this.#sent > 0) this.#progressMs = nowMs;
   }
 
   /**
-   * True if a command was sent more than `timeoutMs` ago and no result has come since. Large commands get more time:
-   * the leader needs it to send them to the others, and would have to send them twice if they came again.
+   * True if a command was sent more than `timeoutMs` ago and no result has arrived since. Large commands get more time:
+   * the leader needs it to replicate them, and a resend would make it replicate them twice.
    */
   isStuck(nowMs: number, timeoutMs: number): boolean {
     if (this.#session.type === "opening") return nowMs - this.#session.sentMs > timeoutMs;
@@ -243,7 +239,7 @@ export class Proposer<Result> {
 
   /**
    * A snapshot replaced the local state. Commands that it covers were executed elsewhere, so their results come from
-   * its session table: `result` returns a kept one, `last` the number of the last executed command.
+   * its session table: `result` returns a retained result, `last` the number of the last executed command.
    */
   restored(
     last: (session: SessionId) => number | undefined,
@@ -266,7 +262,7 @@ export class Proposer<Result> {
       if (kept === undefined) {
         const pending = this.#queue[this.#head];
         if (pending !== undefined) this.#answer(pending, { type: "unknown", reason: "result-lost" });
-        // The caller has its answer; this only removes the command from the queue.
+        // The caller has its outcome; this only removes the command from the queue.
         this.executed(id, this.#base, index, undefined as Result, nowMs);
       } else {
         this.executed(id, this.#base, index, kept.value, nowMs);
@@ -277,7 +273,7 @@ export class Proposer<Result> {
 
   // ---------------------------------------------------------------- giving up
 
-  /** Ends commands whose deadline has passed. */
+  /** Fails commands whose deadline has passed. */
   expire(nowMs: number): void {
     for (let i = this.#head; i < this.#queue.length; i++) {
       const pending = this.#queue[i];
@@ -288,8 +284,8 @@ export class Proposer<Result> {
   }
 
   /**
-   * The majority is lost, and nobody knows for how long: ends all commands (P2). Those that were sent keep their numbers, and
-   * are executed if a leader has them in its log, or gets them from here, when the majority is back.
+   * Fails all commands (P2), because the majority is lost for an unknown time. Those that were sent keep their numbers.
+   * When the majority returns, they are executed if a leader has them in its log or receives them from here.
    */
   majorityLost(missing: readonly NodeId[], cause: AlthingError): void {
     for (const pending of this.#queue.slice(this.#head)) {
@@ -318,8 +314,8 @@ export class Proposer<Result> {
   ): void {
     const position = this.#positionOf(pending);
     if (position === undefined) return;
-    // A command that waits to be sent again was sent before. Only one that is behind all that was ever sent is
-    // certainly not executed.
+    // A command awaiting a resend was sent before. Only a command queued after everything ever sent is certainly not
+    // executed.
     if (position >= this.#head + this.#everSent()) {
       this.#withdrawn++;
       this.#bytes -= pending.command.length;
@@ -334,7 +330,7 @@ export class Proposer<Result> {
     this.#answer(pending, { type: "unknown", reason, ...(lost === undefined ? {} : { missing: lost.missing }) });
   }
 
-  /** Binary search, because thousands of commands may time out at once when there is no leader. */
+  /** Uses binary search, because thousands of commands may time out together when there is no leader. */
   #positionOf({ ordinal }: Pending<Result>): number | undefined {
     let [low, high] = [this.#head, this.#queue.length];
     while (low < high) {
@@ -345,7 +341,7 @@ export class Proposer<Result> {
     return this.#queue[low]?.ordinal === ordinal ? low : undefined;
   }
 
-  /** Removes commands that were answered before they were sent, so that they get no number. */
+  /** Removes commands that were completed before they were sent, so that they get no number. */
   #removeWithdrawn(): void {
     if (this.#withdrawn === 0) return;
     const line = this.#queue.slice(this.#head);

@@ -1,10 +1,10 @@
 /**
- * Reads of this node that wait until the leader has confirmed them.
- * Owns    joining the reads of one turn into one request; waiting until the local replica has applied the
- *         granted index; asking again after a change of leader.
+ * Local reads that are waiting for the leader's confirmation.
+ * Owns    batching the reads of one event-loop iteration into one request; waiting until the local replica has applied
+ *         the granted index; retrying after a leader change.
  *
- * G1. A read never joins a request that was sent before the read came, because a write may have been acknowledged in
- *     between, and the read must see it. So the reads of each turn get a new context (Q1 of `read-queue.ts`).
+ * G1. A read never joins a request that was sent before the read arrived, because a write may have been acknowledged in
+ *     between, and the read must see it. So each batch of reads gets a new context (Q1 of `read-queue.ts`).
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { LogIndex } from "../../base/ids.ts";
@@ -25,14 +25,16 @@ const ROUNDS_IN_FLIGHT_MAX = 4;
 
 export class ReadGate {
   #nextContext: number;
-  /** In no request yet. */
+  /** Reads that are not part of a request yet. */
   #waiting: Reader[] = [];
   /** Requested from the leader; by context, oldest first. */
   #rounds = new Map<number, Round>();
   /** Granted, and waiting until the local replica has applied the index. */
   #granted: { readonly index: LogIndex; readonly readers: readonly Reader[] }[] = [];
 
-  /** `firstContext` is random, so that after a restart no late answer to the previous process matches a new context. */
+  /**
+   * `firstContext` is random, so that after a restart no late response to the previous process matches a new context.
+   */
   constructor(firstContext: number) {
     this.#nextContext = firstContext;
   }
@@ -57,7 +59,7 @@ export class ReadGate {
     return context;
   }
 
-  /** The leader's answer. Without an index it is a refusal, and the reads wait for another round. */
+  /** Handles the leader's response. Without an index it is a rejection, and the reads wait for another round. */
   granted(context: number, index: LogIndex | undefined, applied: LogIndex): void {
     const round = this.#rounds.get(context);
     if (round === undefined) return;
@@ -79,10 +81,7 @@ export class ReadGate {
     for (const g of due) release(g.readers);
   }
 
-  /**
-   * The leader changed or an answer is overdue, so the reads need another round. Reads that were granted before stay
-   * granted.
-   */
+  /** The leader changed or a response is overdue, so the reads need another round. Granted reads stay granted. */
   retry(olderThanMs: number = Number.POSITIVE_INFINITY): void {
     for (const [context, round] of [...this.#rounds]) {
       if (round.sentMs > olderThanMs) continue;
@@ -103,7 +102,7 @@ export class ReadGate {
     }
   }
 
-  /** Refuses all waiting reads. */
+  /** Rejects all waiting reads. */
   close(error: AlthingError): void {
     const all = [...this.#waiting];
     for (const { readers } of [...this.#rounds.values(), ...this.#granted]) for (const r of readers) all.push(r);

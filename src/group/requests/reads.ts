@@ -1,15 +1,16 @@
 /**
- * Decides when a local read has the level that the caller wants.
+ * Decides when a local read has the consistency level that the caller requested.
  * Owns    the four levels of `outcome.ts` on one node; on the leader, also the read requests of other nodes; duty 6 of
  *         `consensus/contract/core.ts`.
- * Leaves  rounds of confirmation, and repeating them, to `read-gate.ts`.
+ * Leaves  confirmation rounds, and retrying them, to `read-gate.ts`.
  *
- * Example: a linearizable read on the follower n2. n1 leads.
+ * Example: a linearizable read on the follower n2. n1 is the leader.
  *   1. n2 sends n1 a read request with a new context.
- *   2. n1 notes its commit index, 31, and sends heartbeats. A majority answers, so n1 still led when the request came.
+ *   2. n1 records its commit index, 31, and sends heartbeats. A majority responds, so n1 was still the leader when the
+ *      request arrived.
  *   3. n1 grants index 31. n2 waits until it has applied entry 31, and then reads its own state.
- * Without step 2 a leader that was replaced and does not know it yet would grant an old index, and the read would miss
- * newer writes.
+ * Without step 2 a deposed leader that does not know it yet would grant an old index, and the read would miss newer
+ * writes.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
@@ -35,9 +36,7 @@ export class Reads {
   readonly #state: ReadsPort;
   readonly #writes: OwnWrites;
   readonly #gate: ReadGate;
-  /**
-   * Requests that the core has not granted yet, by the number that they have there. `from` undefined: this node's own.
-   */
+  /** Requests that the core has not granted yet, by their id in the core. `from` undefined: a local request. */
   readonly #requests = new Map<number, { readonly from: NodeId | undefined; readonly context: number }>();
   #nextRequest = 1;
   /** Reads of level `stale`, which wait only for the end of a snapshot installation. */
@@ -56,7 +55,7 @@ export class Reads {
     return this.#gate.mayBegin;
   }
 
-  /** No read waits. */
+  /** True if no read is waiting. */
   get isEmpty(): boolean {
     return (
       !this.#gate.pending && this.#session.length === 0 && this.#afterInstall.length === 0 && this.#requests.size === 0
@@ -76,7 +75,7 @@ export class Reads {
       this.#session.push({ number: this.#writes.nextNumber, reader });
       this.#driver.scheduleTurn();
     } else if (level === "lease" && this.mayReadNow()) {
-      // Check again just before the answer: the process may have been paused until the lease had ended.
+      // Check again just before responding: the process may have been paused until the lease expired.
       clock.afterTurn(() => (this.mayReadNow() ? ready(undefined) : this.#confirm(reader)));
     } else {
       this.#confirm(reader);
@@ -89,7 +88,7 @@ export class Reads {
     else reader.ready(undefined);
   }
 
-  /** The local state is linearizable at this moment, and nobody has to be asked. */
+  /** True if the local state is linearizable right now, without contacting another node. */
   mayReadNow(): boolean {
     const { core, ports, closed } = this.#driver;
     if (closed || this.#state.applied < core.commit || !this.#state.isWhole) return false;
@@ -117,7 +116,7 @@ export class Reads {
     this.#requestFromCore(undefined, context);
   }
 
-  /** Another node takes this one for the leader and requests a read index. */
+  /** Handles a read index request from a node that considers this one the leader. */
   onReadRequest(from: NodeId, context: number): void {
     if (this.#driver.isLeader) this.#requestFromCore(from, context);
     else this.#driver.send(from, { type: "read-grant", context, index: logIndex(0) });
@@ -129,7 +128,7 @@ export class Reads {
     this.#driver.step({ type: "read", context: id });
   }
 
-  /** The core's answer. */
+  /** Handles the core's response. */
   coreGranted(id: number, index: LogIndex | undefined): void {
     const request = this.#requests.get(id);
     if (request === undefined) return;
@@ -138,13 +137,13 @@ export class Reads {
     else this.#driver.send(request.from, { type: "read-grant", context: request.context, index: index ?? logIndex(0) });
   }
 
-  /** The leader's answer. */
+  /** Handles the leader's response. */
   granted(context: number, index: LogIndex | undefined): void {
     this.#gate.granted(context, index, this.#state.isWhole ? this.#state.applied : logIndex(0));
     if (this.#gate.mayBegin && index !== undefined) this.#driver.scheduleTurn();
   }
 
-  /** There is another leader or a new connection to it: send the requests again. */
+  /** Resends the requests, because there is a new leader or a new connection to it. */
   retry(olderThanMs?: number): void {
     this.#gate.retry(olderThanMs);
   }
@@ -178,7 +177,7 @@ export class Reads {
     for (const { reader } of due) reader.ready(undefined);
   }
 
-  /** Refuses reads whose deadline has passed or whose caller gave up. */
+  /** Rejects reads that have timed out or were aborted. */
   expire(nowMs: number): void {
     this.#gate.expire(nowMs);
     const late = this.#afterInstall.filter((reader) => isLate(reader, nowMs));
@@ -195,8 +194,8 @@ export class Reads {
   }
 
   /**
-   * Refuses all reads that wait for the leader or for writes. Those of level `stale` wait only for the local state, and
-   * go on waiting.
+   * Rejects all reads that are waiting for the leader or for writes. Those of level `stale` need only the local state,
+   * and keep waiting.
    */
   refuseAll(error: AlthingError): void {
     this.#gate.close(error);

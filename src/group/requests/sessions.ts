@@ -1,33 +1,32 @@
 /**
- * Sessions of nodes: they make sure that a command which a node sends twice is applied once. The table is part of the
- * replicated state. "Client" means the node that forwards commands here, not the program that calls it: a program that
- * calls `propose` twice has made two commands.
+ * Node sessions deduplicate commands: a command that a node sends twice is applied once. The table is part of the
+ * replicated state. "Client" here means the node that forwards commands, not the application that calls it: an
+ * application that calls `propose` twice has issued two commands.
  * Source  Ongaro 2014, section 6.3.
  *
  * S1. Commands of a session are executed in the order of their numbers, each at most once.
- * S2. The result of a command is kept, also in snapshots, until the client has it, as far as S4 allows.
- * S3. Only entries of the log end a session (when the table is full, a new session replaces the one that was unused for
- *     longest), never a clock, because clocks differ between replicas. Commands of an ended session are never executed
- *     again.
- * S4. The kept results fit into a checkpoint and into the one frame that offers a snapshot. If a session has too many,
- *     its oldest results are dropped. A result over 64 KiB is dropped too, with all before it. A client that still
- *     waits for a dropped result gets `unknown`.
+ * S2. The result of a command is retained, also in snapshots, until the client has it, as far as S4 allows.
+ * S3. Only log entries end a session (when the table is full, a new session evicts the least recently used one), never
+ *     a clock, because clocks differ between replicas. Commands of an ended session are never executed again.
+ * S4. The retained results fit into a checkpoint and into the single frame that offers a snapshot. If a session has too
+ *     many, its oldest results are dropped. A result over 64 KiB is dropped too, with all before it. A client that is
+ *     still waiting for a dropped result gets `unknown`.
  *
  * Example: n2 sends "add 5 to x", which is command 7 of session 3, to the leader n1.
- *   1. n1 commits it as entry 20, and fails before n2 has heard of that.
- *   2. n2 sends command 7 again, to the new leader n3, which commits it again as entry 24.
+ *   1. n1 commits it as entry 20, and fails before n2 learns of that.
+ *   2. n2 resends command 7 to the new leader n3, which commits it again as entry 24.
  *   3. Each replica applies entry 20: the last command of session 3 was 6, so 7 is the next one. x grows by 5.
- *   4. Each replica applies entry 24: the last command of session 3 is 7, so this is a repetition. Nothing is executed.
- * Without the table x would grow by 10. Snapshots contain it because a replica that started from one without it would
- * execute entry 24.
+ *   4. Each replica applies entry 24: the last command of session 3 is 7, so this is a duplicate. Nothing is executed.
+ * Without the table x would grow by 10. Snapshots contain it because a replica restored from a snapshot without it
+ * would execute entry 24.
  */
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import { type LogIndex, logIndex, type SessionId, sessionId } from "../../base/ids.ts";
 import type { Codec } from "../state-machine.ts";
 
-/** For all results in a checkpoint; each session has an equal share. */
+/** The limit for all results in a checkpoint; each session has an equal share. */
 const KEPT_BYTES_MAX = 16 * 1024 * 1024;
-/** A larger result is never kept. It can be as large as all data that a command has deleted. */
+/** A larger result is never retained. A result can be as large as all data that a command has deleted. */
 const RESULT_BYTES_MAX = 64 * 1024;
 
 interface Session<Result> {
@@ -95,7 +94,7 @@ export class Sessions<Result> {
     session.resultsFrom += drop;
   }
 
-  /** The kept result of a command, if any. */
+  /** The retained result of a command, if any. */
   result(id: SessionId, sequence: number): { readonly value: Result } | undefined {
     const session = this.#sessions.get(id);
     if (session === undefined || sequence > session.last || sequence < session.resultsFrom) return undefined;
@@ -135,10 +134,7 @@ export class Sessions<Result> {
     input.end();
   }
 
-  /**
-   * Ends the session that was unused for longest. Sessions with equal use are in the order of their ids, so every
-   * replica ends the same one.
-   */
+  /** Evicts the least recently used session. Ties are broken by id, so every replica evicts the same one. */
   #evict(): void {
     let oldest: SessionId | undefined;
     let usedAt = Number.POSITIVE_INFINITY;

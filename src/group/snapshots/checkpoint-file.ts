@@ -1,8 +1,8 @@
 /**
- * Checkpoints of state machines that keep their state only in memory: the machine's snapshot in one file. Layout: magic
- * number, version, then records of the form `u32 length, u32 crc, bytes`. The first record is the meta, then come the
- * machine's chunks. The last record is empty and has the number of those before it. The file is written under another
- * name, synced, and renamed over the old one, so that a crash leaves one of the two whole.
+ * Checkpoints of in-memory state machines: the machine's snapshot in one file. Layout: magic number, version, then
+ * records of the form `u32 length, u32 crc, bytes`. The first record is the meta, followed by the machine's chunks. The
+ * last record is empty and holds the number of records before it. The file is written under a temporary name, synced,
+ * and renamed over the old one, so that a crash leaves one of the two intact.
  */
 
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
@@ -149,8 +149,8 @@ export class RecordReader {
     const head = new ByteReader(await this.#read(8));
     const length = head.u32();
     const crc = head.u32();
-    // A damaged length must not make this allocate gigabytes. The length of the file is the limit, because any fixed
-    // limit could refuse a record that was written.
+    // A corrupt length must not allocate gigabytes. The file length is the limit, because any fixed limit could reject
+    // a record that was validly written.
     this.#fileBytes ??= await this.#file.length();
     if (length > this.#fileBytes - this.#at) throw corrupt(this.#file.path, "a record is longer than the file");
     const bytes = await this.#read(length === 0 ? 8 : length);

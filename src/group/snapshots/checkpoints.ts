@@ -1,19 +1,19 @@
 /**
- * Checkpoints: the applied state is made durable, and then the log before it is no longer needed.
- * Owns    when a checkpoint is due; writing one at a time; how much of the log stays for followers that lag behind.
+ * Checkpoints: the applied state is made durable, after which the log before it is no longer needed.
+ * Owns    when a checkpoint is due; writing one at a time; how much of the log is retained for lagging followers.
  *
  * H2. A checkpoint never claims more than is applied, and everything applied is committed and durable in the WAL. The
- *     WAL keeps the entry at which the checkpoint ends (`walTrimIndex`).
+ *     WAL retains the entry at which the checkpoint ends (`walTrimIndex`).
  *
  * Example: the state machine has applied entry 100.
  *   1. The state, the sessions and the index 100 are written to the machine's store and synced.
- *   2. Only now the WAL may forget entries up to 99. In the other order, a crash in between would lose them.
+ *   2. Only now may the WAL drop entries up to 99. In the other order, a crash in between would lose them.
  *   3. After a restart the node loads the checkpoint and applies entries from 101 on.
  * Entry 100 stays in the WAL as evidence. If the checkpoint were lost and the log were empty, this node would look like
- * a new one, and would vote without knowing the 100 entries that it has acknowledged.
+ * a new one, and would vote without the 100 entries that it has acknowledged.
  *
  * If no entry follows for a while, a record "the log starts after 100" replaces entry 100 (`#noteEnd`). The WAL copies
- * such a record into new segments. The entry itself would keep its segment and all later ones, of all groups.
+ * such a record into new segments. The entry itself would pin its segment and all later ones, which all groups share.
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -29,18 +29,20 @@ import type { CheckpointFile } from "./checkpoint-file.ts";
 import { StoreRoom } from "./store-room.ts";
 
 const CHECKPOINT_IDLE_MS = 30_000;
-/** While room is wanted. Only a checkpoint makes room in the store's file of what was deleted. */
+/**
+ * The interval while free space is needed. Only a checkpoint reclaims the space of deleted data in the store's file.
+ */
 const CHECKPOINT_FULL_MS = 1_000;
 
 export interface CheckpointsPort {
   readonly state: Pick<Applier, "applied" | "isWhole" | "isMidEntry" | "entryEnded">;
   encodeMeta(start: LogStart): Uint8Array;
   /**
-   * The index up to which the log may be trimmed, at most `wanted`: a follower that is getting a snapshot needs the
+   * The index up to which the log may be trimmed, at most `wanted`: a follower that is receiving a snapshot needs the
    * entries after it.
    */
   trimmable(wanted: LogIndex): LogIndex;
-  /** The disk has become full, or has room again. */
+  /** The disk has become full, or has free space again. */
   roomChanged(): void;
 }
 
@@ -49,7 +51,8 @@ export interface CheckpointsStart {
   /** The same object, if the machine keeps its state in memory. */
   readonly file: CheckpointFile | undefined;
   /**
-   * The log has harmless damage. A checkpoint at this index or later covers it, and then the damaged segments can go.
+   * Set if the log has harmless damage. A checkpoint at this index or later covers it, and then the damaged segments
+   * can be removed.
    */
   readonly cleanUpTo: LogIndex | undefined;
   /** The log has a record that says "the log starts after this index" (H2). */
@@ -67,13 +70,13 @@ export class Checkpoints {
   readonly #durable: DurableState;
   readonly #file: CheckpointFile | undefined;
   readonly #port: CheckpointsPort;
-  /** Sizes of applied entries, to decide how much log to keep. */
+  /** Sizes of applied entries, to decide how much log to retain. */
   #recent: { readonly index: LogIndex; readonly bytes: number }[] = [];
   #writing: Promise<void> | undefined;
   #wasFull = false;
   #last: LogIndex;
   #lastMs: number;
-  /** Set when the disk had no room for a checkpoint. */
+  /** Set when the disk had no space for a checkpoint. */
   #notBeforeMs = 0;
   /**
    * The log is repaired up to here, but the damaged records are still on the disk, and a restart would find them again.
@@ -99,12 +102,12 @@ export class Checkpoints {
     return this.#last;
   }
 
-  /** False: what was applied, and old records that a compaction has deleted, are only in memory. */
+  /** False if applied changes, and a compaction's deletions of old records, are only in memory. */
   get isUpToDate(): boolean {
     return this.#last >= this.#port.state.applied && !(this.#durable.dirtyBytes() > 0 && this.room.isWanted);
   }
 
-  /** Called by housekeeping, so that the others hear soon of a full disk: until then they send new data. */
+  /** Called by housekeeping, so that the other nodes learn of a full disk quickly: until then they send new data. */
   checkRoom(): void {
     const { isFull } = this.room;
     if (isFull === this.#wasFull) return;
@@ -118,7 +121,7 @@ export class Checkpoints {
     this.#file?.note(entry.body.length);
   }
 
-  /** The log is repaired up to here. Once a checkpoint covers that, the damaged segments may go. */
+  /** The log is repaired up to here. Once a checkpoint covers that, the damaged segments may be removed. */
   repaired(upTo: LogIndex): void {
     this.#cleanUpTo = upTo;
   }
@@ -131,14 +134,14 @@ export class Checkpoints {
     return this.#writing;
   }
 
-  /** Waits for the end of the checkpoint that is being written, if any. Its errors go to the caller that started it. */
+  /** Waits for the checkpoint in progress, if any. Its errors go to the caller that started it. */
   idle(): Promise<void> | undefined {
     return this.#writing?.catch(() => undefined);
   }
 
   /**
-   * Called by housekeeping. A full disk does not stop the node (H3 of `group.ts`), because the log still has what no
-   * checkpoint has.
+   * Called by housekeeping. A full disk does not stop the node (H3 of `group.ts`), because the log still holds
+   * everything that is not checkpointed.
    */
   writeIfDue(nowMs: number): void {
     if (nowMs < this.#notBeforeMs) return;
@@ -158,8 +161,7 @@ export class Checkpoints {
   }
 
   /**
-   * Makes the state of a snapshot durable. If the disk is full, it reports that and tries again; until then nothing is
-   * applied.
+   * Makes the state of a snapshot durable. If the disk is full, reports that and retries; nothing is applied meanwhile.
    */
   writeWithRetry(meta: Uint8Array, onDelay: () => void): Promise<void> {
     const { ports, settings } = this.#driver;
@@ -202,8 +204,8 @@ export class Checkpoints {
   }
 
   /**
-   * H2: if the log ends exactly at the checkpoint, a record that says so replaces the last entry in the WAL. The
-   * entries that the core has in memory stay, for followers that lag behind.
+   * H2: if the log ends exactly at the checkpoint, a record that says so replaces the last entry in the WAL. The core's
+   * in-memory entries stay, for lagging followers.
    */
   #noteEnd(): void {
     const last = this.#last;
@@ -233,7 +235,7 @@ export class Checkpoints {
     settings.wal.trim(settings.group, this.#last);
   }
 
-  /** Trims the log up to the checkpoint, but keeps some entries for followers that lag behind. */
+  /** Trims the log up to the checkpoint, but retains some entries for lagging followers. */
   #trim(checkpoint: LogIndex): void {
     const { core, settings } = this.#driver;
     let kept = 0;

@@ -1,9 +1,9 @@
 /**
- * Carries the chunks of a snapshot to a follower: over a stream, so that a follower with a slow disk has little of it in
- * memory, and all snapshots together delay a log entry by one piece (B2 and B5 of `streams/peer-streams.ts`). If no
- * stream can be opened, they are sent as frames.
+ * Carries the chunks of a snapshot to a follower over a stream, so that a follower with a slow disk buffers little of
+ * it, and all snapshots together delay a log entry by one piece (B2 and B5 of `streams/peer-streams.ts`). If no stream
+ * can be opened, the chunks are sent as frames.
  *
- * On a stream each chunk has its length before it. A chunk counts as used when the follower has stored it.
+ * On a stream each chunk is length-prefixed. A chunk counts as consumed when the follower has stored it.
  */
 import { ByteReader, BytesError, ByteWriter, concatBytes } from "../../base/bytes.ts";
 import type { PeerFrame } from "../peers/frames.ts";
@@ -12,11 +12,11 @@ import type { StreamWriter } from "../streams/stream-writer.ts";
 
 export type Chunk = Extract<PeerFrame, { type: "snapshot-chunk" }>;
 
-/** As much as a frame can hold (`host/network/frame.ts`). `MachineSnapshot` promises much smaller chunks. */
+/** The capacity of a frame (`host/network/frame.ts`). `MachineSnapshot` guarantees much smaller chunks. */
 const CHUNK_BYTES_MAX = 64 * 1024 * 1024;
 /**
- * Only so much of an incomplete chunk counts as unused. Otherwise a chunk that is larger than the stream's window could
- * never become complete.
+ * At most this much of an incomplete chunk counts as unconsumed. Otherwise a chunk larger than the stream's window
+ * could never complete.
  */
 const INCOMPLETE_BYTES_MAX = 512 * 1024;
 const LENGTH_BYTES = 4;
@@ -33,7 +33,7 @@ export interface ChunkChannelOptions {
 export class ChunkChannel {
   readonly #options: ChunkChannelOptions;
   #stream: StreamWriter | undefined;
-  /** Chunks that are sent again although the stream is full. */
+  /** Chunks to resend, held while the stream is full. */
   #held: Chunk[] = [];
 
   constructor(options: ChunkChannelOptions) {
@@ -45,7 +45,7 @@ export class ChunkChannel {
     return this.#stream?.isFull === true;
   }
 
-  /** Bytes that are on their way over a stream, or wait at its other end to be stored. Undefined: there is no stream. */
+  /** Bytes in flight on the stream, or waiting at the receiver to be stored. Undefined: there is no stream. */
   get streamedBytes(): number | undefined {
     return this.#stream?.unusedBytes;
   }
@@ -99,11 +99,11 @@ function decodeChunk(bytes: Uint8Array): Chunk {
   return { type: "snapshot-chunk", snapshot, offset, crc, last: input.u8() === 1, bytes: input.raw(input.remaining) };
 }
 
-/** Passes on the chunks that arrive. `store` resolves when the chunk is no longer needed in memory. */
+/** Delivers incoming chunks. `store` resolves when the chunk is no longer needed in memory. */
 export function receiveChunks(stream: StreamReader, store: (chunk: Chunk) => Promise<void>): void {
   let parts: Uint8Array[] = [];
   let bytes = 0;
-  /** How many of the bytes were reported as used before their chunk was complete. */
+  /** How many of the bytes were reported as consumed before their chunk was complete. */
   let usedEarly = 0;
   let expected = LENGTH_BYTES;
 

@@ -1,28 +1,28 @@
 /**
  * Sends a snapshot from one node to another in chunks.
- * Owns    the sender, one per follower (window, pace, resuming); the receiver, one per group (it writes a file first,
+ * Owns    the sender, one per follower (window, pacing, resuming); the receiver, one per group (it writes a file first,
  *         and then replaces the state).
- * Leaves  how chunks travel, and how many may be on their way, to `chunk-channel.ts`.
+ * Leaves  the transport of chunks, and how many may be in flight, to `chunk-channel.ts`.
  *
- * The sender first offers the snapshot: its log index and all state besides the machine's. Then it sends chunks, each
- * with its offset and CRC. The receiver answers up to which offset it has all bytes.
+ * The sender first offers the snapshot: its log index and all state except the machine's. Then it sends chunks, each
+ * with its offset and CRC. The receiver acknowledges the offset up to which it has all bytes.
  *
  * X1. The receiver replaces its state only when every chunk is on its disk and has the right checksum.
- * X2. A snapshot is taken only if it goes beyond the local commit index, and only from a node that may send one: in
- *     Raft the leader of the present term.
- * X3. A full disk is no error: the snapshot is refused, its file is removed, and the sender tries again later.
- * X4. If several nodes may send (Paxos), a transfer that has begun is not replaced by another node's offer. Otherwise
- *     two senders could interrupt each other forever.
- * X5. A receiver that has all bytes may need minutes to install them. It says so when it is asked, and the sender waits
- *     and keeps the log after the snapshot. Otherwise the next snapshot would come too late as well.
+ * X2. A snapshot is accepted only if it goes beyond the local commit index, and only from a node that may send one: in
+ *     Raft, the leader of the current term.
+ * X3. A full disk is not an error: the snapshot is rejected, its file is removed, and the sender retries later.
+ * X4. If several nodes may send (Paxos), a transfer in progress is not replaced by another node's offer. Otherwise two
+ *     senders could interrupt each other forever.
+ * X5. A receiver that has all bytes may need minutes to install them. It reports this when polled, and the sender waits
+ *     and retains the log after the snapshot. Otherwise the next snapshot would be too late as well.
  * X6. An unfinished transfer leaves no file behind, whichever side fails.
  *
- * Example: n1 leads, and its log begins after entry 500. n3 was away, and its log ends at entry 120.
- *   1. n1 offers snapshot 7, which ends at entry 800. n3 answers: "I have 0 bytes".
- *   2. n1 sends chunks, of which at most 8 are unacknowledged. n3 writes each to a file and answers with its offset.
- *   3. The connection breaks after 90 %. n1 offers snapshot 7 again, n3 answers "I have 45 MB", and n1 continues there.
- *      Had n3 restarted meanwhile, it would have thrown the file away, and would get a new snapshot from the beginning.
- *   4. n3 has the last chunk, replaces its state, and answers "done". n1 sends the entries from 801 on.
+ * Example: n1 is the leader, and its log begins after entry 500. n3 was down, and its log ends at entry 120.
+ *   1. n1 offers snapshot 7, which ends at entry 800. n3 responds: "I have 0 bytes".
+ *   2. n1 sends chunks, of which at most 8 are unacknowledged. n3 writes each to a file and responds with its offset.
+ *   3. The connection breaks after 90 %. n1 offers snapshot 7 again, n3 responds "I have 45 MB", and n1 resumes there.
+ *      Had n3 restarted meanwhile, it would have discarded the file, and would get a new snapshot from the beginning.
+ *   4. n3 has the last chunk, replaces its state, and responds "done". n1 sends the entries from 801 on.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -53,9 +53,9 @@ export interface SenderOptions {
   readonly bytesPerSecond: number;
   readonly crc32: (bytes: Uint8Array) => number;
   readonly send: (frame: PeerFrame) => boolean;
-  /** For the chunks. Undefined: no stream can be opened now. */
+  /** Opens a stream for the chunks. Undefined: none can be opened now. */
   readonly openStream: () => StreamWriter | undefined;
-  /** Bytes that are queued for the follower's connection. A chunk that still waits there need not be sent again. */
+  /** Bytes queued for the follower's connection. A chunk that is still queued there need not be resent. */
   readonly queuedBytes: () => number;
 }
 
@@ -63,9 +63,9 @@ const WINDOW_CHUNKS = 8;
 const SILENCE_MS = 1_000;
 const TRIES_MAX = 10;
 const CROWDED_BYTES = 512 * 1024;
-/** How many silent periods pass, on a connection that still has queued bytes, before something is sent again. */
+/** How many silent periods pass, on a connection that still has queued bytes, before a resend. */
 const CROWDED_WAITS = 10;
-/** A sender repeats itself after `SILENCE_MS`. One that has been silent for this long is gone. */
+/** A sender retransmits after `SILENCE_MS`. One that has been silent for this long is gone. */
 const RECEIVER_TIMEOUT_MS = 3 * SILENCE_MS;
 /** X6: after this time every sender has given up. */
 const ABANDONED_MS = 2 * TRIES_MAX * SILENCE_MS;
@@ -75,19 +75,19 @@ export class SnapshotSender {
   readonly #clock: Clock;
   readonly #options: SenderOptions;
   readonly #channel: ChunkChannel;
-  /** Chunks that were sent and are not acknowledged, kept to be sent again. */
+  /** Unacknowledged chunks, retained for retransmission. */
   #window: { readonly offset: number; readonly bytes: Uint8Array; readonly last: boolean }[] = [];
   #acknowledged = -1;
   /**
-   * The offset in the follower's last answer. If it is below the first chunk that is kept here, the follower has
-   * restarted and lost the beginning.
+   * The offset in the follower's last response. If it is below the first retained chunk, the follower has restarted and
+   * lost the beginning.
    */
   #reported = 0;
   #answers = 0;
   #forgottenBelow = 0;
   #state: "running" | "done" | "refused" | "stopped" = "running";
   #wake: (() => void) | undefined;
-  /** The last wait ended because the channel has room, and not by an answer or by silence. */
+  /** The last wait ended because the channel had capacity, not because of a response or a timeout. */
   #gotRoom = false;
 
   constructor(clock: Clock, options: SenderOptions) {
@@ -168,8 +168,8 @@ export class SnapshotSender {
   }
 
   /**
-   * A stream says itself when it is full. Without one, frames of all groups may wait behind the chunks, heartbeats too.
-   * So on a connection with many queued bytes, only one chunk is sent at a time.
+   * A stream signals backpressure itself. Without one, frames of all groups, including heartbeats, may queue behind the
+   * chunks. So on a connection with many queued bytes, only one chunk is sent at a time.
    */
   get #mayPush(): boolean {
     if (this.#channel.isFull) return false;
@@ -178,8 +178,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Waits until the condition holds. When the follower is silent, it sends the offer and the unacknowledged chunks
-   * again. False: the transfer has failed.
+   * Waits until the condition holds. If the follower is silent, resends the offer and the unacknowledged chunks.
+   * Returns false if the transfer has failed.
    */
   async #waitUntil(reached: () => boolean): Promise<boolean> {
     let answers = this.#answers;
@@ -200,7 +200,7 @@ export class SnapshotSender {
       const isStreaming = (this.#channel.streamedBytes ?? 0) > 0 && !this.#isFullyReceived;
       const isOnItsWay = isStreaming || this.#options.queuedBytes() > 0;
       if (isOnItsWay && ++waits % CROWDED_WAITS !== 0) continue;
-      // A late answer to an earlier offer proves nothing, so only count one that came after a repetition.
+      // A late response to an earlier offer proves nothing, so count only one that arrived after a retry.
       if (tries > 0 && this.#reported < this.#forgottenBelow) return false;
       tries++;
       if (tries > TRIES_MAX) return false;
@@ -210,7 +210,7 @@ export class SnapshotSender {
     }
   }
 
-  /** The follower has answered that it has the last byte. */
+  /** True if the follower has acknowledged the last byte. */
   get #isFullyReceived(): boolean {
     const newest = this.#window.at(-1);
     return newest?.last === true && this.#reported >= newest.offset + newest.bytes.length;
@@ -241,7 +241,7 @@ export class SnapshotSender {
   }
 }
 
-/** X6: removes what an earlier process has left in a group's folder. */
+/** X6: removes files that an earlier process left in a group's directory. */
 export async function removeUnfinished({ disk }: Pick<Ports, "disk">, folder: string): Promise<void> {
   if ((await disk.list(folder)).includes(INCOMING)) await disk.remove(`${folder}/${INCOMING}`);
 }
@@ -256,7 +256,7 @@ interface Incoming {
   offset: number;
   state: "receiving" | "installing";
   isDelayed: boolean;
-  /** When the last frame came from its sender. */
+  /** When the last frame arrived from the sender. */
   heardMs: number;
 }
 
@@ -275,7 +275,7 @@ export class SnapshotReceiver {
   readonly #install: (snapshot: SnapshotInstall) => Promise<void>;
   readonly #send: (to: NodeId, frame: PeerFrame) => void;
   #incoming: Incoming | undefined;
-  /** Frames are handled one after the other, so that writes to the file keep their order. */
+  /** Frames are handled sequentially, so that writes to the file stay ordered. */
   #queue: Promise<void> = Promise.resolve();
   #queued = 0;
 
@@ -299,11 +299,11 @@ export class SnapshotReceiver {
   handle(from: NodeId, frame: Offer | Chunk): Promise<void> {
     const current = this.#incoming;
     if (current?.state === "installing" && current.from === from && current.offer.snapshot === frame.snapshot) {
-      // X5: answer now; in the queue the frame would wait until the installation has ended.
+      // X5: respond now; in the queue the frame would wait until the installation has ended.
       if (!current.isDelayed) this.#progress(current, "receiving");
       return Promise.resolve();
     }
-    if (this.#queued > 4 * WINDOW_CHUNKS) return Promise.resolve(); // the sender repeats
+    if (this.#queued > 4 * WINDOW_CHUNKS) return Promise.resolve(); // the sender retransmits
     this.#queued++;
     return this.#enqueue(() =>
       this.#refuseIfFull(from, frame.snapshot, () =>
@@ -313,8 +313,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * The installation waits for disk space, for an unknown time. From now on the receiver does not answer (X5), so the
-   * sender gives up and need not keep its log.
+   * The installation is waiting for disk space, for an unknown time. From now on the receiver does not respond (X5), so
+   * the sender gives up and need not retain its log.
    */
   installDelayed(): void {
     if (this.#incoming !== undefined) this.#incoming.isDelayed = true;
@@ -422,7 +422,7 @@ export class SnapshotReceiver {
     if (incoming.state !== "receiving") return;
     incoming.heardMs = this.#ports.clock.monotonicMs();
     if (chunk.offset !== incoming.offset || this.#ports.kernels.crc32(chunk.bytes) !== chunk.crc) {
-      this.#progress(incoming, "receiving"); // a repeated, misplaced or damaged chunk: answer with what is here
+      this.#progress(incoming, "receiving"); // a duplicate, misplaced or corrupt chunk: respond with the current offset
       return;
     }
     await incoming.writer.record(chunk.bytes);

@@ -1,14 +1,13 @@
 /**
- * Snapshots between nodes: sends one to a replica that needs entries which are trimmed here, and installs one that
- * arrives.
- * Leaves  offers, chunks, pace and resuming to `snapshot-transfer.ts`.
+ * Snapshots between nodes: sends one to a replica that needs entries that are trimmed here, and installs incoming ones.
+ * Leaves  offers, chunks, pacing and resuming to `snapshot-transfer.ts`.
  *
- * X8. A follower that takes a snapshot also needs the entries after it. If they were trimmed during the transfer, it
- *     would need another snapshot, and then another. So the log is kept from the snapshot's index on while the snapshot
- *     is sent. After that it is kept until the follower has caught up, but at most for as long as the transfer took
- *     (and at least 10 s): a follower that is slower than that would never catch up.
- * X9. No transfer begins to a node that is not connected. It would keep a view of the state open, and the log after it,
- *     and when the node returned, it would get a state that is older than necessary.
+ * X8. A follower that receives a snapshot also needs the entries after it. If they were trimmed during the transfer, it
+ *     would need another snapshot, and then another. So the log is retained from the snapshot's index while the
+ *     snapshot is sent. After that it is retained until the follower has caught up, but at most for as long as the
+ *     transfer took (and at least 10 s): a slower follower would never catch up.
+ * X9. No transfer starts to a node that is not connected. It would pin a view of the state and the log after it, and
+ *     the node would get an unnecessarily old state when it returned.
  */
 import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -30,7 +29,7 @@ import { receiveChunks } from "./chunk-channel.ts";
 import { type Offer, type SnapshotInstall, SnapshotReceiver, SnapshotSender } from "./snapshot-transfer.ts";
 
 const SNAPSHOT_RETRY_MS = 250;
-/** X8: the least time for catching up. */
+/** X8: the minimum time allowed for catching up. */
 const FOLLOW_UP_MS = 10_000;
 
 type SnapshotFrame = Extract<PeerFrame, { type: "snapshot-offer" | "snapshot-chunk" | "snapshot-progress" }>;
@@ -42,14 +41,14 @@ interface Transfer {
   ended: Promise<void>;
 }
 
-/** The parts that a new state concerns. */
+/** The components that a new state affects. */
 export interface SnapshotsPort<Result> {
   readonly replica: Replica<Result, unknown, unknown>;
   readonly applier: Applier;
   readonly checkpoints: Checkpoints;
   readonly members: MemberTracker;
   readonly reads: Reads;
-  /** For the open commands of this node: the sessions of the new state have their results. */
+  /** For this node's pending commands: the sessions of the new state have their results. */
   readonly proposer: Pick<Proposer<Result>, "restored">;
 }
 
@@ -127,12 +126,12 @@ export class Snapshots<Result> {
     return upTo;
   }
 
-  /** No snapshot is being sent. */
+  /** True if no snapshot is being sent. */
   get isIdle(): boolean {
     return this.#transfers.size === 0;
   }
 
-  /** The follower needs entries that are trimmed here. */
+  /** Sends a snapshot to a follower that needs entries that are trimmed here. */
   send(peer: NodeId): void {
     if (this.#transfers.has(peer) || this.#driver.closed) return;
     const { replica, applier, members } = this.#port;
@@ -176,7 +175,7 @@ export class Snapshots<Result> {
       .catch((error: unknown) => settings.fatal(error));
   }
 
-  /** Opens a snapshot and takes a slot for sending it. Undefined: not possible now. */
+  /** Opens a snapshot and acquires a slot for sending it. Undefined: not possible now. */
   #openSnapshot(peer: NodeId): MachineSnapshot | undefined {
     const { replica, applier } = this.#port;
     const { group, peers } = this.#driver.settings;
@@ -202,17 +201,17 @@ export class Snapshots<Result> {
     if (this.#driver.closed) return;
     const tell = (): void => void this.#driver.step({ type: "snapshot-sent", peer, index, ok });
     if (ok) tell();
-    else this.#driver.timer(SNAPSHOT_RETRY_MS, tell); // the core will request another one at once
+    else this.#driver.timer(SNAPSHOT_RETRY_MS, tell); // the core will request another one immediately
   }
 
   async #install(snapshot: SnapshotInstall): Promise<void> {
     const { replica, applier, checkpoints, members, reads, proposer } = this.#port;
     const { core, ports, settings } = this.#driver;
-    // If the installation fails, it stays paused: the remains of the state must not be changed, read or saved.
+    // If the installation fails, the applier stays paused: the partial state must not be changed, read or saved.
     applier.pause();
     await checkpoints.idle();
     if (snapshot.start.index <= core.commit) {
-      this.#resumeApplying(); // entries have overtaken the snapshot, and the applied state must never go back
+      this.#resumeApplying(); // entries have overtaken the snapshot, and the applied state must never regress
       reads.replaced();
       return;
     }
@@ -238,8 +237,8 @@ export class Snapshots<Result> {
   }
 
   /**
-   * Replaces the state. If the disk is full, it reports that and tries again (X3); the next attempt removes what this
-   * one has written.
+   * Replaces the state. If the disk is full, reports that and retries (X3); the next attempt removes what this one has
+   * written.
    */
   #restore(snapshot: SnapshotInstall): Promise<void> {
     const { ports, settings } = this.#driver;
@@ -257,7 +256,7 @@ export class Snapshots<Result> {
     this.#driver.scheduleTurn();
   }
 
-  /** This node no longer leads. */
+  /** Called when this node loses leadership. */
   leadershipLost(): void {
     if (this.#driver.core.snapshotsFrom === "leader") this.#stopSending();
   }

@@ -1,27 +1,27 @@
 /**
- * Streams of bytes between two nodes, over the connection that they have: for data that no frame should hold, because
- * it is large or because its reader may be slow. Snapshots use them (`snapshots/chunk-channel.ts`).
- * Sources  RFC 9113, section 5.2 (credit for each stream); RFC 9000, section 4 (credit as a position, so that no
- *          message about it has to be counted).
- * Owns     the streams of one connection: opening, credit, taking turns, ending.
- * Leaves   cutting, and how much may be on its way, to `peers/frame-multiplexer.ts`; who may open a stream to whom to
- *          `peers/peers.ts`.
+ * Byte streams between two nodes, over their existing connection: for data that should not go in a frame, because it is
+ * large or its reader may be slow. Snapshots use them (`snapshots/chunk-channel.ts`).
+ * Sources  RFC 9113, section 5.2 (per-stream credit); RFC 9000, section 4 (credit as a position, so that credit
+ *          messages need not be counted).
+ * Owns     the streams of one connection: opening, credit, round-robin scheduling, closing.
+ * Leaves   splitting, and the limit on bytes in flight, to `peers/frame-multiplexer.ts`; who may open a stream to whom
+ *          to `peers/peers.ts`.
  *
- * B1. The reader gets a prefix of the written bytes, in order. Neither end hears that a stream is `complete` before the
- *     reader has used every byte.
- * B2. A slow reader stops its writer, and nobody else. At most `STREAM_WINDOW_BYTES` of a stream wait at the reader. At
- *     the writer it is that and one `write` more.
- * B3. A node has at most `STREAMS_PER_PEER_MAX` streams open to another one. A node that is asked for more refuses.
- * B4. Each end hears at most once that the stream has ended, and nothing afterwards. When the connection breaks, all its
- *     streams end.
- * B5. All streams together wait in one line of the connection, one frame at a time. So heartbeats and votes pass them,
- *     and a log entry waits for one piece of a stream, however many streams there are.
+ * B1. The reader receives a prefix of the written bytes, in order. Neither end sees a stream as `complete` before the
+ *     reader has consumed every byte.
+ * B2. A slow reader applies backpressure only to its own writer. At most `STREAM_WINDOW_BYTES` of a stream are buffered
+ *     at the reader. The writer buffers that plus one `write`.
+ * B3. A node has at most `STREAMS_PER_PEER_MAX` streams open to another one. The receiver rejects further ones.
+ * B4. Each end is notified at most once that the stream has ended, and of nothing afterwards. When the connection
+ *     breaks, all its streams end.
+ * B5. All streams share one line of the connection, one frame at a time. So heartbeats and votes overtake them, and a
+ *     log entry waits for one piece of a stream, however many streams there are.
  *
  * Example: n1 sends 6 MB to n2, whose disk is slow.
  *   1. n1 opens the stream. n2 accepts it with credit for 2 MB.
- *   2. n1 writes parts of 512 KB. 2 MB are sent, 2 MB wait here; then `write` returns false.
+ *   2. n1 writes parts of 512 KB. 2 MB are sent, 2 MB are queued here; then `write` returns false.
  *   3. n2 has 512 KB on its disk, and calls `used`. n1 may send up to 2.5 MB. The queue shrinks.
- *   4. Half of the queue has left: `onDrain`. n1 goes on writing.
+ *   4. Half of the queue has been sent: `onDrain`. n1 resumes writing.
  */
 import { BytesError } from "../../base/bytes.ts";
 import type { GroupId } from "../../base/ids.ts";
@@ -43,13 +43,13 @@ export type StreamKind = (typeof StreamKind)[keyof typeof StreamKind];
 export interface StreamsPort {
   /** Sends a small frame. It may overtake data. */
   sendAtOnce(frame: Uint8Array): void;
-  /** Frames of data keep their order. */
+  /** Sends a data frame. Data frames stay ordered. */
   sendData(frame: Uint8Array): void;
-  /** The last frame of data still waits here. When it has left, `goOn` is to be called. */
+  /** True if the last data frame is still queued. Once it is sent, `goOn` must be called. */
   isDataWaiting(): boolean;
-  /** The size of a frame that need not be cut now. */
+  /** The current size up to which a frame is not split. */
   frameBytes(): number;
-  /** The other node has opened a stream. False: nobody here wants it. */
+  /** The other node has opened a stream. Returns false if no handler accepts it. */
   opened(group: GroupId, reader: StreamReader): boolean;
 }
 
@@ -114,9 +114,9 @@ export class PeerStreams {
     }
   }
 
-  /** Sends data, a frame of each stream in turn. Called when there is something to send or room for it. */
+  /** Sends data, one frame per stream round-robin. Called when there is new data or new capacity. */
   goOn(): void {
-    if (this.#isSending) return; // called by what happens below
+    if (this.#isSending) return; // a reentrant call from the code below
     this.#isSending = true;
     try {
       while (!this.#port.isDataWaiting()) {

@@ -4,7 +4,7 @@
  *   from the writer   open, data, end, abort
  *   from the reader   credit, complete, refuse
  *
- * Each side numbers the streams that it opens from 1. The type of a frame says who opened the stream that it means.
+ * Each side numbers the streams that it opens from 1. A frame's type implies which side opened its stream.
  */
 import { BufferPool } from "../../base/buffer-pool.ts";
 import { ByteReader, BytesError, ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -41,9 +41,9 @@ export type StreamFrame =
   /** All bytes were sent. */
   | { readonly type: "end"; readonly id: number }
   | { readonly type: "abort"; readonly id: number; readonly reason: string }
-  /** The reader has used the bytes before `used`. The writer may send those before `credit`. */
+  /** The reader has consumed the bytes before `used`. The writer may send those before `credit`. */
   | { readonly type: "credit"; readonly id: number; readonly used: number; readonly credit: number }
-  /** The reader has used all bytes up to the end. */
+  /** The reader has consumed all bytes up to the end. */
   | { readonly type: "complete"; readonly id: number }
   | { readonly type: "refuse"; readonly id: number; readonly reason: string };
 
@@ -56,9 +56,9 @@ const types = [
   "complete",
   "refuse",
 ] as const satisfies readonly StreamFrame["type"][];
-/** For a few bytes. */
+/** For short inputs. */
 const crc32Of = crc32With(CRC32_POLYNOMIAL);
-/** A header may not be longer. */
+/** The maximum length of a header. */
 export const STREAM_HEADER_BYTES_MAX = 1_024;
 const REASON_CHARACTERS_MAX = 200;
 
@@ -87,7 +87,10 @@ export interface DataPart {
   readonly crc32?: number | undefined;
 }
 
-/** A data frame out of several parts, which are copied once. `crc32`: of all of them, if it is known. Then the frame's own costs nothing. */
+/**
+ * Builds a data frame from several parts, which are copied once. `crc32`: the checksum of all parts, if known. The
+ * frame's own checksum then costs nothing.
+ */
 export function encodeStreamData(id: number, parts: readonly Uint8Array[], crc32?: number): SummedFrame {
   const head = encodeStreamFrame({ type: "data", id, bytes: EMPTY_BYTES });
   let length = 0;
@@ -132,7 +135,7 @@ export function decodeStreamFrame(bytes: Uint8Array): StreamFrame {
   }
 }
 
-/** The log repeats the text, whoever sent it. */
+/** Sanitizes an untrusted string, because it is logged. */
 function readable(text: string): string {
   return text.slice(0, REASON_CHARACTERS_MAX).replace(/[^\x20-\x7e]/g, "?");
 }

@@ -1,23 +1,23 @@
 /**
  * The receiving end of a byte stream. `peer-streams.ts` has the invariants (B1–B5).
  *
- * The reader must call `used` for the bytes that it has used up: this lets the writer send as many more. A reader that
- * waits for its disk before it does so slows the writer down to the speed of the disk.
+ * The reader must call `used` for the bytes that it has consumed: this grants the writer as much credit. A reader that
+ * waits for its disk first throttles the writer to the speed of the disk.
  */
 import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
 import { STREAM_WINDOW_BYTES } from "../../config/limits.ts";
 import type { StreamEnd } from "./stream-writer.ts";
 
-/** More credit is given in steps of this size, or when nothing waits here. */
+/** Credit is granted in steps of this size, or when nothing is buffered here. */
 const CREDIT_STEP_BYTES = STREAM_WINDOW_BYTES / 4;
 
-/** What a reader needs of its connection. */
+/** A reader's interface to its connection. */
 export interface ReaderPort {
   credit(used: number, credit: number): void;
-  /** The reader has used all bytes up to the end. */
+  /** The reader has consumed all bytes up to the end. */
   complete(): void;
-  /** This end gives the stream up. */
+  /** This end aborts the stream. */
   abort(reason: string): void;
 }
 
@@ -28,7 +28,7 @@ export class StreamReader {
   readonly #port: ReaderPort;
   /** Called with each part of the stream, in order. */
   onBytes: (bytes: Uint8Array) => void = ignore;
-  /** Called once, but not after this end's own `abort`. `complete`: all bytes have come and were used. */
+  /** Called once, but not after this end's own `abort`. `complete`: all bytes were received and consumed. */
   onEnd: (end: StreamEnd) => void = ignore;
   #state: "open" | "ending" | "closed" = "open";
   #received = 0;
@@ -42,7 +42,7 @@ export class StreamReader {
     this.#port = port;
   }
 
-  /** So many of the bytes that have come are no longer needed here. Ignored when the stream has ended. */
+  /** Marks `count` received bytes as consumed. Ignored when the stream has ended. */
   used(count: number): void {
     if (this.#state === "closed") return;
     this.#used += count;
@@ -51,7 +51,7 @@ export class StreamReader {
     else this.giveCredit();
   }
 
-  /** No more bytes are wanted, and the writer is told the reason. */
+  /** Aborts the stream, and sends the reason to the writer. */
   abort(reason: string): void {
     if (this.#state === "closed") return;
     this.#state = "closed";

@@ -16,16 +16,16 @@ import { BytesError } from "../../base/bytes.ts";
 import { STREAM_WINDOW_BYTES } from "../../config/limits.ts";
 import { type DataPart, encodeStreamData, encodeStreamFrame } from "./stream-frames.ts";
 
-/** `aborted`: the other end gave up. `broken`: the connection between the nodes has ended. */
+/** `aborted`: the other end aborted. `broken`: the connection between the nodes has closed. */
 export type StreamEnd =
   | { readonly type: "complete" }
   | { readonly type: "aborted" | "broken"; readonly reason: string };
 
-/** What a writer needs of its connection. */
+/** A writer's interface to its connection. */
 export interface WriterPort {
   /** The writer may have something to send. */
   mayGoOn(): void;
-  /** This end gives the stream up. */
+  /** This end aborts the stream. */
   abort(reason: string): void;
 }
 
@@ -40,7 +40,7 @@ export class StreamWriter {
   #waiting: DataPart[] = [];
   #waitingBytes = 0;
   #isFull = false;
-  /** Positions in the stream: up to where it was sent, was used by the reader, and may be sent. */
+  /** Positions in the stream: sent, consumed by the reader, and the credit limit. */
   #sent = 0;
   #used = 0;
   #credit = 0;
@@ -50,7 +50,7 @@ export class StreamWriter {
     this.#port = port;
   }
 
-  /** False after the stream has ended, whoever ended it. */
+  /** False after the stream has ended, for any reason. */
   get isOpen(): boolean {
     return this.#state === "open";
   }
@@ -60,14 +60,14 @@ export class StreamWriter {
     return this.#isFull;
   }
 
-  /** Bytes that were written and that the reader has not used yet. */
+  /** Bytes that were written and that the reader has not consumed yet. */
   get unusedBytes(): number {
     return this.#waitingBytes + this.#sent - this.#used;
   }
 
   /**
-   * Takes the bytes, which must not be changed afterwards. False: do not write more before `onDrain` is called. Ignored
-   * when the stream has ended. `crc32`: of the bytes, if it is known.
+   * Queues the bytes, which must not be modified afterwards. If it returns false, do not write again before `onDrain`.
+   * Ignored when the stream has ended. `crc32`: the checksum of the bytes, if known.
    */
   write(bytes: Uint8Array, crc32?: number): boolean {
     if (this.#state === "closed") return false;
@@ -81,14 +81,14 @@ export class StreamWriter {
     return !this.#isFull;
   }
 
-  /** No more bytes will come. `onEnd` tells when the reader has used all of them. */
+  /** Ends the stream. `onEnd` is called when the reader has consumed all bytes. */
   end(): void {
     if (this.#state !== "open") return;
     this.#state = "ending";
     this.#port.mayGoOn();
   }
 
-  /** What was not delivered yet is thrown away, and the reader is told the reason. */
+  /** Discards undelivered bytes, and sends the reason to the reader. */
   abort(reason: string): void {
     if (this.#state === "closed") return;
     this.#close();
@@ -113,7 +113,7 @@ export class StreamWriter {
     }
     const mayTake = Math.min(bytesMax, this.#credit - this.#sent, this.#waitingBytes);
     const [first, second] = this.#waiting;
-    // A part whose checksum is known gets a frame of its own. Behind one that was cut, the next ones would all be cut too.
+    // A part with a known checksum gets its own frame. After one part is split, all following ones would be split too.
     const isAlone = first !== undefined && (first.crc32 ?? second?.crc32) !== undefined;
     const length = isAlone ? Math.min(mayTake, first.bytes.length) : mayTake;
     this.#sent += length;

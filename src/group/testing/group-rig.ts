@@ -134,7 +134,7 @@ class FakeWal implements SlotLog {
   isRoomWanted = false;
   readonly stats = { segments: 1, bytes: 0, flushes: 0, recycled: 0, lastFlushMs: 0 };
 
-  /** The newest sticky records, which a log keeps whatever is trimmed. */
+  /** The newest sticky records, which a log retains across trims. */
   readonly carried = new Map<number, LogRecord>();
 
   noteRefusal(): void {
@@ -196,7 +196,7 @@ class SlowMachine extends AppendMachine {
   go: (() => void) | undefined;
   isSlow = false;
   fails = false;
-  /** Into how many slices a command is cut; 0: it is applied at once. */
+  /** The number of slices per command; 0: it is applied in one step. */
   slices = 0;
   /** How many more times `restore` fails with a full disk. */
   fullTimes = 0;

@@ -1,6 +1,6 @@
 /**
  * Two nodes with streams between them, over a connection that delivers only when the test says so. As on a real one,
- * small frames may overtake data, and data never overtake what was sent before them.
+ * small frames may overtake data, and data never overtakes what was sent before it.
  */
 import { groupId } from "../../base/ids.ts";
 import { PeerStreams, StreamKind } from "../streams/peer-streams.ts";
@@ -12,14 +12,14 @@ const NO_HEADER = new Uint8Array(0);
 /** One end of the connection. */
 export class StreamNode {
   readonly streams: PeerStreams;
-  /** What is on its way to this node: small frames, and data with the number of small frames that were sent before. */
+  /** Frames in flight to this node: small frames, and data with the number of small frames that were sent before it. */
   readonly urgent: Uint8Array[] = [];
   readonly data: { readonly frame: Uint8Array; readonly after: number }[] = [];
   #urgentSent = 0;
   #urgentTaken = 0;
   /** The streams that the other node has opened. */
   readonly readers: StreamReader[] = [];
-  /** The frames of data that the connection takes before it makes streams wait. */
+  /** How many data frames the connection accepts before it makes streams wait. */
   frameRoom = Number.POSITIVE_INFINITY;
   frameBytes = 8 * 1024;
   isWelcome = true;
@@ -53,7 +53,7 @@ export class StreamNode {
     return this.streams.open(groupId(1), StreamKind.snapshots, header);
   }
 
-  /** Takes the next frame that is on its way to this node. False: there is none. */
+  /** Delivers the next frame in flight to this node. Returns false if there is none. */
   step(kind: "urgent" | "data"): boolean {
     if (kind === "urgent") {
       const frame = this.urgent.shift();
@@ -92,7 +92,7 @@ export class StreamPair {
     this.far.onSent = soon;
   }
 
-  /** The connection breaks: what is on its way is lost. */
+  /** Breaks the connection: frames in flight are lost. */
   break(reason = "the cable was cut"): void {
     for (const node of [this.near, this.far]) {
       node.urgent.length = 0;

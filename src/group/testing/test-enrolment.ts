@@ -1,4 +1,4 @@
-/** The cluster's key of unit tests whose nodes are members from the start. */
+/** The cluster key for unit tests whose nodes are members from the start. */
 import type { EnrolmentOptions } from "../peers/enrolment.ts";
 
 export const enrolled: EnrolmentOptions = {
