@@ -62,7 +62,8 @@ export class AutoCompaction {
     if (!handle.isReadyLeader || revision <= Math.max(local.compactRevision, 1)) return;
     const bytes = command(CommandTag.compact, CompactionRequest, { revision });
     const error = await new Promise<EtcdError | undefined>((resolve) => {
-      this.#store.submit(bytes, (failure, _result) => resolve(failure), { urgent: true }); // urgent: it frees space on a full disk
+      // Urgent: it frees space on a full disk
+      this.#store.submit(bytes, (failure, _result) => resolve(failure), { urgent: true });
     });
     if (error === undefined) observer.observe({ type: "auto-compacted", revision });
     else if (error.code !== "COMPACTED") throw error; // COMPACTED: a client has compacted the same revision

@@ -28,7 +28,7 @@ import { CommandTag, command, MemberIdRequest } from "./store/command.ts";
 
 /** A learner may become a voter when it has this share of the leader's log, as in etcd. */
 const READY_SHARE = 0.9;
-/** The change is made, so nobody waits long for the list. */
+/** The change is already done, so the response does not wait long for the member list. */
 const CATCH_UP_MS = 1_000;
 
 export class ClusterService {
@@ -52,8 +52,8 @@ export class ClusterService {
 
   /**
    * Adds a member. Its node must then be started with the id in the response. The member begins as a learner, so that
-   * adding it never costs the group its majority. When it has caught up, it becomes a voter by itself, unless the
-   * request asked for a learner.
+   * adding it never costs the group its quorum. When it has caught up, it is promoted to voter automatically, unless
+   * the request was for a learner.
    */
   async add(request: MemberAddRequest, options?: CallOptions): Promise<MemberAddResponse> {
     const address = this.#addressOf(request.peerUrls);
@@ -93,7 +93,7 @@ export class ClusterService {
     return { ...response, member };
   }
 
-  /** Refuses a future voter for which the quorums have no place, because it would stay a learner for ever. */
+  /** Rejects a future voter that has no place in the quorums, because it would remain a learner permanently. */
   #checkQuorumsWith(id: NodeId, members: readonly GroupMember[], requested: QuorumSpec | undefined): void {
     const quorums = requested ?? this.#store.handle.status().configuration.quorums;
     if (quorums === undefined) return;
@@ -116,8 +116,8 @@ export class ClusterService {
     const leaving = this.#store.handle.members.find((member) => BigInt(member.id) === request.id);
     if (leaving !== undefined) {
       if (!request.force) await this.#mayLeave(leaving.id);
-      // Marks the id as used before the member is removed. The store has never given out the ids of the first members,
-      // so without this the next new member could get the id of a removed one.
+      // Marks the id as used before the member is removed. The store never allocated the ids of the initial members, so
+      // without this the next new member could get the id of a removed one.
       const bytes = command(CommandTag.memberId, MemberIdRequest, { used: leaving.id });
       await this.#store.propose(bytes, { ...options, urgent: true }); // a member with a full disk can be replaced
     }
@@ -128,7 +128,7 @@ export class ClusterService {
     return this.#response();
   }
 
-  /** Changes the address at which the others reach a member. With the id 0, changes the quorums only. */
+  /** Changes a member's peer address. With the id 0, changes the quorums only. */
   async update(request: MemberUpdateRequest, options?: CallOptions): Promise<MemberUpdateResponse> {
     const quorums = requestedQuorums(request.quorums);
     if (request.id === 0n && quorums.quorums !== undefined) {
@@ -195,8 +195,8 @@ export class ClusterService {
   }
 
   /**
-   * The leader has made the change, and this node may not have heard of it yet. As in etcd, the answer has the new list. A node that was just
-   * removed never hears of it, and answers with what it has.
+   * The leader has made the change, but this node may not have received it yet. As in etcd, the response has the new
+   * list. A node that was just removed never receives the change, and responds with the list that it has.
    */
   async #catchUp(options: CallOptions = {}): Promise<void> {
     try {

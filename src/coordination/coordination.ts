@@ -1,6 +1,6 @@
 /**
- * etcd's services on one replicated group. Each node has one instance, and any node can answer any call. A call fails
- * with an `EtcdError`, which has etcd's code and text, or with an `AlthingError` where etcd has no such error.
+ * etcd's services on one replicated group. Each node has one instance, and any node can serve any call. A call fails
+ * with an `EtcdError`, which has etcd's code and message, or with an `AlthingError` where etcd has no such error.
  */
 import { BytesError } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -31,12 +31,12 @@ import { TimestampRequests } from "./timestamps/timestamp-requests.ts";
 import { WatchHub } from "./watch/watch-hub.ts";
 
 /**
- * The etcd version whose protocol is spoken and announced. Kubernetes uses its watch cache for consistent lists only from
- * 3.4.31 on, because progress responses of earlier versions could overtake events (W5 in `watch-hub.ts`).
+ * The etcd version whose protocol is implemented and reported. Kubernetes uses its watch cache for consistent lists
+ * only from 3.4.31 on, because progress responses of earlier versions could overtake events (W5 in `watch-hub.ts`).
  */
 export const ETCD_VERSION = "3.4.31";
 
-/** After this many election timeouts without a response, a call to the leader is sent again. */
+/** A call to the leader is retried after this many election timeouts without a response. */
 const ATTEMPT_ELECTIONS = 2;
 
 export interface CoordinationOptions {
@@ -48,7 +48,7 @@ export interface CoordinationOptions {
   readonly limits: Pick<Limits, "requestBytesMax" | "txnOperationsMax" | "deletedKeysMax" | "watchQueueBytesMax">;
   readonly electionMs: number;
   readonly callTimeoutMs: number;
-  /** `lease`: the leader answers reads under its lease. Safe only with suitable timings. Default `linearizable`. */
+  /** `lease`: the leader serves reads under its lease. Safe only with suitable timings. Default `linearizable`. */
   readonly readLevel?: "linearizable" | "lease";
   readonly peerScheme?: "http" | "https";
   readonly autoCompaction?: AutoCompactionMode;
@@ -56,11 +56,9 @@ export interface CoordinationOptions {
   readonly leaseTtlMin?: number;
   /** How often the leader writes the remaining time of long leases to the log. Default 0: never, as in etcd. */
   readonly leaseCheckpointMs?: number;
-  /**
-   * How often a watcher without events gets a progress response, if it asked for that. Default ten minutes, as in etcd.
-   */
+  /** The interval of progress notifications for idle watchers that requested them. Default ten minutes, as in etcd. */
   readonly watchProgressMs?: number;
-  /** Watchers on this node; more are refused. Default 200,000. */
+  /** The maximum number of watchers on this node. Default 200,000. */
   readonly watchersMax?: number;
   /** For tests: see `WatchHubOptions`. */
   readonly smallChangesMax?: number;
@@ -176,7 +174,7 @@ export class Coordination {
     this.watches.close();
   }
 
-  /** Answers the calls of other nodes. */
+  /** Serves the calls of other nodes. */
   async #handleCall(bytes: Uint8Array, caller: Caller): Promise<Uint8Array> {
     return await encodeLeaderReply(async () => {
       try {
@@ -197,7 +195,7 @@ export class Coordination {
   }
 }
 
-/** A removed node applies nothing any more, so a watch would never get an event. Its client must try another node. */
+/** A removed node applies no more entries, so a watch would never get an event. Its client must try another node. */
 function removed(): AlthingError {
   return new AlthingError("GROUP_NO_LEADER", "Cannot watch: this node was removed from the cluster");
 }

@@ -35,7 +35,7 @@ export class ElectionService {
     this.#queue = queue;
   }
 
-  /** Waits until the caller is the leader. If the caller gives up, it is no longer a candidate. */
+  /** Waits until the caller is the leader. If the caller aborts, it is no longer a candidate. */
   async campaign(request: CampaignRequest, options: CallOptions = {}): Promise<CampaignResponse> {
     return await this.#store.withDeadline(options, (signal) =>
       this.#queue.enter({ ...request, expired: "ELECTION_NOT_LEADER" }, signal, async (entry, becomeHolder) => {
@@ -61,7 +61,7 @@ export class ElectionService {
   }
 
   /**
-   * Yields the present leader, each new value that it publishes, and each next leader. Ends only by `signal` or an
+   * Yields the current leader, each new value that it publishes, and each later leader. Ends only by `signal` or an
    * error.
    */
   async *observe(request: LeaderRequest, options: CallOptions = {}): AsyncGenerator<LeaderResponse, void, undefined> {
@@ -73,7 +73,7 @@ export class ElectionService {
     try {
       for (;;) {
         const found = await this.#queue.holder(request.name, { signal: controller.signal });
-        const revision = found.header?.revision ?? 0; // a header is always there
+        const revision = found.header?.revision ?? 0; // a response always has a header
         if (found.kv === undefined) {
           await this.#nextCandidate(request.name, revision, controller.signal);
           continue;
@@ -109,7 +109,10 @@ export class ElectionService {
     }
   }
 
-  /** Resolves when a candidate has entered after `revision`, or when that revision was compacted. Then read again. */
+  /**
+   * Resolves when a candidate has entered after `revision`, or when that revision was compacted. The caller then reads
+   * again.
+   */
   async #nextCandidate(name: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
     const changes = this.#queue.watch(name, revision + 1, signal);
     try {
@@ -141,7 +144,7 @@ export class ElectionService {
     return header;
   }
 
-  /** Carries out `op` if the leader's key is still the one that the campaign created. */
+  /** Executes `op` if the leader's key is still the one that the campaign created. */
   async #ifLeading(
     leader: LeaderKey,
     op: RequestOpInput,

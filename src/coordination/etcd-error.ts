@@ -1,6 +1,6 @@
 /**
- * The errors of the etcd v3 protocol with their gRPC codes and texts. The texts are part of the protocol, because
- * clients compare them letter by letter.
+ * The errors of the etcd v3 protocol with their gRPC codes and messages. The messages are part of the protocol, because
+ * clients compare them exactly.
  * Source  the error list of etcd 3.4 (`rpctypes`).
  */
 import { ProtocolError, type RetrySafety } from "../base/errors.ts";
@@ -51,9 +51,10 @@ export const etcdErrors = {
   LEADER_CHANGED: { grpc: grpcCode.unavailable, text: "etcdserver: leader changed" },
   CLOSED: { grpc: grpcCode.unavailable, text: "etcdserver: server stopped" },
   /**
-   * A write may have happened, or may happen later. UNAVAILABLE is etcd's code for it. Its Go client never repeats a write after
-   * it, because of the text; `etcd3` for Node.js repeats every call after UNAVAILABLE, here as with etcd. The codes that it does
-   * not repeat would be worse: they promise that nothing happened, and tools that check histories rely on that.
+   * A write may have happened, or may happen later. etcd's code for that is UNAVAILABLE. Its Go client never retries a
+   * write after it, because of the message; `etcd3` for Node.js retries every call after UNAVAILABLE, here as with
+   * etcd. The codes that it does not retry would be worse: they promise that nothing happened, and history checkers
+   * rely on that.
    */
   TIMEOUT: { grpc: grpcCode.unavailable, text: "etcdserver: request timed out" },
   TIMEOUT_CONNECTION_LOST: {
@@ -68,23 +69,25 @@ export const etcdErrors = {
   ELECTION_LEADER_MISSING: { grpc: grpcCode.unknown, text: '"leader" field must be provided' },
   LOCK_SESSION_EXPIRED: { grpc: grpcCode.unknown, text: "mutex: session is expired" },
   ABORTED: { grpc: grpcCode.cancelled, text: "context canceled" },
-  /** Not an error of etcd: the bytes are not a request. gRPC servers have a text of their own for that. */
+  /** Not an etcd error: the bytes are not a request. gRPC servers have their own message for that. */
   REQUEST_MALFORMED: { grpc: grpcCode.internal, text: "grpc: error unmarshalling request" },
-  /** Not an error of etcd: the command names the term of a former leader. No client ever gets this error. */
+  /** Not an etcd error: the command carries the term of a former leader. No client ever gets this error. */
   FENCED: { grpc: grpcCode.failedPrecondition, text: "etcdserver: leader changed" },
-  /** The text of grpc-go, whose limit applies in etcd: 2 GiB. etcd adds the two sizes to it. */
+  /** The message of grpc-go, whose limit applies in etcd: 2 GiB. etcd appends the two sizes. */
   ANSWER_TOO_LARGE: { grpc: grpcCode.resourceExhausted, text: "grpc: trying to send message larger than max" },
   /** Not in etcd, which deletes any number of keys. */
   TOO_MANY_KEYS: {
     grpc: grpcCode.invalidArgument,
     text: "etcdserver: too many keys in one deletion or transaction (deletedKeysMax); nothing was deleted, delete smaller ranges",
   },
-  /** Not in etcd. The code is none that clients repeat by themselves, because the same read might end the next thread too. */
+  /**
+   * Not in etcd. Clients do not retry this code automatically, because the same read might crash the next thread too.
+   */
   READER_LOST: {
     grpc: grpcCode.resourceExhausted,
     text: "etcdserver: the reader thread exited or did not respond; read smaller ranges, or retry",
   },
-  /** Not in etcd, which keeps a snapshot open for ever. */
+  /** Not in etcd, which keeps a snapshot open indefinitely. */
   SNAPSHOT_NOT_TAKEN: {
     grpc: grpcCode.deadlineExceeded,
     text: "etcdserver: nothing of the snapshot was read for ten minutes; request a new one",
@@ -94,7 +97,7 @@ export const etcdErrors = {
 
 export type EtcdErrorCode = keyof typeof etcdErrors;
 
-/** Why a watch is refused. These are not gRPC errors but texts in a `WatchResponse`. */
+/** The reasons for rejecting a watch. They are not gRPC errors but strings in a `WatchResponse`. */
 export const watchRefusals = {
   duplicateId: "mvcc: duplicate watch ID provided on the WatchStream",
   emptyRange: "mvcc: watcher range is empty",
@@ -102,7 +105,7 @@ export const watchRefusals = {
   tooLarge: "etcdserver: the events of one revision are over 256 MiB; read the keys again and watch from there",
 } as const;
 
-/** Codes that are absent would fail again. */
+/** A retry after any other code would fail again. */
 const retrySafety: Partial<Readonly<Record<EtcdErrorCode, RetrySafety>>> = {
   CLOSED: "safe",
   ELECTION_NO_LEADER: "safe",

@@ -30,34 +30,35 @@ import type { RangeResult } from "./store/range.ts";
 import { hasPut, isReadOnly, type TxnResult } from "./store/txn.ts";
 
 /**
- * Says whether the caller still wants the response to a read. A response counts as large if it takes more than two slices.
+ * Returns whether the caller still wants the response to a read. A response counts as large if it takes more than two
+ * slices.
  */
 export type Admit = (answer: "small" | "large") => boolean;
-/** A large response comes in pieces: `more` are those after the first. */
+/** A large response comes in chunks: `more` has those after the first. */
 export type BytesDone = (error: unknown, response: Uint8Array | undefined, more?: readonly Uint8Array[]) => void;
 
-/** Where an answer goes that may be large. */
+/** The receiver of a response that may be large. */
 export interface Answering {
-  /** So many bytes before the answer are free. */
+  /** The number of free bytes before the response. */
   readonly headroom: number;
   readonly admit: Admit;
-  /** Called in the turn in which the answer is complete, so that the next `admit` knows of it. */
+  /** Called in the event-loop iteration that completes the response, so that the next `admit` accounts for it. */
   readonly reply: (first: Uint8Array, more: readonly Uint8Array[]) => void;
 }
 
-/** An answer that is made in so many slices counts as small. */
+/** A response that is built within this many slices counts as small. */
 const SMALL_SLICES = 2;
-/** So many rows are never worth slices. */
+/** A read of up to this many rows is never sliced. */
 const FEW_ROWS = 8;
-/** More than a replica needs to read the largest answer, on a machine that is busy with other work. */
+/** An upper bound on the time for a replica to read the largest response, on a loaded machine. */
 const LARGE_WRITE_MS = 60_000;
 
-/** While a long read keeps old records, `driveCompaction` looks again after this time. */
+/** The poll interval of `driveCompaction` while a long read pins old records. */
 const HELD_MS = 10;
 
-/** Deletions of fewer keys are not counted before. */
+/** Deletions of fewer keys are not counted in advance. */
 const MANY_KEYS = 10_000;
-/** More than a key of a large deletion takes, on a machine that is busy with other work. */
+/** An upper bound on the time per key of a large deletion, on a loaded machine. */
 const DELETION_MS = 0.02;
 
 export interface KvServiceOptions {
@@ -73,7 +74,7 @@ export class KvService {
   /** Calls of `compact` that wait until the old records are deleted. */
   #compactionWaiters: (() => void)[] = [];
   #compactionPlanned = false;
-  /** Resolves when the last write with a large answer has ended. */
+  /** Resolves when the last write with a large response has finished. */
   #largeWrite: Promise<unknown> = Promise.resolve();
 
   constructor(store: ReplicatedStore, options: KvServiceOptions) {
@@ -92,9 +93,9 @@ export class KvService {
 
   /**
    * The fast path of Range, from bytes to bytes. `done` is called once, never synchronously, with an error or a
-   * response; `headroom` bytes before the response are free. `admit` is called right before the response is made, and
-   * again while a large one is being made, because many reads may wait and their callers may be gone. Throws BytesError
-   * on malformed bytes.
+   * response; `headroom` bytes before the response are free. `admit` is called right before the response is built, and
+   * again while a large one is being built, because many reads may be queued and their callers may be gone. Throws
+   * BytesError on malformed bytes.
    */
   rangeBytes(bytes: Uint8Array, done: BytesDone, headroom = 0, admit: Admit = always): void {
     const request = RangeRequest.decode(bytes.slice()); // a copy, because the transport reuses its memory
@@ -124,7 +125,7 @@ export class KvService {
     });
   }
 
-  /** The pieces of the answer to a range of keys. */
+  /** Builds the chunks of the response for a range of keys. */
   #answerMany(
     request: RangeRequest,
     headroom: number,
@@ -134,7 +135,7 @@ export class KvService {
     const store = this.#store;
     const { mvcc, lane } = store.local;
     const here = (): Steps<readonly Uint8Array[]> => whileWanted(this.#rangePieces(request, headroom), admit);
-    if (request.countOnly) return store.runInSlices("range", here, ended); // only the index knows
+    if (request.countOnly) return store.runInSlices("range", here, ended); // needs only the index
     const options = { headroom, header: (revision: number) => store.header(revision) };
     const plan = (): Planning<readonly Uint8Array[]> => planRange(mvcc, request, options, lane.meter);
     runLong(store, { cause: "range", here, plan, isWanted: () => admit("large") }, ended);
@@ -204,12 +205,12 @@ export class KvService {
     if (deleted > this.#options.deletedKeysMax) throw new EtcdError("TOO_MANY_KEYS");
   }
 
-  /** A large deletion takes long. Without more time it would often end as "may have happened". */
+  /** A large deletion is slow. Without a longer timeout its outcome would often be unknown. */
   #timeoutOf(deleted: number): number {
     return this.#options.callTimeoutMs + deleted * DELETION_MS;
   }
 
-  /** How many keys a deletion will find, about. 0 if they cannot be many. */
+  /** Estimates how many keys a deletion will find. 0 if there cannot be many. */
   async #countDeleted({ key, rangeEnd }: DeleteRangeRequest, options: CallOptions | undefined): Promise<number> {
     const { local } = this.#store;
     if (rangeEnd.length === 0 || local.keyCount < Math.min(MANY_KEYS, this.#options.deletedKeysMax)) return 0;
@@ -218,8 +219,9 @@ export class KvService {
   }
 
   /**
-   * The same for a transaction. Its comparisons are decided when it is applied, so the branch that deletes more counts. A
-   * key that two of its ranges contain counts twice. Throws TOO_MANY_KEYS as soon as there are too many.
+   * Estimates how many keys a transaction deletes. Its comparisons are evaluated when it is applied, so the branch that
+   * deletes more counts. A key that two of its ranges contain counts twice. Throws TOO_MANY_KEYS as soon as there are
+   * too many.
    */
   async #countDeletedByTxn({ success, failure }: TxnRequest, options: CallOptions | undefined): Promise<number> {
     let most = 0;
@@ -254,7 +256,7 @@ export class KvService {
     return this.#writeBytes({ reads, write, message: DeleteRangeResponse, encode: encodeDeletion }, options, answering);
   }
 
-  /** `txn` for a client in another process. As for a range, one large answer at a time is made, in slices. */
+  /** `txn` for a client in another process. As for a range, one large response is built at a time, in slices. */
   async txnBytes(request: TxnRequest, options: CallOptions, answering: Answering): Promise<void> {
     if (!isReadOnly(request)) {
       const write = (given: CallOptions): Promise<TxnResponse> => this.txn(request, given);
@@ -285,8 +287,9 @@ export class KvService {
   }
 
   /**
-   * A write whose answer has the rows that `reads` find. Every replica keeps them in memory when it applies the write. So if
-   * they are many, this node proposes one such write at a time, and none while there is no room for its answer.
+   * Executes a write whose response has the rows that `reads` find. Every replica holds them in memory when it applies
+   * the write. So if there are many, this node proposes one such write at a time, and none while it lacks memory for
+   * the response.
    */
   async #writeBytes<Out extends In, In>(
     what: {
@@ -308,7 +311,7 @@ export class KvService {
       if (!admit("large")) return;
       const response = await write({ timeoutMs: this.#options.callTimeoutMs + LARGE_WRITE_MS, ...options });
       const pieces = await lane.do("answer", encode(response, headroom, lane.meter)).catch((cause: unknown) => {
-        // The write has happened, so the error must not be one after which clients send it again.
+        // The write has happened, so the error must not be one that clients retry.
         throw hasCode(cause, "CLOSED") ? new EtcdError("TIMEOUT_CONNECTION_LOST", { cause }) : cause;
       });
       reply(answering, pieces);
@@ -317,7 +320,7 @@ export class KvService {
     await done;
   }
 
-  /** Tries the reads on this replica, for the time of a small answer at most. */
+  /** Whether the reads take longer than a small response. Runs them on this replica for at most that time. */
   async #takeLong(reads: readonly RangeRequest[], options: CallOptions): Promise<boolean> {
     const { local, clock } = this.#store;
     const { meter } = local.lane;
@@ -363,7 +366,7 @@ export class KvService {
     return { header: this.#store.header(revision) };
   }
 
-  /** Deletes old records in small steps, one per turn of the event loop, until none are left. */
+  /** Deletes old records in small steps, one per event-loop iteration, until none are left. */
   driveCompaction(): void {
     if (this.#compactionPlanned || !this.#store.local.mvcc.compactionPending) return;
     this.#compactionPlanned = true;
@@ -380,7 +383,7 @@ export class KvService {
   }
 }
 
-/** Ends the work when its result is no longer needed. */
+/** Aborts the work when its result is no longer needed. */
 function* whileWanted<T>(steps: Steps<T>, admit: Admit): Steps<T> {
   try {
     for (let slices = 0; ; slices++) {
@@ -390,7 +393,7 @@ function* whileWanted<T>(steps: Steps<T>, admit: Admit): Steps<T> {
       yield;
     }
   } finally {
-    steps.return(undefined as T); // releases what it holds, if it has not ended
+    steps.return(undefined as T); // releases its resources, if it has not finished
   }
 }
 
@@ -398,7 +401,7 @@ function reply(answering: Answering, [first = EMPTY_BYTES, ...more]: readonly Ui
   answering.reply(first, more);
 }
 
-/** The reads whose rows are in the answer to these operations, at any depth. */
+/** The reads whose rows are in the response to these operations, at any depth. */
 function readsOf(ops: readonly RequestOp[]): readonly RangeRequest[] {
   return ops.flatMap(({ request: op }) => {
     if (op === undefined) return [];
@@ -409,7 +412,7 @@ function readsOf(ops: readonly RequestOp[]): readonly RangeRequest[] {
   });
 }
 
-/** True if the requests themselves say that few rows are found. */
+/** True if the requests themselves limit the result to a few rows. */
 function areFew(reads: readonly RangeRequest[]): boolean {
   let rows = 0;
   for (const { rangeEnd, limit } of reads) rows += rangeEnd.length === 0 ? 1 : limit > 0 ? limit : FEW_ROWS + 1;

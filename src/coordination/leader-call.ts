@@ -1,6 +1,6 @@
 /**
- * Calls to the leader for what only the leader knows, over the group's own connections. A call is one tag byte and a
- * message. A reply is one byte for success or failure, and then a number or the code of an error.
+ * RPCs for state that only the leader has, over the group's own connections. A call is one tag byte and a message. A
+ * reply is one byte for success or failure, followed by a number or an error code.
  */
 import { BytesError, fromUtf8, utf8 } from "../base/bytes.ts";
 import { field, message } from "../base/protobuf.ts";
@@ -12,7 +12,10 @@ export type LeaderCall =
   | { readonly type: "lease-time-to-live"; readonly id: bigint }
   /** Asks whether a learner has caught up. */
   | { readonly type: "learner-ready"; readonly member: number }
-  /** Asks for `count` consecutive timestamps. `term`: the caller's when it sends this; 0: it is of a version that does not tell. */
+  /**
+   * Requests `count` consecutive timestamps. `term`: the caller's term at the time of sending; 0 from versions that do
+   * not send it.
+   */
   | { readonly type: "timestamps"; readonly count: number; readonly term: number };
 
 /**

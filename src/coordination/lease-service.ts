@@ -1,4 +1,4 @@
-/** etcd's Lease service. Only the leader knows how much time a lease has left, so the other nodes call it. */
+/** etcd's Lease service. Only the leader knows the remaining time of a lease, so the other nodes call it. */
 import { constantDelay } from "../base/backoff.ts";
 import type { Steps } from "../base/slices.ts";
 import type { CallOptions } from "../group/handle.ts";
@@ -27,7 +27,7 @@ export interface LeaseServiceOptions {
   readonly minTtlSeconds: number;
   /** How long a call tries to reach a leader, if the caller sets no timeout. */
   readonly callTimeoutMs: number;
-  /** How long to wait for one leader. Then the call goes to the leader of that time. */
+  /** The timeout for one leader. The call is then retried with the current leader. */
   readonly attemptMs: number;
 }
 
@@ -47,7 +47,7 @@ export class LeaseService {
     this.#options = options;
   }
 
-  /** An id of 0 asks for a random one. */
+  /** An id of 0 requests a random one. */
   async grant(request: LeaseGrantRequest, options?: CallOptions): Promise<LeaseGrantResponse> {
     const ttl = Math.max(request.ttl, this.#options.minTtlSeconds);
     for (let tries = 1; ; tries++) {
@@ -98,7 +98,7 @@ export class LeaseService {
     if (!request.keys) return await this.#store.read(false, read, options);
     const { mvcc } = this.#store.local;
     const readWhole = function* (): Steps<LeaseTimeToLiveResponse> {
-      while (mvcc.isSuspended) yield; // a large deletion is under way, which may have taken some of the keys
+      while (mvcc.isSuspended) yield; // a large deletion is in progress, and may have removed some of the keys
       return read();
     };
     return await this.#store.readInSlices("lease", false, readWhole, options);
@@ -112,14 +112,14 @@ export class LeaseService {
     return this.#store.read(false, read, options);
   }
 
-  /** Answers a call on the leader. */
+  /** Serves a call on the leader. */
   async handleCall(call: LeaderCall & { readonly id: bigint }): Promise<number> {
     const left =
       call.type === "lease-renew" ? await this.#lessor.renew(call.id) : await this.#lessor.timeToLive(call.id);
     return left ?? NO_LEASE;
   }
 
-  /** Retries until a leader responds or the time is over, so that no client loses its lease by a change of leaders. */
+  /** Retries until a leader responds or the timeout expires, so that no client loses its lease in a leader change. */
   async #callLeader(call: LeaderCall & { readonly id: bigint }, options: CallOptions): Promise<number> {
     const { clock, handle } = this.#store;
     const timeoutMs = options.timeoutMs ?? this.#options.callTimeoutMs;

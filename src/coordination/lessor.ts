@@ -1,26 +1,26 @@
 /**
- * Ends leases when their time is over. Every node has a lessor, but only the leader's keeps the deadlines.
+ * Expires leases. Every node has a lessor, but only the leader's tracks the deadlines.
  *
- * L1. Deadlines are on the monotonic clock, so a jump of the wall clock ends no lease.
- * L2. A new leader does not know how much time a lease has left. It starts with the whole TTL, or with the time in the
- *     last lease checkpoint, and adds an election timeout. So a lease never ends early, but it may end late.
- * L3. A lease ends by a command in the log that names the leader's term. In any other term the command does nothing, so
- *     a leader that was paused and replaced cannot end a lease.
- * L4. A renewal is answered only after a proof that this node still led after the request arrived. The new TTL starts
- *     at the arrival.
+ * L1. Deadlines are on the monotonic clock, so a jump of the wall clock expires no lease.
+ * L2. A new leader does not know the remaining time of a lease. It starts with the full TTL, or with the time in the
+ *     last lease checkpoint, and adds an election timeout. So a lease never expires early, but it may expire late.
+ * L3. A lease expires through a command in the log that carries the leader's term. In any other term the command is a
+ *     no-op, so a leader that was paused and replaced cannot expire a lease.
+ * L4. A renewal is acknowledged only after confirming that this node was still the leader after the request arrived.
+ *     The new TTL starts at the arrival.
  *
  * Why L4, with a TTL of 10 s and an election timeout of 1 s:
  *
- *     second 0    node 2 replaces node 1 as the leader; node 1 does not know it yet. Node 2 will end the lease at 11.
- *     second 8    the client renews at node 1. Without a proof, node 1 answers "10 s more".
- *     second 11   node 2 ends the lease, but the client relies on it until second 18.
+ *     second 0    node 2 replaces node 1 as the leader, unknown to node 1. Node 2 will expire the lease at 11.
+ *     second 8    the client renews at node 1. Without the confirmation, node 1 responds "10 s more".
+ *     second 11   node 2 expires the lease, but the client relies on it until second 18.
  *
- * A lease checkpoint writes the remaining time of a lease to the log, so that a new leader does not start again with a
- * TTL of hours. A renewal makes it wrong, so the checkpoint is withdrawn before the client gets its answer:
+ * A lease checkpoint writes the remaining time of a lease to the log, so that a new leader does not restart a TTL of
+ * hours. A renewal invalidates it, so the checkpoint is withdrawn before the client gets its response:
  *
  *     0:20    checkpoint: 40 of 60 minutes are left
- *     0:25    the client renews; the lease now ends at 1:25. A second checkpoint says "the whole TTL".
- *     0:30    a new leader will end the lease at 1:30. With the first checkpoint alone: at 1:10, too early.
+ *     0:25    the client renews; the lease now expires at 1:25. A second checkpoint says "the full TTL".
+ *     0:30    a new leader will expire the lease at 1:30. With the first checkpoint alone: at 1:10, too early.
  */
 import { Heap } from "../base/heap.ts";
 import type { GroupHandle } from "../group/handle.ts";
@@ -56,7 +56,7 @@ interface Deadline {
   /** How many checkpoints of this lease were proposed, and how many of them were withdrawn. */
   checkpoints: number;
   withdrawn: number;
-  /** Set once the time is over: renewals that wait to learn whether the lease has ended. */
+  /** Set once the deadline has passed: renewals that wait to learn whether the lease has expired. */
   waiters: ((hasEnded: boolean) => void)[] | undefined;
 }
 
@@ -66,13 +66,13 @@ type State =
       readonly type: "leading";
       readonly term: number;
       readonly deadlines: Map<bigint, Deadline>;
-      /** Sorted by time. After a renewal, the entry still has the old time; it is put back when that time comes. */
+      /** Sorted by time. After a renewal the entry still has the old time, and is requeued when that time comes. */
       readonly queue: Heap<{ readonly atMs: number; readonly deadline: Deadline }>;
       timer: Timer | undefined;
       checkpointTimer: Timer | undefined;
     };
 
-/** At most this many leases are ended in one turn, so that other proposals are not delayed when many end together. */
+/** The maximum number of expiries per event-loop iteration, so that a mass expiry does not delay other proposals. */
 const EXPIRIES_PER_TURN = 200;
 const RETRY_MS = 500;
 const CHECKPOINTS_PER_COMMAND = 1_000;
@@ -98,7 +98,7 @@ export class Lessor implements LeaseListener {
     this.#stepDown();
   }
 
-  /** True while this node is the leader and keeps the deadlines. */
+  /** True while this node is the leader and tracks the deadlines. */
   get isLeading(): boolean {
     return this.#state.type === "leading";
   }
@@ -137,9 +137,9 @@ export class Lessor implements LeaseListener {
     return Math.max(0, Math.floor((deadline.atMs - this.#options.clock.monotonicMs()) / 1_000));
   }
 
-  /** Writes a checkpoint with a remaining time of 0, which means the whole TTL. */
+  /** Writes a checkpoint with a remaining time of 0, which means the full TTL. */
   async #withdrawCheckpoints(state: State & { readonly type: "leading" }, deadline: Deadline): Promise<void> {
-    const { checkpoints } = deadline; // those that are proposed from now on come later in the log, and stay valid
+    const { checkpoints } = deadline; // later checkpoints follow the withdrawal in the log, and stay valid
     const outcome = await this.#writeCheckpoints(state, [{ id: deadline.id, remainingTtl: 0 }]);
     const isDone = outcome.type === "committed" && outcome.result.type !== "error" && this.#state === state;
     if (!isDone) throw new EtcdError("NO_LEADER");
@@ -270,13 +270,14 @@ export class Lessor implements LeaseListener {
     const { id } = deadline;
     observer.observe({ type: "lease-expired", lease: id.toString(16), term: state.term });
     const done = (outcome: Outcome<StoreResult>): void => {
-      if (this.#state !== state || state.deadlines.get(id) !== deadline) return; // ended, or this node no longer leads
+      // The lease has ended, or this node no longer leads
+      if (this.#state !== state || state.deadlines.get(id) !== deadline) return;
       this.#retry(state, deadline, outcome);
     };
     handle.submit(command(CommandTag.leaseExpire, LeaseExpire, { id, term: state.term }), done, { urgent: true });
   }
 
-  /** The command was not carried out, or that is unknown. Tries again as long as this node leads. */
+  /** The command failed, or its outcome is unknown. Retries as long as this node leads. */
   #retry(state: State & { readonly type: "leading" }, deadline: Deadline, outcome: Outcome<StoreResult>): void {
     this.#options.observer.observe({
       type: "lease-expiry-retried",

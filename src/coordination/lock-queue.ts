@@ -1,7 +1,7 @@
 /**
  * The queue behind locks and elections, as etcd's clients build it. Each client creates a key `<name>/<lease id in
- * hex>` that belongs to its lease. The holder is the client whose key was created first. Every other client waits until
- * the key just before its own is deleted, so that a deletion wakes one client and not all.
+ * hex>` that is attached to its lease. The holder is the client whose key was created first. Every other client waits
+ * until the key just before its own is deleted, so that a deletion wakes one client and not all.
  * Source  etcd's concurrency recipes (`client/v3/concurrency`).
  *
  *     revision 10   lease 7 creates  jobs/7    it is the holder
@@ -10,10 +10,10 @@
  *     revision 16   lease 9 ends: jobs/9 is deleted. Lease 4 wakes, finds jobs/7 still before it, and waits for that.
  *     revision 20   lease 7 ends: jobs/7 is deleted, and lease 4 is the holder.
  *
- * A caller whose own lease ends while it waits is told at once: its key is gone, so its turn would never come.
+ * A caller whose own lease ends while it waits fails immediately: its key is gone, so it would never become the holder.
  *
  * Two calls with the same lease share one key. So a call that is cancelled deletes the key, except when an earlier call
- * has already returned with the lock: its client would lose a lock that it believes to hold.
+ * has already returned with the lock: its client would lose a lock that it believes it holds.
  */
 import { utf8 } from "../base/bytes.ts";
 import type { CallOptions } from "../group/handle.ts";
@@ -71,8 +71,9 @@ export class LockQueue {
   }
 
   /**
-   * Enters the queue and runs `use`. In it, `becomeHolder` resolves when no earlier key is left. If `use` fails or the
-   * caller gives up, this deletes the key again, unless it was the holder's before this call. If the caller's lease ends meanwhile, it fails with `expired`.
+   * Enters the queue and runs `use`, in which `becomeHolder` resolves when no earlier key is left. If `use` fails or
+   * the caller aborts, the key is deleted again, unless it was the holder's before this call. Fails with `expired` if
+   * the caller's lease ends meanwhile.
    */
   async enter<T>(
     request: {
@@ -96,7 +97,7 @@ export class LockQueue {
     }
   }
 
-  /** Creates the key of the lease (0: of a new lease) under `name`, or finds the one that it has. */
+  /** Creates the key of the lease (0: of a new lease) under `name`, or finds its existing key. */
   async #createKey(name: Uint8Array, lease: bigint, value: Uint8Array, signal: AbortSignal): Promise<LockQueueEntry> {
     const owner = lease === 0n ? await this.#newLease({ signal }) : lease;
     const key = keyOf(name, owner);
@@ -109,8 +110,8 @@ export class LockQueue {
       ],
     });
     signal.throwIfAborted();
-    // Without the signal, because a command that was sent is carried out even if its caller gives up. The key must then
-    // be known here, so that it can be deleted.
+    // Without the signal, because a command that was sent is executed even if its caller aborts. The key must then be
+    // known here, so that it can be deleted.
     const response = await this.#kv.txn(request);
     const [existing, first] = response.succeeded ? [] : response.responses.map(onlyKey);
     const revision = existing?.createRevision ?? response.header?.revision ?? 0; // a response always has a header

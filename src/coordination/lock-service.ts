@@ -30,7 +30,7 @@ export class LockService {
     this.#queue = queue;
   }
 
-  /** Waits until the caller holds the lock. If the caller gives up, it also leaves the queue. */
+  /** Waits until the caller holds the lock. If the caller aborts, it also leaves the queue. */
   async lock(request: LockRequest, options: CallOptions = {}): Promise<LockResponse> {
     const { name, lease } = request;
     return await this.#store.withDeadline(options, (signal) =>

@@ -1,4 +1,4 @@
-/** etcd's Maintenance service: status, checksums, alarms, snapshots and the transfer of the leadership. */
+/** etcd's Maintenance service: status, checksums, alarms, snapshots and leadership transfer. */
 
 import { nodeId } from "../base/ids.ts";
 import type { Steps } from "../base/slices.ts";
@@ -38,9 +38,12 @@ export type MemberErrorCode = RefusalCode | "removed" | "no-leader" | "no-majori
 
 type ExportedSnapshot = Pick<ReturnType<GroupHandle<never, never, never>["exportSnapshot"]>, "chunks" | "close">;
 
-/** Snapshots that clients get at the same time. Each keeps a view of the engine, whose pages are not used again meanwhile. */
+/**
+ * The maximum number of concurrent snapshot downloads. Each pins a view of the engine, whose pages cannot be reused
+ * meanwhile.
+ */
 const SNAPSHOTS_MAX = 16;
-/** A snapshot of which its client takes nothing for so long is given up. */
+/** A snapshot is aborted if its client reads nothing for this long. */
 const SNAPSHOT_PATIENCE_MS = 600_000;
 
 export class MaintenanceService {
@@ -49,7 +52,7 @@ export class MaintenanceService {
   readonly #kernels: Kernels;
   #snapshots = 0;
 
-  /** `version` is the etcd version whose protocol is spoken. */
+  /** `version` is the etcd version whose protocol is implemented. */
   constructor(store: ReplicatedStore, options: { readonly version: string; readonly kernels: Kernels }) {
     this.#store = store;
     this.#version = options.version;
@@ -64,7 +67,7 @@ export class MaintenanceService {
     const alarms = local.alarms.filter(({ alarm }) => !isRowAlarm(alarm));
     const own = { memberId: BigInt(handle.nodeId), alarm: AlarmType.CORRUPT };
     if (local.damage !== undefined && !alarms.some((one) => one.alarm === own.alarm && one.memberId === own.memberId)) {
-      alarms.push(own); // a damaged store applies nothing, so it does not contain its own alarm
+      alarms.push(own); // a corrupt store applies nothing, so it does not contain its own alarm
     }
     const errors: { readonly code: MemberErrorCode; readonly why: string }[] = [];
     if (status.removedAsOf !== undefined)
@@ -168,7 +171,10 @@ export class MaintenanceService {
     return { header: this.#store.headerNow() };
   }
 
-  /** Yields etcd's keys and leases as the pieces of a snapshot file of etcd (`bolt/etcd-snapshot.ts`). Stops when `signal` aborts. */
+  /**
+   * Yields etcd's keys and leases as the chunks of an etcd snapshot file (`bolt/etcd-snapshot.ts`). Stops when `signal`
+   * aborts.
+   */
   etcdSnapshot(options?: CallOptions): AsyncGenerator<SnapshotResponse, void, undefined> {
     return this.#snapshot(() => {
       const frozen = this.#store.local.snapshot("etcd-snapshot");
@@ -176,7 +182,7 @@ export class MaintenanceService {
     }, options);
   }
 
-  /** Yields this node's state as the pieces of a file (`snapshot-file.ts`). Stops when `signal` aborts. */
+  /** Yields this node's state as the chunks of a file (`snapshot-file.ts`). Stops when `signal` aborts. */
   snapshot(options?: CallOptions): AsyncGenerator<SnapshotResponse, void, undefined> {
     return this.#snapshot(() => this.#store.handle.exportSnapshot(), options);
   }
@@ -189,7 +195,7 @@ export class MaintenanceService {
     const { local } = store;
     const open = (): ExportedSnapshot => this.#counted(freeze);
     const begin = function* (): Steps<{ exported: ExportedSnapshot; header: ResponseHeader }> {
-      while (local.compactStep()) yield; // in slices; otherwise `exportSnapshot` would do it without a pause
+      while (local.compactStep()) yield; // in slices; otherwise `exportSnapshot` would do it without yielding
       return { exported: open(), header: store.headerNow() };
     };
     const { exported, header } = await store.readInSlices("snapshot", true, begin, options);
@@ -204,7 +210,7 @@ export class MaintenanceService {
     try {
       let held: Uint8Array | undefined;
       for await (const piece of snapshotFile(exported.chunks, this.#kernels)) {
-        await local.lane.pause("snapshot"); // making the next piece takes a slice
+        await local.lane.pause("snapshot"); // building the next chunk takes a slice
         if (options.signal?.aborted === true) throw new EtcdError("ABORTED");
         if (held !== undefined) {
           sent += held.length;

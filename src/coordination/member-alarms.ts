@@ -1,11 +1,11 @@
 /**
- * Alarms that a member raises about itself, and clears by itself when the reason is gone:
+ * Alarms that a member raises about itself, and clears automatically when the cause is gone:
  *
- * - NOSPACE, while its disk is full. While any member has this alarm, every node refuses writes that need space, as in
- *   etcd: before they are in the log, which would take space too. The store refuses those that were on their way.
- *   Deletions and compactions still work.
- * - CORRUPT, while its copy of the store is damaged. In etcd this alarm stops the whole cluster. Here it stops only the
- *   member itself, because the copies of the others are sound (docs/adr/0009).
+ * - NOSPACE, while its disk is full. While any member has this alarm, every node rejects writes that need space, as in
+ *   etcd. It does so before they reach the log, which would take space too. The store rejects those that were already
+ *   in flight. Deletions and compactions still work.
+ * - CORRUPT, while its copy of the store is corrupt. In etcd this alarm stops the whole cluster. Here it stops only
+ *   that member, because the other copies are intact (docs/adr/0009).
  *
  * The leader clears the alarms of members that were removed.
  */
@@ -21,8 +21,8 @@ import type { StoreResult } from "./store/store-result.ts";
 const INTERVAL_MS = 200;
 
 /**
- * Not etcd's alarms, and not shown to its clients: this member lacks room for rows of the database (`node/tablets/full-disk.ts`).
- * Its tablets have a file of their own, so it may have room for etcd's data.
+ * Alarms that etcd lacks and its clients do not see: this member has no space for database rows
+ * (`node/tablets/full-disk.ts`). Its tablets have their own file, so it may still have space for etcd's data.
  */
 export const RowAlarm = { full: 3, exhausted: 4, garbage: 5 } as const;
 
@@ -56,7 +56,7 @@ export class MemberAlarms {
   constructor(ports: TaskPorts, store: ReplicatedStore) {
     this.#store = store;
     this.#stopListening = store.handle.onChange(() => {
-      if (store.local.isWhole) this.#check(NOSPACE); // at once, because until then the other nodes send new data
+      if (store.local.isWhole) this.#check(NOSPACE); // immediately, because until then the other nodes send new data
     });
     this.#task = new BackgroundTask(ports, {
       name: "alarms",
@@ -78,7 +78,10 @@ export class MemberAlarms {
     this.#task.stop();
   }
 
-  /** Raises CORRUPT at once instead of at the next check. Resolves when the proposal has ended, even if it failed. */
+  /**
+   * Raises CORRUPT immediately instead of at the next check. Resolves when the proposal has finished, even if it
+   * failed.
+   */
   raiseCorrupt(): Promise<void> {
     return new Promise((resolve) => {
       this.#propose(CORRUPT, BigInt(this.#store.handle.nodeId), AlarmAction.ACTIVATE, resolve);
@@ -102,13 +105,13 @@ export class MemberAlarms {
   }
 
   /**
-   * Uses the group's handle directly, because `ReplicatedStore.submit` refuses every command when the copy is damaged.
+   * Uses the group's handle directly, because `ReplicatedStore.submit` rejects every command when the copy is corrupt.
    */
   #propose(kind: AlarmKind, memberId: bigint, action: number, then: () => void = () => undefined): void {
     this.#proposing.add(kind);
     const bytes = command(CommandTag.alarm, AlarmRequest, { action, memberId, alarm: kind.alarm });
     const done = (outcome: Outcome<StoreResult>): void => {
-      this.#proposing.delete(kind); // after a failure the next check tries again
+      this.#proposing.delete(kind); // after a failure the next check retries
       if (outcome.type === "committed" && outcome.result.type === "alarm") {
         const type = `${kind.name}-alarm-${action === AlarmAction.ACTIVATE ? "raised" : "cleared"}`;
         this.#store.observer.observe({ type, level: "warn", member: Number(memberId) });

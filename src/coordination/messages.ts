@@ -388,7 +388,7 @@ export const HashKVResponse = message({
 });
 export type HashKVResponse = Infer<typeof HashKVResponse>;
 
-/** `own`: Althing's backups contain more than etcd's files, so they have a format of their own. */
+/** `own`: requests Althing's backup format, which contains more than etcd's files. */
 export const SnapshotRequest = message({ own: field(1_000, "bool") });
 export type SnapshotRequest = Infer<typeof SnapshotRequest>;
 export const SnapshotResponse = message({
@@ -454,7 +454,7 @@ export type DowngradeRequest = Infer<typeof DowngradeRequest>;
 export const DowngradeResponse = message({ header: nested(1, ResponseHeader), version: field(2, "string") });
 export type DowngradeResponse = Infer<typeof DowngradeResponse>;
 
-// Auth: only what clients call before anything else. `protocols/etcd/auth.ts` refuses the rest of the service.
+// Auth: only the methods that clients call first. `protocols/etcd/auth.ts` rejects the rest of the service.
 
 export const AuthStatusRequest = message({});
 export type AuthStatusRequest = Infer<typeof AuthStatusRequest>;

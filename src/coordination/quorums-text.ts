@@ -8,7 +8,9 @@ export function quorumsText({ quorums }: Configuration): string {
   return quorums === undefined ? "" : formatQuorums(quorums);
 }
 
-/** The quorums in a request. An empty text does not change them. Throws REQUEST_INVALID if the text is malformed. */
+/**
+ * The quorums in a request. An empty string leaves them unchanged. Throws REQUEST_INVALID if the string is malformed.
+ */
 export function requestedQuorums(text: string): { readonly quorums?: QuorumSpec } {
   if (text === "") return {};
   try {

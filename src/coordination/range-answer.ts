@@ -1,7 +1,8 @@
 /**
- * The bytes of a `RangeResponse`, made in slices: as many pieces as it takes. Together they are what `RangeResponse.encode`
- * gives, because fields of a message may simply follow each other. The same for the other answers that may have many rows.
- * Each piece ends between two fields of the answer, except in a transaction, whose rows are in nested messages.
+ * Encodes a `RangeResponse` in slices, as a list of chunks. Concatenated, they equal the result of
+ * `RangeResponse.encode`, because the fields of a protobuf message simply follow each other. Other responses that may
+ * have many rows are encoded likewise. Each chunk ends between two fields of the response, except in a transaction,
+ * whose rows are in nested messages.
  */
 import { ByteWriter } from "../base/bytes.ts";
 import { LENGTH } from "../base/protobuf-wire.ts";
@@ -15,12 +16,12 @@ import {
   TxnResponse,
 } from "./messages.ts";
 
-/** A smaller answer is one piece. */
+/** A smaller response is one chunk. */
 const PIECE_BYTES = 64 * 1024;
-/** Encoding a row, compared to a byte that is copied. */
+/** The cost of encoding a row, in units of one copied byte. */
 const ENCODE_UNITS = 256;
 
-/** The first piece begins with `headroom` free bytes. */
+/** The first chunk begins with `headroom` free bytes. */
 export function* encodeRange(
   header: ResponseHeader | undefined,
   { kvs, more, count }: Pick<RangeResponse, "kvs" | "more" | "count">,
@@ -36,8 +37,8 @@ export function* encodeRange(
 }
 
 /**
- * The same for rows that are still being read. Each piece is made when it is asked for. Then the rows that it has are not
- * needed any more, and no later one was read.
+ * Encodes rows that are still being read, one chunk on demand. When a chunk is yielded, its rows are no longer needed,
+ * and no later row has been read.
  */
 export function* rangePieces(
   header: ResponseHeader | undefined,
@@ -61,7 +62,7 @@ export function* rangePieces(
   yield isFirst ? RangeResponse.encode({ header, ...last }, headroom) : RangeResponse.encode(last);
 }
 
-/** The elements of a repeated field. `encode` makes a message that has only some of them. */
+/** Encodes the elements of a repeated field. `encode` builds a message with a subset of them. */
 export function* encodeRepeated<T>(
   elements: readonly T[],
   sizeOf: (element: T) => number,
@@ -116,7 +117,7 @@ function* encodeOp({ response }: ResponseOp, meter: SliceMeter): Steps<readonly 
   }
 }
 
-/** The pieces of a message as a field of another one. */
+/** Wraps the chunks of a message as a field of another message. */
 function asField(number: number, pieces: readonly Uint8Array[]): readonly Uint8Array[] {
   return [
     new ByteWriter(8)

@@ -75,7 +75,7 @@ export class ReplicatedDirectory implements Directory {
     }
     const { result } = outcome;
     if (result.type === "error" && result.error === "CORRUPT") {
-      // The other replicas have applied the update. This one cannot say with which result.
+      // The other replicas have applied the update. This one cannot know the result.
       throw new AlthingError("OUTCOME_UNKNOWN", cannot("this node's copy of the state is damaged"));
     }
     assert(result.type === "directory", "a valid update has a result of its own type", { result });

@@ -18,7 +18,7 @@ import { REPLACED, type Store, type StoreAnswer, type StoreQuery } from "./store
 import type { StoreResult } from "./store/store-result.ts";
 
 export type CoordinationHandle = GroupHandle<StoreResult, StoreQuery, StoreAnswer>;
-/** The result of a command that was carried out. */
+/** The result of a successful command. */
 export type StoreSuccess = Exclude<StoreResult, { readonly type: "error" }>;
 
 export interface ReplicatedStoreOptions {
@@ -29,7 +29,7 @@ export interface ReplicatedStoreOptions {
   readonly random: Random;
   readonly observer: Observer;
   readonly clusterId: bigint;
-  /** Larger commands are refused. */
+  /** Larger commands are rejected. */
   readonly requestBytesMax: number;
   /** How fresh the data is for reads that are not `serializable`. */
   readonly readLevel: Extract<ReadLevel, "linearizable" | "lease">;
@@ -67,7 +67,7 @@ export class ReplicatedStore {
     return this.header(this.local.publishedRevision);
   }
 
-  /** Carries out a command through the log. Throws EtcdError. */
+  /** Executes a command through the log. Throws EtcdError. */
   propose(command: Uint8Array, options?: CallOptions): Promise<StoreSuccess> {
     return new Promise((resolve, reject) => {
       this.submit(command, (error, result) => (error === undefined ? resolve(result) : reject(error)), options);
@@ -105,12 +105,14 @@ export class ReplicatedStore {
     );
   }
 
-  /** As far as this node knows, the disk of some member is full. */
+  /** Whether this node knows of a member whose disk is full. */
   #lacksSpace(): boolean {
     return this.local.isWhole && this.local.alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE);
   }
 
-  /** Calls `ready` when this node's replica is fresh enough. The caller must read it in the same turn. */
+  /**
+   * Calls `ready` when this node's replica is fresh enough. The caller must read it in the same event-loop iteration.
+   */
   whenReadable(serializable: boolean, ready: (error: EtcdError | undefined) => void, options?: CallOptions): void {
     const level = serializable ? "stale" : this.#readLevel;
     this.handle.whenReadable(
@@ -124,8 +126,8 @@ export class ReplicatedStore {
   }
 
   /**
-   * Runs `readNow` when this node's replica is fresh enough, in the same turn, because a snapshot may begin to replace
-   * the state right after it. Throws EtcdError.
+   * Runs `readNow` when this node's replica is fresh enough, in the same event-loop iteration, because a snapshot may
+   * begin to replace the state right after it. Throws EtcdError.
    */
   read<T>(serializable: boolean, readNow: () => T, options?: CallOptions): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -145,8 +147,8 @@ export class ReplicatedStore {
   }
 
   /**
-   * Like `read`, for work that grows with data. `begin` returns its steps, which run in the background lane of the node.
-   * `cause` names them in the report of a turn that took too long. Throws EtcdError.
+   * Like `read`, for work that grows with the data. `begin` returns its steps, which run in the node's background lane.
+   * `cause` names them in the report of a blocked event loop. Throws EtcdError.
    */
   readInSlices<T>(cause: string, serializable: boolean, begin: () => Steps<T>, options?: CallOptions): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -164,7 +166,9 @@ export class ReplicatedStore {
     });
   }
 
-  /** The same with a callback, for a replica that is fresh enough. Begins again if a snapshot replaces the state. */
+  /**
+   * The callback form of `readInSlices`, for a replica that is fresh enough. Restarts if a snapshot replaces the state.
+   */
   runInSlices<T>(cause: string, begin: () => Steps<T>, ended: (end: JobEnd<T>) => void): void {
     this.local.lane.run(cause, this.local.inSlices(begin), (end) => {
       if (end.type === "failed") return ended(end);
@@ -178,7 +182,7 @@ export class ReplicatedStore {
     });
   }
 
-  /** Runs `readNow` at once, however old this replica is. Waits only while a snapshot is being installed. */
+  /** Runs `readNow` immediately, however stale this replica is. Waits only while a snapshot is being installed. */
   async readLocal<T>(readNow: () => T, options?: CallOptions): Promise<T> {
     if (!this.local.isWhole) return await this.read(true, readNow, options);
     try {
@@ -199,8 +203,8 @@ export class ReplicatedStore {
   }
 
   /**
-   * Runs a call of several steps under one deadline. The signal that `run` gets aborts when the caller gives up or its
-   * time is over. Errors of the steps then become ABORTED or TIMEOUT.
+   * Runs a multi-step call under one deadline. The signal that `run` gets aborts when the caller aborts or the timeout
+   * expires. Errors of the steps then become ABORTED or TIMEOUT.
    */
   async withDeadline<T>(options: CallOptions, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { signal, timeoutMs } = options;
@@ -244,7 +248,7 @@ function isResult<T extends StoreSuccess["type"]>(
   return result.type === type;
 }
 
-/** The error for a command that was not carried out, or for which that is unknown. */
+/** The error for a command that was not executed, or whose outcome is unknown. */
 export function failureOf(outcome: Exclude<Outcome<StoreResult>, { readonly type: "committed" }>): EtcdError {
   if (outcome.type === "unknown")
     return new EtcdError(unknownOutcomes[outcome.reason], { cause: outcomeError(outcome) });
@@ -264,7 +268,7 @@ export function failureOf(outcome: Exclude<Outcome<StoreResult>, { readonly type
   }
 }
 
-/** None of these texts promises that nothing was done: our own clients would send the write again. */
+/** None of these messages promises that nothing happened: our own clients would retry the write. */
 const unknownOutcomes: Readonly<Record<UnknownReason, EtcdErrorCode>> = {
   timeout: "TIMEOUT",
   "no-majority": "TIMEOUT",

@@ -1,6 +1,6 @@
 /**
- * Checks of a request that need no state. They run before the request is proposed or read.
- * Source  the request checks of etcd 3.4, in the same order, so that a request with two errors is refused for the same
+ * Stateless validation of requests. It runs before a request is proposed or read.
+ * Source  the request checks of etcd 3.4, in the same order, so that a request with two errors is rejected for the same
  *         one.
  */
 import type { EtcdErrorCode } from "./etcd-error.ts";
@@ -126,7 +126,7 @@ function isDeleted(writes: Writes, name: string): boolean {
   return name < (deletes[low - 1]?.to ?? "");
 }
 
-/** Sorts the spans and joins those that overlap. */
+/** Sorts the spans and merges those that overlap. */
 function union(spans: readonly Span[]): readonly Span[] {
   const joined: Span[] = [];
   for (const span of spans.filter(({ from, to }) => from < to).sort((a, b) => (a.from < b.from ? -1 : 1))) {
@@ -138,7 +138,7 @@ function union(spans: readonly Span[]): readonly Span[] {
 }
 
 /**
- * A range end of one zero byte means "all keys from here on". This function makes an empty span of it, because etcd
+ * A range end of one zero byte means "all keys from here on". This function maps it to an empty span, because etcd
  * accepts such a deletion together with puts in the same range.
  */
 function spanOf(request: DeleteRangeRequest, latin1: Name): Span {

@@ -1,7 +1,7 @@
 /**
- * A snapshot file: the content, zeros up to a multiple of 512 bytes, and the SHA-256 of all that. `etcdctl snapshot save` checks the length and the
- * checksum of a download. In files for etcd's tools the content is a database (`bolt/etcd-snapshot.ts`). In our backups it is the group's
- * snapshot, which has more.
+ * A snapshot file: the content, zero padding up to a multiple of 512 bytes, and the SHA-256 of both. `etcdctl snapshot
+ * save` checks the length and the checksum of a download. In files for etcd's tools the content is a database
+ * (`bolt/etcd-snapshot.ts`). In our backups it is the group's snapshot, which contains more.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, equalBytes } from "../base/bytes.ts";
@@ -13,7 +13,7 @@ import { beginsLikeSnapshot, decodeSnapshot } from "./store/store-snapshot.ts";
 const PAGE = 512;
 const DIGEST_BYTES = 32;
 
-/** Yields the pieces of the file. */
+/** Yields the chunks of the file. */
 export async function* snapshotFile(
   chunks: AsyncIterable<Uint8Array>,
   kernels: Pick<Kernels, "sha256">,
@@ -93,10 +93,10 @@ export async function readSnapshotFile<T>(
   }
 }
 
-/** What a snapshot file contains. */
+/** A summary of a snapshot file's content. */
 export interface SnapshotSummary {
   readonly revision: number;
-  /** Reads at a lower revision are refused. −1: nothing was compacted. */
+  /** Reads at a lower revision are rejected. −1: nothing was compacted. */
   readonly compactRevision: number;
   /** Number of keys that exist at `revision`. */
   readonly keys: number;
@@ -137,7 +137,7 @@ export async function describeSnapshotFile(
   return { ...found, keys: living.size, changes, bytes, digest };
 }
 
-/** True if the bytes begin like a database of etcd. At least 20 are needed. */
+/** True if the bytes begin like an etcd database. At least 20 are needed. */
 export function beginsLikeEtcd(head: Uint8Array): boolean {
   return head.length >= PAGE_HEAD_BYTES + 4 && new ByteReader(head, PAGE_HEAD_BYTES).u32() === MAGIC;
 }

@@ -1,14 +1,16 @@
 /**
- * The pages of bbolt, the database in which etcd keeps its data. A file is a row of pages; all integers are little-endian.
+ * The pages of bbolt, the database in which etcd stores its data. A file is a sequence of pages; all integers are
+ * little-endian.
  * Source  go.etcd.io/bbolt: page.go, db.go (`meta`), bucket.go.
  *
- *     page      u64 number  u16 type  u16 count  u32 overflow: how many further pages belong to it
- *     meta      u32 magic  u32 version  u32 page size  u32 flags  u64 root page  u64 sequence  u64 freelist  u64 pages  u64 transaction  u64 checksum
+ *     page      u64 number  u16 type  u16 count  u32 overflow: the number of further pages that belong to it
+ *     meta      u32 magic  u32 version  u32 page size  u32 flags  u64 root page  u64 sequence  u64 freelist
+ *               u64 pages  u64 transaction  u64 checksum
  *     leaf      { u32 flags  u32 position  u32 key length  u32 value length }…  then keys and values
- *     branch    { u32 position  u32 key length  u64 page }…  then keys: the first one below each page
- *     bucket    u64 root page  u64 sequence: the value under its name, in the tree of the root. Root 0: its only page follows
+ *     branch    { u32 position  u32 key length  u64 page }…  then keys: the first key of each child page
+ *     bucket    u64 root page  u64 sequence: the value under its name in the root tree. Root 0: its only page follows
  *
- * Positions count from the beginning of their element.
+ * Positions are relative to the start of their element.
  */
 import { ByteWriter } from "../../base/bytes.ts";
 
@@ -27,15 +29,15 @@ export type BoltEntry = readonly [key: Uint8Array, value: Uint8Array];
 
 export interface BoltMeta {
   readonly pageBytes: number;
-  /** The page of the bucket of all buckets. */
+  /** The page of the root bucket. */
   readonly root: number;
   readonly freelist: number;
-  /** How many pages there are. */
+  /** The number of pages. */
   readonly pages: number;
   readonly transaction: number;
 }
 
-/** Without the head of its page. */
+/** Encodes a meta page without the page header. */
 export function encodeMeta({ pageBytes, root, freelist, pages, transaction }: BoltMeta): Uint8Array {
   const out = new ByteWriter(META_BYTES).u32(MAGIC).u32(VERSION).u32(pageBytes).u32(0).u53(root).u53(0);
   out.u53(freelist).u53(pages).u53(transaction);

@@ -1,9 +1,10 @@
 /**
- * Reads a bbolt file. Its pages have no checksums, so whoever has got it from elsewhere checks the file as a whole first.
+ * Reads a bbolt file. Its pages have no checksums, so the caller must first verify a file from elsewhere as a whole.
  * Source  `bolt-page.ts` has the format.
  *
- * R1. Damage ends in `BytesError`, never in an endless loop or in more bytes than the file has: its pages are all there, one pass reads no more than
- *     their sum, keys rise, and the entries of a page have room in it side by side.
+ * R1. Corruption causes a `BytesError`, never an endless loop or more output than the file has bytes. The reader checks
+ *     that all pages exist, that one pass reads no more than their total size, that keys ascend, and that the entries
+ *     of a page fit into it without overlap.
  */
 import { ByteReader, BytesError, compareBytes, utf8 } from "../../base/bytes.ts";
 import {
@@ -20,20 +21,20 @@ import {
   VERSION,
 } from "./bolt-page.ts";
 
-/** The bytes of a file from `at` on. It gives fewer only at the end of the file. */
+/** Reads the bytes of a file from `at` on. It returns fewer only at the end of the file. */
 export type ReadFileAt = (at: number, length: number) => Uint8Array;
 
-/** The sizes that bbolt knows. */
+/** The range of page sizes that bbolt supports. */
 const PAGE_BYTES_MIN = 1_024;
 const PAGE_BYTES_MAX = 65_536;
-/** Deeper trees do not exist: each level has at least two pages for one of the level above. */
+/** No tree is deeper: each level has at least twice the pages of the level above. */
 const DEPTH_MAX = 50;
 
 interface Element {
   readonly flags: number;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** The page below, for an element of a branch. */
+  /** The child page of a branch element. */
   readonly page: number;
 }
 
@@ -47,7 +48,7 @@ export class BoltFile {
   readonly #read: ReadFileAt;
   readonly #meta: BoltMeta;
 
-  /** Throws `BytesError` if this is no bbolt file, or if its beginning is damaged. */
+  /** Throws `BytesError` if this is not a bbolt file, or if its beginning is corrupt. */
   constructor(read: ReadFileAt) {
     this.#read = read;
     this.#meta = newestMeta(read);
@@ -56,7 +57,7 @@ export class BoltFile {
       throw new BytesError("the file is shorter than the database in it"); // R1
   }
 
-  /** The entries of a bucket in the order of their keys; none if there is no such bucket. Throws `BytesError`. */
+  /** The entries of a bucket in key order; none if there is no such bucket. Throws `BytesError`. */
   *entries(name: string): Generator<BoltEntry, void, undefined> {
     const value = this.#bucket(name);
     if (value === undefined) return;
@@ -153,7 +154,7 @@ function readPage(bytes: Uint8Array): Page {
   return { bytes: bytes.length, isBranch, elements };
 }
 
-/** A file has two, so that a crash damages one at most. */
+/** A file has two meta pages, so that a crash corrupts at most one. */
 function newestMeta(read: ReadFileAt): BoltMeta {
   let found = readMeta(read(0, PAGE_HEAD_BYTES + META_BYTES));
   const sizes: number[] = found === undefined ? [] : [found.pageBytes];

@@ -1,12 +1,16 @@
 /**
- * Writes a bbolt file from its first byte to its last, for clients that get it as a stream. The first pages say where the others are. So each
- * bucket is read twice: once to count its pages, and once to write them.
+ * Writes a bbolt file sequentially, for clients that receive it as a stream. The first pages point to the others, so
+ * each bucket is read twice: once to count its pages, and once to write them.
  * Source  `bolt-page.ts` has the format.
  *
- * W1. Every page up to the last one belongs to a tree or is one of the first four: bbolt's check reports any other as lost.
- * W2. Equal buckets give equal bytes. So a stream that breaks off can go on elsewhere.
+ * W1. Every page up to the last one belongs to a tree or is one of the first four: bbolt's check reports any other as
+ *     lost.
+ * W2. Equal buckets give equal bytes. So an interrupted stream can be resumed elsewhere.
  *
- *     0, 1 meta   2 free pages: none   3 the names of the buckets   4 … for each bucket its leaves, then its branches, the root last
+ *     0, 1   meta
+ *     2      free pages: none
+ *     3      the names of the buckets
+ *     4 …    for each bucket its leaves, then its branches, the root last
  */
 import { assert } from "../../base/assert.ts";
 import { ByteWriter, utf8 } from "../../base/bytes.ts";
@@ -21,18 +25,18 @@ import {
   PageType,
 } from "./bolt-page.ts";
 
-/** That of etcd on nearly all machines; its readers take any. */
+/** etcd's page size on nearly all machines; its readers accept any. */
 const PAGE_BYTES = 4_096;
 const FREELIST = 2;
 const NAMES = 3;
 const FIRST = 4;
-/** The keys of etcd's large buckets are revisions, with 17 bytes or 18, and the ids of leases. */
+/** The keys of etcd's large buckets are revisions, of 17 or 18 bytes, and lease ids. */
 const BRANCH_KEY_BYTES_MAX = 18;
 const FANOUT: number = Math.floor((PAGE_BYTES - PAGE_HEAD_BYTES) / (ELEMENT_BYTES + BRANCH_KEY_BYTES_MAX));
 
 export interface BoltBucket {
   readonly name: string;
-  /** In the order of their keys. Each call gives the same ones. undefined: no entry, but the work of one. */
+  /** The entries in key order, the same in each call. undefined: no entry, but as much work as one. */
   readonly entries: () => Iterable<BoltEntry | undefined>;
 }
 
@@ -43,7 +47,7 @@ interface Leaf {
 
 interface Tree extends BoltBucket {
   readonly leaves: number;
-  /** Of the leaves alone. */
+  /** The number of leaf pages. */
   readonly leafPages: number;
 }
 
@@ -92,7 +96,7 @@ export function* boltFile(
   assert(from === at, "W1: the second reading has found as many pages as the first", { from, at });
 }
 
-/** Fills up the last page with zeros. */
+/** Pads the last page with zeros. */
 function fill(out: ByteWriter): void {
   const rest = out.length % PAGE_BYTES;
   if (rest > 0) out.raw(new Uint8Array(PAGE_BYTES - rest));
@@ -192,7 +196,7 @@ function leafPage(number: number, { entries, bytes }: Leaf, flags: number): Uint
   let position = entries.length * ELEMENT_BYTES;
   for (const [key, value] of entries) {
     out.u32(flags).u32(position).u32(key.length).u32(value.length);
-    position += key.length + value.length - ELEMENT_BYTES; // the next position counts from the next element
+    position += key.length + value.length - ELEMENT_BYTES; // the next position is relative to the next element
   }
   for (const [key, value] of entries) out.raw(key).raw(value);
   fill(out);

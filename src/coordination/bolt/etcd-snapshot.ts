@@ -1,20 +1,20 @@
 /**
- * etcd's snapshot files: a bbolt database with etcd's buckets. `etcdctl snapshot status` and `restore` read what is written here, and
- * `althing restore` reads what etcd has written.
+ * etcd's snapshot files: a bbolt database with etcd's buckets. `etcdctl snapshot status` and `restore` read what this
+ * module writes, and `althing restore` reads what etcd has written.
  * Source  etcd 3.4: mvcc/kvstore.go, mvcc/revision.go, lease/lessor.go.
  *
- *     key      u64 main  "_"  u64 sub  ["t" for a deletion]  →  KeyValue; of a deletion the key alone
+ *     key      u64 main  "_"  u64 sub  ["t" for a deletion]  →  KeyValue; for a deletion only the key
  *     lease    i64 id  →  its id, TTL and remaining TTL
  *     meta     finishedCompactRev, scheduledCompactRev  →  a revision, as in `key`
+ *     althing  head  →  state that etcd lacks: the directory and the timestamps (`encodeSnapshotHead`)
  *
- *     althing  head                                          →  what etcd does not know: the directory and the timestamps (`encodeSnapshotHead`)
+ * etcd's integers are big-endian. Members and alarms are omitted, because they belong to the machines. etcd preserves
+ * the `althing` bucket, but does not read it. Once etcd has changed a key, that bucket is stale: its revision differs
+ * from that of the keys. Leases and compactions, which etcd changes without a new revision, are always read from etcd's
+ * own buckets.
  *
- * The integers of etcd are big-endian. Members and alarms are left out, because they belong to the machines. etcd keeps the last bucket, and does not
- * read it. Once it has changed a key, the bucket is out of date: then it has another revision than the keys. What etcd changes without a new revision,
- * leases and compactions, is read from its own buckets in any case.
- *
- * `etcdutl snapshot restore --bump-revision` adds a record that is no KeyValue: it is empty, and only its revision counts. It is read as a deletion, or
- * there would be a key without a name, which nobody could delete.
+ * `etcdutl snapshot restore --bump-revision` adds a record that is not a KeyValue: it is empty, and only its revision
+ * matters. It is read as a deletion. Otherwise there would be an empty key, which no client could delete.
  */
 import { BytesError, compareBytes, utf8 } from "../../base/bytes.ts";
 import { field, message } from "../../base/protobuf.ts";
@@ -31,19 +31,19 @@ import { type BoltBucket, boltFile } from "./bolt-writer.ts";
 const Lease = message({ id: field(1, "int64"), ttl: field(2, "int53"), remainingTtl: field(3, "int53") });
 
 const REVISION_BYTES = 17;
-/** Far beyond what a cluster reaches. A restored one adds to it (B6 of `backup/restored-node.ts`). */
+/** Far above any revision that a cluster reaches. A restore adds to the revision (B6 of `backup/restored-node.ts`). */
 const REVISION_MAX = 2n ** 50n;
 const SEPARATOR = 0x5f; // "_"
 const DELETED = 0x74; // "t"
 const FINISHED = "finishedCompactRev";
 const SCHEDULED = "scheduledCompactRev";
 const HEAD = "head";
-/** etcd makes all of them when it opens its database. */
+/** etcd creates all of these buckets when it opens its database. */
 const EMPTY_BUCKETS = ["alarm", "auth", "authRoles", "authUsers", "cluster", "members", "members_removed"];
 
 /**
- * Yields the database, and undefined wherever the slice of `meter` is used up. `head`: from `encodeSnapshotHead`. `records`: in the order of their
- * revisions; each call gives the same ones.
+ * Yields the database, and undefined wherever the slice of `meter` is used up. `head`: from `encodeSnapshotHead`.
+ * `records`: in revision order, the same in each call.
  */
 export function etcdSnapshot(
   head: Uint8Array,
@@ -57,7 +57,7 @@ export function etcdSnapshot(
     compactRevision === NEVER_COMPACTED ? [] : [FINISHED, SCHEDULED].map((name) => [utf8(name), compacted] as const);
   const leaseEntries = leases
     .map((lease): BoltEntry => [leaseKey(lease.id).subarray(1), Lease.encode(lease)])
-    .sort(([a], [b]) => compareBytes(a, b)); // negative ids come last there
+    .sort(([a], [b]) => compareBytes(a, b)); // negative ids sort last in bbolt
   const buckets: readonly BoltBucket[] = [
     ...EMPTY_BUCKETS.map((name) => ({ name, entries: () => [] })),
     { name: "althing", entries: () => [[utf8(HEAD), head]] },
@@ -80,7 +80,7 @@ function* entriesOf(records: Iterable<HistoryStep>): Generator<BoltEntry | undef
   }
 }
 
-/** Nobody looks for these records by their names. */
+/** These records are never looked up by name. */
 const nameless = (): string => "";
 
 function revisionBytes(main: number, sub: number, isDeleted: boolean): Uint8Array {
@@ -103,10 +103,10 @@ function revisionOf(bytes: Uint8Array): { readonly main: number; readonly sub: n
   return { main: Number(main), sub: Number(sub), isDeleted };
 }
 
-/** What a database of etcd contains. Throws `BytesError`, also while the records are read. */
+/** Reads the content of an etcd database. Throws `BytesError`, also while the records are read. */
 export function contentOfEtcd(file: BoltFile): SnapshotContent {
   const last = file.lastKey("key");
-  // Of a compaction that etcd has not finished, some records are gone and some are left. Reads below it are refused already.
+  // After a compaction that etcd has not finished, only some old records remain. Reads below it are already rejected.
   let compactRevision = NEVER_COMPACTED;
   for (const name of [FINISHED, SCHEDULED]) {
     const bytes = file.get("meta", name);
@@ -162,7 +162,7 @@ function* recordsOf(file: BoltFile): Generator<StoredRecord, void, undefined> {
   }
 }
 
-/** True if etcd asked its clients for passwords. Its users and roles are not taken over. */
+/** True if etcd had authentication enabled. Its users and roles are not imported. */
 export function hasEtcdUsers(file: BoltFile): boolean {
   return file.get("auth", "authEnabled")?.[0] === 1;
 }

@@ -1,4 +1,6 @@
-/** Reads of the whole history in a reader thread: checksums and snapshots. The thread finds most rows by itself. */
+/**
+ * Reads of the whole history in a reader thread: checksums and snapshots. The thread reads most rows from the engine.
+ */
 import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
 import { GLANCE_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -20,7 +22,7 @@ import {
   within,
 } from "./reader-plan.ts";
 
-/** The history as of one moment, for a reader thread. */
+/** A point-in-time view of the history, for a reader thread. */
 export interface FrozenHistory {
   readonly end: number;
   readonly compacted: number;
@@ -28,13 +30,13 @@ export interface FrozenHistory {
   readonly drops: readonly number[];
   readonly memory: readonly HistoryRecord[];
   /**
-   * Until this is called, no compaction deletes what the thread needs. It may find records that are dropped already, or
-   * newer ones: it leaves them out.
+   * Until this is called, no compaction deletes what the thread needs. The thread skips records that are already
+   * dropped, and newer ones.
    */
   readonly release: () => void;
 }
 
-/** All compactions must have ended: replicas delete old records at different times. */
+/** All compactions must have finished, because replicas delete old records at different times. */
 export function freezeHistory({ mvcc, history }: StoreData): FrozenHistory {
   return {
     ...history.freezeMemory(),
@@ -44,7 +46,7 @@ export function freezeHistory({ mvcc, history }: StoreData): FrozenHistory {
   };
 }
 
-/** The input of `plannedRows`. Undefined: too much is only in memory. */
+/** Builds the input of `plannedRows`. Undefined: too much data is only in memory. */
 export function* packHistory(frozen: FrozenHistory, meter: SliceMeter): Steps<readonly Uint8Array[] | undefined> {
   const { end, compacted, count, drops, memory } = frozen;
   if (drops.length * 8 > MEMORY_BYTES_MAX) return undefined;
@@ -60,7 +62,7 @@ export function* packHistory(frozen: FrozenHistory, meter: SliceMeter): Steps<re
   return [head, records.finish(), ...dropped.finish()];
 }
 
-/** The same answer as from `checksum`. */
+/** Plans a checksum with the same result as `checksum`. */
 export function* planChecksum(
   data: StoreData,
   kernels: Kernels,
@@ -106,7 +108,7 @@ export function plannedRows(
   return historyRows(reader, { end, compacted, count, drops: [...unpackPairs(drops)].flat(), memory: records });
 }
 
-/** The first input is the last revision that counts. */
+/** The first input is the last revision to include. */
 export const checksumWork: ReaderWork = function* ([upTo, ...plan], { rows, kernels, meter }) {
   const last = new ByteReader(upTo ?? new Uint8Array(0)).u53();
   const crc = yield* within(rowsChecksum(plannedRows(plan, rows), last, kernels, meter));

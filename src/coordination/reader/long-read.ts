@@ -1,11 +1,12 @@
 /**
- * Chooses where a read is done that may grow with data. It begins in slices on the node's own thread, because most reads are
- * short. What takes longer is given up and begins again in the reader thread, so that this thread can sleep.
+ * Chooses the thread for a read whose cost may grow with the data. The read begins in slices on the node's own thread,
+ * because most reads are short. A longer one is aborted and restarted in the reader thread, so that the node's thread
+ * can sleep.
  *
- * L1. Both ways give the same answer.
- * L2. The thread's view of the engine is one of the state that the plan was made for: if a snapshot begins to replace the
- *     state before the thread has opened its view, the read begins again.
- * L3. Damage that the thread finds is looked for here too, because a damaged store stops the node.
+ * L1. Both paths give the same result.
+ * L2. The reader thread's view of the engine matches the state that the plan was built for: if a snapshot begins to
+ *     replace the state before the thread has opened its view, the read restarts.
+ * L3. Corruption that the reader thread finds is verified on the node's thread, because a corrupt store stops the node.
  */
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
 import { briefly, type Steps, TOO_LONG } from "../../base/slices.ts";
@@ -16,16 +17,16 @@ import { EtcdError } from "../etcd-error.ts";
 import { etcdErrorOf, type ReplicatedStore } from "../replicated-store.ts";
 import type { Planning, ReaderPlan } from "./reader-plan.ts";
 
-/** A read that takes longer goes to the thread. Handing it over costs a tenth of a slice. */
+/** A longer read moves to the reader thread. The handover costs a tenth of a slice. */
 const HERE_SLICES = 2;
 
 export interface LongRead<T> {
-  /** Names the work in the report of a turn that took too long. */
+  /** Names the work in the report of a blocked event loop. */
   readonly cause: string;
   /** The whole read in slices. */
   readonly here: () => Steps<T>;
   readonly plan: () => Planning<T>;
-  /** Asked before each slice. */
+  /** Checked before each slice. */
   readonly isWanted?: () => boolean;
 }
 
@@ -43,7 +44,7 @@ export function runLong<T>(store: ReplicatedStore, read: LongRead<T>, ended: (en
   });
 }
 
-/** The same as a promise, for a replica of any age. Throws EtcdError. */
+/** The promise form of `runLong`, for a replica that may be stale. Throws EtcdError. */
 export function readLong<T>(store: ReplicatedStore, read: LongRead<T>, options?: CallOptions): Promise<T> {
   return new Promise((resolve, reject) => {
     store.whenReadable(

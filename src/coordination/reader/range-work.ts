@@ -1,7 +1,7 @@
 /**
- * A range that is read in a reader thread. The index is in memory here, so the node's own thread looks up which revisions
- * belong to the answer. The thread reads them, filters, sorts and encodes. The bytes are the same as from
- * `range-answer.ts`.
+ * Range reads in a reader thread. The index is in the memory of the node's thread, so that thread looks up which
+ * revisions belong to the response. The reader thread reads, filters, sorts and encodes them. The bytes are the same as
+ * from `range-answer.ts`.
  */
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -18,11 +18,11 @@ import { RowMemory } from "./row-memory.ts";
 
 export interface RangeAnswerOptions {
   readonly header: (revision: number) => ResponseHeader;
-  /** Free bytes before the answer. */
+  /** The number of free bytes before the response. */
   readonly headroom: number;
 }
 
-/** Keeps the revision of the read until `release`. */
+/** Pins the revision of the read until `release`. */
 export function* planRange(
   mvcc: Mvcc,
   request: RangeRequest,
@@ -66,7 +66,7 @@ export function* planRange(
   };
 }
 
-/** The thread's part. */
+/** Runs in the reader thread. */
 export const rangeWork: ReaderWork = function* ([head, memory, ...places], context) {
   const { meter } = context;
   const input = new ByteReader(head ?? new Uint8Array(0));
@@ -101,7 +101,9 @@ export const rangeWork: ReaderWork = function* ([head, memory, ...places], conte
   }
 };
 
-/** Reads all rows, also the one after the limit: it counts for the size, as it does without a thread. */
+/**
+ * Reads all rows, including the one after the limit: it counts towards the size, as it does without a reader thread.
+ */
 function* cut(found: Iterable<KeyValue>, { limit, keysOnly }: RangeRequest): Generator<KeyValue, void, undefined> {
   let position = 0;
   for (const kv of found) if (limit <= 0 || position++ < limit) yield keysOnly ? withoutValue(kv) : kv;

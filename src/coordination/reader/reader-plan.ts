@@ -1,31 +1,31 @@
-/** What the node's own thread sends to a reader thread. */
+/** The plans that the node's thread sends to a reader thread. */
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { Steps } from "../../base/slices.ts";
 import type { StoredRecord } from "../store/history-rows.ts";
 import { encodeRecord, type HistoryRecord } from "../store/record.ts";
 
 /**
- * Rows that no checkpoint has written yet are sent along, up to this size. If there are more, the read is done in slices here:
- * encoding them would take as long.
+ * Rows that no checkpoint has written yet are sent with the plan, up to this size. If there are more, the read runs in
+ * slices on the node's thread, because encoding them would take as long.
  */
 export const MEMORY_BYTES_MAX: number = 4 * 1024 * 1024;
-/** Encoding a row, compared to a byte that is copied. */
+/** The cost of encoding a row, in units of one copied byte. */
 export const ENCODE_UNITS = 256;
 
-/** A read that can be handed over. */
+/** A read that can be handed over to a reader thread. */
 export interface ReaderPlan<T> {
   /** The name in `reader-works.ts`. */
   readonly work: string;
   readonly input: readonly Uint8Array[];
-  /** Lets go of what the thread's view of the engine must contain. Called once. */
+  /** Releases the data that the thread's view of the engine must contain. Called once. */
   readonly release: () => void;
   readonly take: (answer: readonly Uint8Array[]) => T;
 }
 
-/** Undefined: too much is only in memory. */
+/** Undefined: too much data is only in memory. */
 export type Planning<T> = Steps<ReaderPlan<T> | undefined>;
 
-/** Records one after the other, in memory that can be sent. */
+/** Packs records into a buffer that can be sent to another thread. */
 export class RecordPacker {
   readonly #out = new ByteWriter(4_096);
 
@@ -78,7 +78,7 @@ export class PairPacker {
   }
 }
 
-/** Without pairs whose first number is zero: no revision is. */
+/** Skips pairs whose first number is zero, which is never a revision. */
 export function* unpackPairs(chunks: readonly Uint8Array[]): Generator<readonly [number, number], void, undefined> {
   for (const { buffer } of chunks) {
     const numbers = new Float64Array(buffer);
@@ -86,7 +86,7 @@ export function* unpackPairs(chunks: readonly Uint8Array[]): Generator<readonly 
   }
 }
 
-/** Steps of the node as steps of a reader's work. */
+/** Adapts the node's `Steps` to the steps of a `ReaderWork`. */
 export function* within<T>(steps: Steps<T>): Generator<undefined, T, void> {
   for (;;) {
     const step = steps.next();

@@ -1,4 +1,4 @@
-/** What reader threads can do for the store. */
+/** The operations that reader threads run for the store. */
 import type { ReaderWorks } from "../../storage/engine/reader-work.ts";
 import { checksumWork } from "./history-work.ts";
 import { rangeWork } from "./range-work.ts";

@@ -1,17 +1,17 @@
 /**
- * The rows of one range, in the memory of a reader thread. An array for each row would cost more to allocate than to fill, and
- * would stay: a thread that waits for its next request collects no garbage, and the allocator keeps what lies between pieces
- * that are still in use. A sorted range over 60 MB left 150 MB behind.
+ * An arena for the rows of one range in a reader thread. One array per row would cost more to allocate than to fill,
+ * and would not be freed: an idle thread collects no garbage, and the allocator retains the gaps between live
+ * allocations. A sorted range of 60 MB left 150 MB behind.
  */
 import { freeMemory, RETURNED_BYTES } from "../../base/sole-memory.ts";
 
-/** For the rows of a piece of the answer. */
+/** The block size for the rows of one response chunk. */
 const SMALL_BLOCK_BYTES = 256 * 1024;
 
 export class RowMemory {
   readonly #blockBytes: number;
   #blocks: Uint8Array[] = [];
-  /** What is left of the last block. */
+  /** The unused rest of the last block. */
   #free: Uint8Array = new Uint8Array(0);
 
   /** `isWhole`: all rows of the range are needed together. */
@@ -30,7 +30,7 @@ export class RowMemory {
     return copy;
   }
 
-  /** Nobody needs the copies any more. They are overwritten. */
+  /** Resets the arena. Earlier copies must no longer be in use, because they are overwritten. */
   reuse(): void {
     const [first, ...others] = this.#blocks;
     if (first === undefined) return;
@@ -39,7 +39,7 @@ export class RowMemory {
     this.#free = first;
   }
 
-  /** Gives the memory back at once. The copies are empty afterwards. */
+  /** Frees the memory immediately. The copies are empty afterwards. */
   close(): void {
     for (const block of this.#blocks) freeMemory(block);
     this.#blocks = [];

@@ -1,7 +1,7 @@
 /**
- * Snapshots of the store, for replicas that are far behind and for backups, and databases of etcd with the same keys. Those with many records
- * are made in the reader thread, a few megabytes ahead of whoever takes them. If the thread is lost, the rest is made here: equal states give
- * equal bytes, so it is known where to go on.
+ * Snapshots of the store, for lagging replicas and for backups, and etcd databases with the same keys. Snapshots with
+ * many records are built in the reader thread, a few megabytes ahead of the consumer. If that thread is lost, the
+ * node's thread builds the rest: equal states give equal bytes, so it can resume at the same offset.
  */
 import { ROW_UNITS, SliceMeter } from "../../base/slices.ts";
 import type { MachineSnapshot } from "../../group/state-machine.ts";
@@ -16,7 +16,7 @@ import { encodeSnapshotHead, snapshotChunks } from "../store/store-snapshot.ts";
 import { freezeHistory, packHistory, plannedRows } from "./history-work.ts";
 
 const CHUNK_BYTES = 256 * 1024;
-/** With fewer records than fill so many slices, a snapshot is made here. */
+/** A snapshot whose records fit into this many slices is built on the node's thread. */
 const HERE_SLICES = 2;
 
 export interface SnapshotParts {
@@ -26,7 +26,7 @@ export interface SnapshotParts {
   readonly sliceUnits: number;
 }
 
-/** Makes the bytes, and yields undefined where it may be interrupted. `head`: what `encodeSnapshotHead` has made. */
+/** Yields the bytes, and undefined where it may be interrupted. `head`: the result of `encodeSnapshotHead`. */
 type Format = (
   head: Uint8Array,
   records: () => Iterable<HistoryStep>,
@@ -34,15 +34,15 @@ type Format = (
 ) => Generator<Uint8Array | undefined, void, void>;
 
 const formats = {
-  /** The store's own: `store-snapshot.ts`. */
+  /** The store's native format: `store-snapshot.ts`. */
   snapshot: (head, records, { kernels, meter }) => snapshotChunks(head, records(), kernels, meter),
-  /** A database of etcd: `bolt/etcd-snapshot.ts`. */
+  /** An etcd database: `bolt/etcd-snapshot.ts`. */
   "etcd-snapshot": (head, records, { meter }) => etcdSnapshot(head, records, meter),
 } as const satisfies Readonly<Record<string, Format>>;
 
 export type SnapshotFormat = keyof typeof formats;
 
-/** A frozen copy of all data. All compactions must have ended. */
+/** A frozen copy of all data. All compactions must have finished. */
 export function freezeSnapshot(
   data: StoreData,
   { kernels, lane, readers, sliceUnits }: SnapshotParts,
@@ -73,9 +73,9 @@ export function freezeSnapshot(
     const head = encodeSnapshotHead({ state, leases, directory }).slice();
     return { work: format, input: [head, ...input], opened: history.release };
   });
-  // At once, because until then no old record is deleted, and whoever wants the snapshot may take his time.
+  // Starts immediately, because no old record is deleted until then, and the consumer may be slow.
   const first = thread.next().finally(history.release);
-  first.catch(() => undefined); // its error comes with the first chunk
+  first.catch(() => undefined); // the first chunk reports the error
   let isTaken = false;
   return {
     chunks: () => {
@@ -84,7 +84,7 @@ export function freezeSnapshot(
       return joined(first, thread, here, () => lane.pause("snapshot"));
     },
     close: () => {
-      thread.return(false).catch(() => undefined); // the node is being closed, and with it the thread
+      thread.return(false).catch(() => undefined); // the node is closing, and the thread with it
       frozen.close();
     },
   };
@@ -111,7 +111,7 @@ async function* joined(
   }
 }
 
-/** The thread's part. */
+/** Runs in the reader thread. */
 const workOf = (format: SnapshotFormat): ReaderWork =>
   function* ([head = new Uint8Array(0), ...history], { rows, kernels, meter }) {
     const records = function* (): ReturnType<typeof plannedRows> {

@@ -1,12 +1,12 @@
 /**
- * Checkpoints of the store in the engine: writing one, loading the last one, and replacing everything by a snapshot
+ * Checkpoints of the store in the engine: writing one, loading the last one, and replacing everything with a snapshot
  * from another replica.
  *
- * A checkpoint writes only what changed since the last one, in one atomic batch: the new records of the history, the
- * changed leases and directory entries, and the small rows with the rest of the state. A snapshot is too large for one
- * batch. So its first batch deletes the old data and sets a mark, `INSTALLING_KEY`, which only the next checkpoint
- * removes. After a crash in between, `loadCheckpoint` finds the mark and starts with an empty store, and the replica
- * gets the state from the leader again.
+ * A checkpoint writes only what changed since the last one, in one atomic batch: the new history records, the changed
+ * leases and directory entries, and the small rows with the rest of the state. A snapshot is too large for one batch.
+ * So its first batch deletes the old data and sets a marker, `INSTALLING_KEY`, which only the next checkpoint removes.
+ * After a crash in between, `loadCheckpoint` finds the marker and starts with an empty store, and the replica gets the
+ * state from the leader again.
  */
 import { BytesError, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -22,14 +22,14 @@ import { decodeSnapshot, type SnapshotLease } from "./store-snapshot.ts";
 import { decodeState, encodeState, type StoreState } from "./store-state.ts";
 
 type Write = (writes: readonly EngineWrite[]) => Promise<void>;
-/** Lets other work run, so that a long loop does not block the node. */
+/** Yields to the event loop, so that a long loop does not block the node. */
 type Pause = () => Promise<void>;
 
 const STATE_KEY = stateKey(0x73); // "s"
 /** The group's own data about the checkpoint, such as its log index. */
 const META_KEY = stateKey(0x6d); // "m"
 const COMPACTED_KEY = stateKey(0x63); // "c"
-/** Stands before the names of the directory's entries. */
+/** The key prefix of directory entries. */
 const ENTRY_PREFIX = stateKey(0x64); // "d"
 const entryBounds = { from: ENTRY_PREFIX, to: stateKey(0x65) } as const;
 const INSTALLING_KEY = stateKey(0x69); // "i"
@@ -99,8 +99,8 @@ export async function loadCheckpoint(data: StoreData, engine: Engine, pause: Pau
 }
 
 /**
- * Replaces all data by a snapshot. Returns the directory of the snapshot and leaves the present one in `data`, because
- * the directory can be read during the installation.
+ * Replaces all data with a snapshot. Returns the snapshot's directory and leaves the current one in `data`, because the
+ * directory can be read during the installation.
  */
 export async function installSnapshot(
   data: StoreData,

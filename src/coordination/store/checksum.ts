@@ -15,9 +15,9 @@ export type HashResult =
   | { readonly type: "error"; readonly error: EtcdErrorCode };
 
 export interface ChecksumOptions {
-  /** The last revision that counts; 0: the newest. */
+  /** The last revision to include; 0: the newest. */
   readonly revision: number;
-  /** Also leases, alarms, the directory and the rest of the state. */
+  /** Also includes leases, alarms, the directory and the rest of the state. */
   readonly everything: boolean;
 }
 
@@ -47,7 +47,7 @@ export function* checksum(
   }
 }
 
-/** The part that grows with data: a checksum of the rows up to a revision. */
+/** The part whose cost grows with the data: a checksum of the rows up to a revision. */
 export function* rowsChecksum(
   rows: Iterable<HistoryStep>,
   upTo: number,

@@ -17,14 +17,14 @@ export const CommandTag = {
   leaseRevoke: 6,
   /** `LeaseCheckpoints`. */
   leaseCheckpoint: 7,
-  /** Ends a lease whose time is over. Does nothing in another term than the one that it names. */
+  /** Expires a lease. A no-op in any term but the one that it carries. */
   leaseExpire: 8,
   alarm: 9,
   /** Chooses the id of a new member. */
   memberId: 10,
-  /** Reserves timestamps for the leader. Does nothing in another term than the one that it names. */
+  /** Reserves timestamps for the leader. A no-op in any term but the one that it carries. */
   timestamps: 11,
-  /** Applied once when a cluster is restored: skips the timestamps that the old cluster may have handed out. */
+  /** Applied once when a cluster is restored: skips the timestamps that the old cluster may have issued. */
   timestampsRestored: 12,
   /** An update of the directory. */
   directory: 13,
@@ -34,7 +34,7 @@ export type CommandTag = (typeof CommandTag)[keyof typeof CommandTag];
 export const LeaseExpire = message({ id: field(1, "int64"), term: field(2, "uint53") });
 export type LeaseExpire = Infer<typeof LeaseExpire>;
 
-/** The remaining times of leases. Does nothing in another term than `term`. */
+/** The remaining times of leases. A no-op in any term but `term`. */
 export const LeaseCheckpoints = message({ term: field(1, "uint53"), checkpoints: repeatedNested(2, LeaseCheckpoint) });
 export type LeaseCheckpoints = Infer<typeof LeaseCheckpoints>;
 
@@ -83,7 +83,7 @@ export function command<In>(tag: CommandTag, codec: Encoder<In>, request: In): U
   return bytes;
 }
 
-/** Memory for commands, which are all needed for a similar time: until their results are there. */
+/** A slab for commands, which all have a similar lifetime: until their results arrive. */
 const slab = new Slab();
 
 /** The command that contains a request that is already encoded. */

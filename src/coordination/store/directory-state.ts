@@ -1,15 +1,13 @@
 /**
- * The directory in the replicated state: the sorted entries, and what an update does to them.
+ * The directory in the replicated state: the sorted entries, and how an update is applied to them.
  * Owns    the limits, the versions, and which entries the next checkpoint must write.
  * Leaves  the encoding of updates to `command.ts`, and proposing them to `replicated-directory.ts`.
  *
- * D1. An update is carried out completely or not at all. That depends only on the update and the state, so all replicas
- *     do the same. The limits below are a part of this rule: with other limits, the same log would lead to another
- *     state.
+ * D1. An update is atomic. Its outcome depends only on the update and the state, so all replicas agree. The limits
+ *     below are part of this rule: with other limits, the same log would lead to a different state.
  * D2. Every update that changes something gets the next version, and so do all entries that it changes. So an entry
  *     with a given version always has the same content.
- * D3. An entry object never changes; an update replaces it. So a checkpoint that is being written keeps the old
- *     content.
+ * D3. Entry objects are immutable; an update replaces them. So a checkpoint in progress keeps the old content.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
@@ -18,14 +16,14 @@ import type { DirectoryEntry, DirectoryUpdate } from "../directory.ts";
 /** Names consist of visible ASCII characters without spaces. */
 export const DIRECTORY_NAME_BYTES_MAX = 128;
 export const DIRECTORY_ENTRY_BYTES_MAX: number = 64 * 1024;
-/** The most expected versions, and the most changes, in one update. */
+/** The maximum number of expected versions, and of changes, in one update. */
 export const DIRECTORY_CHANGES_MAX = 256;
 export const DIRECTORY_ENTRIES_MAX = 200_000;
-/** The most bytes of all entries together, with their names, because every node has them in memory. */
+/** The maximum total size of all entries with their names, because every node holds them in memory. */
 export const DIRECTORY_BYTES_MAX: number = 64 * 1024 * 1024;
 
 const NAME = /^[!-~]+$/;
-/** The memory that an entry needs besides its bytes, as an estimate. */
+/** The estimated memory overhead of an entry. */
 const ENTRY_OVERHEAD_BYTES = 64;
 
 /** `unexpected`: an expected version was wrong. `full`: a limit is reached. In both cases nothing was changed. */
@@ -37,7 +35,7 @@ export interface DirectoryFault {
   readonly why: string;
 }
 
-/** The fault of an update that does not depend on the state; undefined if it has none. */
+/** Validates an update without the state. Returns its fault, or undefined if it has none. */
 export function faultOfUpdate({ expect, changes }: DirectoryUpdate): DirectoryFault | undefined {
   const tooLarge = (why: string): DirectoryFault => ({ isTooLarge: true, why });
   const invalid = (why: string): DirectoryFault => ({ isTooLarge: false, why });

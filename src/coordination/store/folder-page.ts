@@ -1,8 +1,9 @@
 /**
- * Keys as a tree: one level of it, where `/` separates the names. For people who look at the store.
+ * Lists one level of the keys as a tree, with `/` as the separator, for browsing the store.
  *
- * F1. The work depends on what the page shows, and not on the keys below its folders: a folder is passed over in one step. Deleted keys that are
- *     still in the index are passed over one by one, at most `GLANCES_MAX` of them; then the page ends early.
+ * F1. The cost depends on what the page shows, and not on the keys below its folders: a folder is skipped in one step.
+ *     Deleted keys that are still in the index are skipped one by one, at most `GLANCES_MAX` of them; then the page
+ *     ends early.
  */
 import type { KeyEntry } from "./key-index.ts";
 
@@ -20,7 +21,7 @@ export interface FolderPage {
   readonly next: string | undefined;
 }
 
-/** Names have one character for each byte. `range` is that of the index. */
+/** Names have one character per byte. `range` is the range scan of the index. */
 export function folderPage(
   range: (from: string, to: string | undefined) => Iterable<KeyEntry>,
   { prefix, from, limit }: { readonly prefix: string; readonly from?: string | undefined; readonly limit: number },
@@ -52,7 +53,7 @@ export function folderPage(
   }
 }
 
-/** The least name behind all that begin so. Undefined: there is none. */
+/** The smallest name after all names with this prefix. Undefined: there is none. */
 function after(prefix: string): string | undefined {
   for (let end = prefix.length - 1; end >= 0; end--) {
     const code = prefix.charCodeAt(end);

@@ -1,12 +1,12 @@
 /**
- * Reads the history as it lies in the engine, in the order of its revisions. The node's own thread and reader threads use
- * the same functions, so that both find the same rows and the same damage.
+ * Reads the history from the engine in revision order. The node's thread and reader threads use the same functions, so
+ * that both find the same rows and the same corruption.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { EngineReader } from "../../storage/engine/engine.ts";
 import { recordKey, revisionOfKey } from "./record.ts";
 
-/** A record as it is in the engine. */
+/** A record as it is stored in the engine. */
 export interface StoredRecord {
   readonly main: number;
   readonly sub: number;
@@ -14,8 +14,8 @@ export interface StoredRecord {
 }
 
 /**
- * The records with from ≤ main < to. Some up to the revision `compacted` may be missing; a gap above it is damage (H4 of
- * `history.ts`). The revision `from` begins with its change `fromSub`.
+ * The records with from ≤ main < to. Some up to the revision `compacted` may be missing; a gap above it is corruption
+ * (H4 of `history.ts`). The revision `from` begins with its change `fromSub`.
  */
 export function* storedRows(
   reader: EngineReader,
@@ -47,10 +47,12 @@ export function* storedRows(
 
 /** A whole history: the rows of an engine, and what is only in memory. */
 export interface WholeHistory {
-  /** The first revision that is read from `memory`. The engine may have it too, if it is newer than the caller knows. */
+  /**
+   * The first revision that is read from `memory`. The engine may have it too, if it is newer than the caller knows.
+   */
   readonly end: number;
   readonly compacted: number;
-  /** Pairs (main, sub), one after the other, of records that count as deleted. */
+  /** Flattened pairs (main, sub) of records that count as deleted. */
   readonly drops: readonly number[];
   readonly memory: Iterable<StoredRecord>;
   /** How many records there must be, if that is known (H4). */
@@ -58,8 +60,8 @@ export interface WholeHistory {
 }
 
 /**
- * A record, or undefined for about as much work without one. After a compaction, 200,000 dropped records may lie between
- * two that count, and a reader in slices must be able to pause there.
+ * A record, or undefined for a similar amount of work without one. After a compaction, 200,000 dropped records may lie
+ * between two live ones, and a sliced read must be able to yield there.
  */
 export type HistoryStep = StoredRecord | undefined;
 
@@ -82,7 +84,7 @@ export function* historyRows(
   throw readError(new AlthingError("DATA_CORRUPT", missing, { details: { left } }), "all revisions");
 }
 
-/** So many numbers of pairs cost about as much as a row of the engine. */
+/** Processing this many numbers of the pairs costs about as much as one row of the engine. */
 const NUMBERS_A_STEP = 32;
 
 function* subsByMain(
@@ -99,7 +101,7 @@ function* subsByMain(
   return sets;
 }
 
-/** The error with which a read fails: damage gets the name of what could not be read. */
+/** The error for a failed read. A corruption error gets the name of what could not be read. */
 export function readError(error: unknown, what: string): unknown {
   if (!hasCode(error, "DATA_CORRUPT")) return error;
   return new AlthingError("DATA_CORRUPT", `Cannot read ${what} of the store: ${reason(error)}`, {

@@ -1,16 +1,16 @@
 /**
  * All changes by revision. The changes since the last checkpoint are in memory, the older ones in the engine. While a
- * checkpoint is being written, there are two pieces in memory: the frozen one, which is written, and the live one, to
- * which new changes are added.
+ * checkpoint is being written, there are two pieces in memory: the frozen one, which is written, and the live one,
+ * which receives new changes.
  *
  *     engine: 1 … a    frozen: a+1 … b    live: b+1 …
  *
- * H1. Readers find each main revision in exactly one of the three. Its number alone says in which.
- * H2. A record that was dropped is never read again. So it does not matter when it is deleted from the disk.
- * H3. When a read of the engine finds damage, `onDamage` is called before the read fails.
- * H4. Revisions that are read from the engine have no gap. This is checked, because a damaged tree may silently leave
- *     out what it cannot reach. Above the compacted revision, every main revision has records with the subs 0, 1, and
- *     so on. The index knows how many records there must be altogether.
+ * H1. Readers find each main revision in exactly one of the three. Its number alone determines which.
+ * H2. A dropped record is never read again. So it does not matter when it is deleted from the disk.
+ * H3. When a read of the engine finds corruption, `onDamage` is called before the read fails.
+ * H4. Revisions that are read from the engine have no gap. This is checked, because a corrupt tree may silently omit
+ *     unreachable records. Above the compacted revision, every main revision has records with the subs 0, 1, and so on.
+ *     The index knows the total number of records.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -21,7 +21,7 @@ import { decodeRecord, encodeRecord, type HistoryRecord, recordBytes, recordKey 
 
 /** Estimated bytes that the deletion of one record adds to a checkpoint. */
 const DROP_BYTES = 48;
-/** Encoding a record for a checkpoint, compared to a byte that is copied (`base/slices.ts`). */
+/** The cost of encoding a record for a checkpoint, in units of one copied byte (`base/slices.ts`). */
 const ENCODE_UNITS = 512;
 
 /** Consecutive main revisions, each with the subs 0, 1, and so on. */
@@ -94,7 +94,7 @@ export class History {
   #frozen: Piece | undefined;
   /** Pairs (main, sub) of dropped records that are on disk, or will be soon. The next checkpoint deletes them. */
   #drops: number[] = [];
-  /** The pairs that the present checkpoint deletes. */
+  /** The pairs that the current checkpoint deletes. */
   #frozenDrops: readonly number[] = [];
 
   /** `onDamage` is called for each read that fails with DATA_CORRUPT. It must not throw. */
@@ -109,7 +109,7 @@ export class History {
     return this.#live.bytes + (this.#frozen?.bytes ?? 0) + (this.#drops.length / 2) * DROP_BYTES;
   }
 
-  /** Records on disk that the present checkpoint or the next one deletes. */
+  /** Records on disk that the current checkpoint or the next one deletes. */
   get dropCount(): number {
     return (this.#drops.length + this.#frozenDrops.length) / 2;
   }
@@ -147,7 +147,7 @@ export class History {
     return failure;
   }
 
-  /** H3 for rows that are read one after the other. */
+  /** H3 for rows that are read sequentially. */
   *#watched<Row>(rows: Iterable<Row>): Generator<Row, void, undefined> {
     try {
       yield* rows;
@@ -273,7 +273,10 @@ export class History {
     };
   }
 
-  /** What is not in the engine yet, as of this call. The engine has all revisions before `end`, and perhaps later ones. */
+  /**
+   * The data that is not in the engine yet, as of this call. The engine has all revisions before `end`, and perhaps
+   * later ones.
+   */
   freezeMemory(): FrozenMemory {
     const pieces = this.#frozen === undefined ? [this.#live] : [this.#frozen, this.#live];
     return {
@@ -286,19 +289,21 @@ export class History {
 
 export interface FrozenMemory {
   readonly end: number;
-  /** Pairs (main, sub) of records that count as deleted. They may be in the engine, in `memory`, or nowhere any more. */
+  /**
+   * Pairs (main, sub) of records that count as deleted. They may be in the engine, in `memory`, or nowhere any more.
+   */
   readonly drops: readonly number[];
   readonly memory: readonly HistoryRecord[];
 }
 
-/** Encodes each record when its turn comes. */
+/** Encodes each record lazily. */
 function* storedRecords(records: Iterable<HistoryRecord>): Generator<StoredRecord, void, undefined> {
   for (const record of records) yield { main: record.kv.modRevision, sub: record.sub, bytes: encodeRecord(record) };
 }
 
-/** Close it after use: until then the engine keeps what it shows. */
+/** Close it after use: until then the engine retains its data. */
 export interface HistorySnapshot {
-  /** As they lie in the engine: for copies and checksums, which need no more. */
+  /** The records in their stored encoding, which suffices for copies and checksums. */
   readonly rows: () => Generator<HistoryStep, void, undefined>;
   readonly records: () => Generator<HistoryRecord, void, undefined>;
   close(): void;

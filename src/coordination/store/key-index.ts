@@ -1,11 +1,11 @@
 /**
- * The index in memory: which revisions each key has in the history on disk (`treeIndex` in etcd). A key is a string
+ * The in-memory index: which revisions each key has in the history on disk (`treeIndex` in etcd). A key is a string
  * here, with one character per byte, so that `<` compares the bytes.
  *
  * Cost with n keys: `get` O(1); a new key O(log n) and moving at most BLOCK_KEYS pointers; a range O(log n + its keys).
  *
- * X1. Every name in the map is in exactly one block, and the other way round. Blocks are sorted, and none is empty.
- * X2. The revisions of an entry rise. The fields of the entry belong to the newest one.
+ * X1. Every name in the map is in exactly one block, and vice versa. Blocks are sorted, and none is empty.
+ * X2. The revisions of an entry ascend. The fields of the entry belong to the newest one.
  */
 import { assert } from "../../base/assert.ts";
 import type { HistoryRecord } from "./record.ts";
@@ -31,7 +31,7 @@ export class KeyEntry {
   /** The newest record, if it was read from disk recently. `RecordCache` manages this field. */
   cached: HistoryRecord | undefined = undefined;
   cacheMark = 0;
-  /** Pairs (main, sub · 2 + tombstone), rising. Undefined for most keys after a compaction. */
+  /** Ascending pairs (main, sub · 2 + tombstone). Undefined for most keys after a compaction. */
   #older: number[] | undefined = undefined;
 
   constructor(name: string, main: number, sub: number) {
@@ -104,7 +104,7 @@ export class KeyEntry {
 export class KeyIndex {
   readonly #entries = new Map<string, KeyEntry>();
   #blocks: KeyEntry[][] = [];
-  /** Rises when a block changes. A range that is read in slices must then find its place again. */
+  /** Incremented when a block changes. A sliced range read must then seek to its position again. */
   #changes = 0;
 
   get size(): number {
@@ -164,7 +164,7 @@ export class KeyIndex {
     let block = this.#blocks[at];
     let i = lowerBound(block ?? [], from);
     while (block !== undefined) {
-      // Found once for each block, because looking at each name costs as much as the rest of a deletion.
+      // Computed once per block, because comparing each name costs as much as the rest of a deletion.
       const end = to === undefined ? block.length : lowerBound(block, to);
       const isLast = end < block.length;
       const changes = this.#changes;

@@ -1,5 +1,5 @@
 /**
- * Commands that may touch any number of keys: deletions, transactions, and the end of a lease. They are carried out in
+ * Commands that may touch any number of keys: deletions, transactions, and the end of a lease. They are executed in
  * slices (S6 of `store.ts`).
  */
 import { assert } from "../../base/assert.ts";
@@ -40,8 +40,8 @@ export function* largeCommand(
       return yield* revokeLease(data, LeaseRevokeRequest.decode(body).id, meter);
     default: {
       assert(tag === CommandTag.leaseExpire, "a command that may be large", { tag });
-      // The leader whose clock ended the lease names its term. If another leader appended this entry, the client may
-      // have renewed the lease with that leader, so the command is void (etcd issue 15247).
+      // The command carries the term of the leader whose clock expired the lease. If another leader appended this
+      // entry, the client may have renewed the lease with that leader, so the command is void (etcd issue 15247).
       const { id, term } = LeaseExpire.decode(body);
       return term === point.term ? yield* revokeLease(data, id, meter) : { type: "error", error: "FENCED" };
     }

@@ -7,14 +7,14 @@ import type { KeyEntry } from "./key-index.ts";
 
 export interface Lease {
   readonly id: bigint;
-  /** The whole TTL, in seconds. */
+  /** The full TTL, in seconds. */
   readonly ttl: number;
-  /** The remaining time of the last lease checkpoint, in seconds. 0: there is none, so the whole TTL counts. */
+  /** The remaining time of the last lease checkpoint, in seconds. 0: there is none, so the full TTL applies. */
   remainingTtl: number;
   readonly keys: Set<KeyEntry>;
 }
 
-/** Learns what was applied: the lessor of this node. */
+/** Notified of applied lease changes. This node's lessor implements it. */
 export interface LeaseListener {
   granted(lease: Lease): void;
   revoked(id: bigint): void;
@@ -45,7 +45,7 @@ export class LeaseTable {
     return [...this.#leases.values()].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
   }
 
-  /** The oldest ones, without sorting all. */
+  /** The oldest leases, without sorting all of them. */
   first(limit: number): Lease[] {
     const first: Lease[] = [];
     for (const lease of this.#leases.values()) {

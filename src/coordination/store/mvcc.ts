@@ -1,15 +1,16 @@
 /**
- * Keys with all their revisions: etcd v3's data model. Each change has a revision (main, sub). All changes of a
- * transaction share the main revision, and `sub` numbers them from 0. A read names a main revision and sees the state
- * after it.
+ * The MVCC store of etcd v3: keys with all their revisions. Each change has a revision (main, sub). All changes of a
+ * transaction share the main revision, and `sub` numbers them from 0. A read specifies a main revision and sees the
+ * state after it.
  * Source  etcd documentation, "Data model" and "API guarantees".
  *
- * M1. The main revision rises by one with each transaction that changes something, and only then.
- * M2. A read at a revision ≥ `compactRevision` always returns the same, whatever is compacted or written to disk later.
- * M3. A compaction takes effect at once; the old records are deleted later, in small steps. No result ever depends on
- *     how far that has got, so replicas that delete at different times return the same.
- * M4. A read in slices sees one revision to its end. Old records are not deleted while it may still need them.
- * M5. A large transaction is carried out in slices too. Until its end everybody else reads the revision before it.
+ * M1. The main revision increases by one with each transaction that changes something, and only then.
+ * M2. A read at a revision ≥ `compactRevision` always has the same result, whatever is compacted or written to disk
+ *     later.
+ * M3. A compaction takes effect immediately; the old records are deleted later, in small steps. No result depends on
+ *     that progress, so replicas that delete at different times return the same results.
+ * M4. A sliced read sees one revision throughout. Old records are not deleted while it may still need them.
+ * M5. A large transaction is executed in slices too. Until it ends, all other readers see the revision before it.
  *
  * Example: `compact(5)` deletes a@2 and b@3 from this history.
  *
@@ -64,9 +65,9 @@ export interface KeyPlace {
   readonly place: KeyRevision;
 }
 
-/** `visit` returns this to see no more keys. */
+/** `visit` returns this to stop the iteration. */
 export const ENOUGH = -1;
-/** The memory of a row besides its key and value. A million empty rows are not free. */
+/** The memory overhead of a row. A million empty rows are not free. */
 export const FOUND_ROW_BYTES = 256;
 
 export interface SelectOptions {
@@ -80,11 +81,11 @@ export interface MvccParts {
   readonly cache: RecordCache;
   readonly leases: LeaseTable;
   readonly latin1: (bytes: Uint8Array) => string;
-  /** How many keys one `compactStep` looks at. */
+  /** The number of keys that one `compactStep` examines. */
   readonly compactionKeys: number;
 }
 
-/** A key that is deleted, compared to a byte that is copied (`base/slices.ts`): measured, half a microsecond or less. */
+/** The cost of deleting a key, in units of one copied byte (`base/slices.ts`). Measured: half a microsecond or less. */
 const DELETE_UNITS = 128;
 
 export class Mvcc {
@@ -98,13 +99,13 @@ export class Mvcc {
   #compactRevision = NEVER_COMPACTED;
   /** The last compaction whose old records are all deleted. */
   #compacted = NEVER_COMPACTED;
-  /** The last key that the present compaction has processed. */
+  /** The last key that the current compaction has processed. */
   #cursor: string | undefined;
   #recordCount = 0;
   /** The number of changes in the open transaction; undefined if none is open. */
   #sub: number | undefined;
   #isSuspended = false;
-  /** M4. The revisions that reads in slices still need. */
+  /** M4. The revisions that sliced reads have pinned. */
   readonly #pins = new Set<{ readonly revision: number }>();
 
   constructor(parts: MvccParts) {
@@ -134,7 +135,7 @@ export class Mvcc {
     return this.#index.size;
   }
 
-  /** Entries in the order of their names, also of deleted keys. */
+  /** Entries in name order, including those of deleted keys. */
   entries(from: string, to: string | undefined): Iterable<KeyEntry> {
     return this.#index.range(from, to);
   }
@@ -282,7 +283,7 @@ export class Mvcc {
     return entry === undefined || place === undefined ? undefined : this.#load(entry, place);
   }
 
-  /** `selectInSlices` without pauses. `revision` 0: the newest. */
+  /** `selectInSlices` without yielding. `revision` 0: the newest. */
   select(range: KeyRange, revision: number, limit: number, options: SelectOptions): Selection {
     const at = revision <= 0 ? this.readRevision : revision;
     return runToEnd(this.selectInSlices(range, at, limit, options, unlimited));
@@ -316,8 +317,8 @@ export class Mvcc {
   }
 
   /**
-   * Calls `visit` for each key of the range that exists at the revision `at`, in order. `visit` returns the units of work
-   * that the key has cost, or ENOUGH.
+   * Calls `visit` for each key of the range that exists at the revision `at`, in order. `visit` returns the units of
+   * work that the key has cost, or ENOUGH.
    */
   *visitInSlices(range: KeyRange, at: number, visit: (place: KeyPlace) => number, meter: SliceMeter): Steps<void> {
     if (range.type === "one") {
@@ -339,14 +340,14 @@ export class Mvcc {
     }
   }
 
-  /** M4. Keeps what reads at `revision` and later see, until the returned function is called. */
+  /** M4. Pins the records that reads at `revision` and later see, until the returned function is called. */
   hold(revision: number): () => void {
     const pin = { revision };
     this.#pins.add(pin);
     return () => this.#pins.delete(pin);
   }
 
-  /** The key-value pair at a place that `visitInSlices` showed. */
+  /** The key-value pair at a place that `visitInSlices` visited. */
   read({ entry, place }: KeyPlace): KeyValue {
     return this.#load(entry, place);
   }
@@ -376,7 +377,7 @@ export class Mvcc {
   // Compaction
 
   /**
-   * Refuses reads below `revision` from now on. `compactStep` then deletes the records that only those reads could see.
+   * Rejects reads below `revision` from now on. `compactStep` then deletes the records that only those reads could see.
    */
   compact(revision: number): EtcdErrorCode | undefined {
     if (revision <= this.#compactRevision) return "COMPACTED";
@@ -386,7 +387,10 @@ export class Mvcc {
     return undefined;
   }
 
-  /** Makes `revision` the newest one, without a change, and compacts everything before it. The engine must have all records. */
+  /**
+   * Makes `revision` the newest one, without a change, and compacts everything before it. The engine must have all
+   * records.
+   */
   endHistory(revision: number): void {
     assert(this.#sub === undefined && revision > this.#revision, "a history ends between two transactions", {
       revision,
@@ -409,7 +413,7 @@ export class Mvcc {
 
   /** M4. True while a read that began before the compaction needs old records. Later reads need none. */
   get isCompactionHeld(): boolean {
-    if (this.#isSuspended) return true; // the transaction walks through the index
+    if (this.#isSuspended) return true; // the transaction is iterating over the index
     for (const { revision } of this.#pins) if (revision < this.#compactRevision) return true;
     return false;
   }
@@ -436,13 +440,16 @@ export class Mvcc {
     return false;
   }
 
-  /** Ends all `hold`s. Only for tests, which look at a state after its world has stopped in the middle of reads. */
+  /**
+   * Releases all `hold`s. Only for tests, which inspect a state after the simulation has stopped in the middle of
+   * reads.
+   */
   releaseAll(): void {
     assert(!this.#isSuspended, "M5: a partial transaction is never visible");
     this.#pins.clear();
   }
 
-  /** Processes all keys at once. False: a read in slices does not allow it now. */
+  /** Processes all keys without yielding. False: a sliced read currently prevents it. */
   finishCompaction(): boolean {
     while (!this.isCompactionHeld) if (!this.compactStep()) return true;
     return !this.compactionPending;

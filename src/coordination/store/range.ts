@@ -6,8 +6,8 @@ import { type KeyValue, type RangeRequest, SortOrder, SortTarget } from "../mess
 import type { Mvcc } from "./mvcc.ts";
 
 /**
- * The most bytes of keys and values that the reads of one request may find, with 256 bytes for each row: so also at most
- * a million rows. The response is made in memory, which belongs to everybody.
+ * The limit on the bytes of keys and values that the reads of one request may find, counting 256 bytes per row: so also
+ * at most a million rows. The response is built in memory, which all clients share.
  */
 export const FOUND_BYTES_MAX = 256 * 1024 * 1024;
 
@@ -19,12 +19,12 @@ export type RangeResult =
       readonly kvs: readonly KeyValue[];
       readonly more: boolean;
       readonly count: number;
-      /** The memory of everything that was read, also of what filters removed. */
+      /** The memory of all rows that were read, including those that filters removed. */
       readonly foundBytes: number;
     }
   | { readonly type: "error"; readonly error: EtcdErrorCode };
 
-/** `rangeInSlices` without pauses. */
+/** `rangeInSlices` without yielding. */
 export function range(mvcc: Mvcc, request: RangeRequest): RangeResult {
   return runToEnd(rangeInSlices(mvcc, request, unlimited));
 }
@@ -37,8 +37,8 @@ export function* rangeInSlices(mvcc: Mvcc, request: RangeRequest, meter: SliceMe
 }
 
 /**
- * The same for a revision that can be read. `now` is the revision of a request that names none. `count` in the result is
- * the number of all keys in the range, without regard to filters and the limit, as in etcd.
+ * Reads a range at a revision that is known to be readable. `now` is the revision for a request that specifies none.
+ * `count` in the result is the number of all keys in the range, regardless of filters and the limit, as in etcd.
  */
 export function* findInSlices(
   mvcc: Mvcc,
@@ -55,7 +55,7 @@ export function* findInSlices(
   return { type: "range", revision, ...kvs, count: selection.count, foundBytes: selection.bytes };
 }
 
-/** True if the rows of the answer are the rows that were read, in the same order. */
+/** True if the rows of the response are the rows that were read, in the same order. */
 export function isPlain(request: RangeRequest): boolean {
   return !isFiltered(request) && comparator(request) === undefined;
 }
@@ -78,7 +78,7 @@ export function readLimit(request: RangeRequest): number {
   return early && request.limit > 0 ? request.limit + 1 : 0;
 }
 
-/** Filters, sorts and cuts the rows that were read. */
+/** Filters, sorts and limits the rows that were read. */
 export function* arrangeInSlices(
   found: KeyValue[],
   request: RangeRequest,
@@ -105,7 +105,7 @@ function passes(kv: KeyValue, request: RangeRequest): boolean {
   return request.minCreateRevision === 0 || kv.createRevision >= request.minCreateRevision;
 }
 
-/** Undefined: the order is right already. */
+/** Undefined: the rows are already in the right order. */
 function comparator(request: RangeRequest): ((a: KeyValue, b: KeyValue) => number) | "backwards" | undefined {
   // The keys are already in ascending order. A sort target without an order means ascending too.
   const { sortOrder, sortTarget } = request;

@@ -24,8 +24,8 @@ export interface HistoryRecord {
 }
 
 /**
- * A deletion. The rest of the record is made when somebody reads it, in a turn of its own: so 100,000 keys are deleted in a
- * moment, and whoever waits for the log goes on.
+ * A deletion. The rest of the record is built lazily, when it is read in a later event-loop iteration. So deleting
+ * 100,000 keys is fast, and does not hold up callers that wait for the log.
  */
 export class Deletion implements HistoryRecord {
   readonly sub: number;
@@ -67,7 +67,7 @@ const LEASED = 2;
 export const storeBounds = { from: new Uint8Array([RECORDS]), to: new Uint8Array([STATE + 1]) } as const;
 export const leaseBounds = { from: new Uint8Array([LEASES]), to: new Uint8Array([LEASES + 1]) } as const;
 
-/** Memory for records, which are all needed for a similar time: until the next checkpoint is written. */
+/** A slab for records, which all have a similar lifetime: until the next checkpoint is written. */
 const slab = new Slab();
 
 function putU64(bytes: Uint8Array, at: number, value: number): void {
@@ -120,7 +120,7 @@ export function stateKey(name: number): Uint8Array {
   return new Uint8Array([STATE, name]);
 }
 
-/** The memory that a record needs, as an estimate: its bytes and its objects. */
+/** The estimated memory of a record: its bytes and its objects. */
 export function recordBytes(record: HistoryRecord): number {
   return record.name.length + (record.tombstone ? 0 : record.kv.value.length) + 160;
 }

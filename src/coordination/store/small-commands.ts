@@ -112,7 +112,7 @@ function changeAlarms({ mvcc, alarms: table }: StoreData, request: AlarmRequest)
   return { type: "alarm", revision: mvcc.revision, alarms };
 }
 
-/** `used`: an id that must never be given out again. Otherwise chooses a new id, which is at least `least`. */
+/** `used`: an id that must never be allocated again. Otherwise allocates a new id, which is at least `least`. */
 function takeMemberId(data: StoreData, { least, used }: MemberIdRequest): StoreResult {
   const last = data.lastMemberId;
   const id = used > 0 ? Math.max(last, used) : Math.max(last + 1, least);

@@ -22,7 +22,7 @@ export interface StoreDataOptions {
   /** Memory for values that were read from disk. */
   readonly cacheBytesMax: number;
   readonly compactionKeys: number;
-  /** Called when a read finds damage in the engine's file. */
+  /** Called when a read finds corruption in the engine's file. */
   readonly onDamage: (error: AlthingError) => void;
 }
 
@@ -33,7 +33,7 @@ export class StoreData {
   readonly mvcc: Mvcc;
   /** The highest member id that was ever used. */
   lastMemberId = 0;
-  /** No timestamp above this was ever handed out. */
+  /** No timestamp above this was ever issued. */
   timestampBound = 0;
   directory: DirectoryState = new DirectoryState();
   /** The data came from a snapshot, and no checkpoint contains it yet. */

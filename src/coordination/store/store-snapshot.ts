@@ -1,6 +1,5 @@
 /**
- * The store as a stream of bytes, for replicas that are far behind and for backups. Chunks may end anywhere in the
- * stream.
+ * The store as a stream of bytes, for lagging replicas and for backups. Chunks may end anywhere in the stream.
  *
  *     "ALTHKV01"  block(state)  u32 leases  { i64 id, u53 ttl, u53 remaining }…
  *     { block(directory entry) }…, as many as the state says  { block(main:u53 sub:u53 record) }…
@@ -20,10 +19,10 @@ import { decodeState, encodeState, type StoreState } from "./store-state.ts";
 
 const MAGIC = 0x3130_564b_4854_4c41n; // "ALTHKV01", little-endian
 const CHUNK_BYTES = 256 * 1024;
-/** Room for the record that fills a chunk, so that the chunk is rarely copied. */
+/** Spare capacity for the record that fills a chunk, so that the chunk is rarely copied. */
 const SPARE_BYTES = 16 * 1024;
 const LEASE_BYTES = 24;
-/** No block is larger, because requests are limited. A larger length is a sign of damage. */
+/** No block is larger, because requests are limited. A larger length indicates corruption. */
 const BLOCK_BYTES_MAX = 256 * 1024 * 1024;
 
 /** True if the bytes begin like a snapshot. At least eight are needed. */
@@ -69,7 +68,7 @@ export function decodeSnapshotHead(head: Uint8Array): Omit<SnapshotContent, "rec
   const input = new ByteReader(head);
   input.u64();
   const state = decodeState(input.raw(input.u32()));
-  const leases: SnapshotLease[] = []; // lists of the given lengths at once would need memory for damaged ones
+  const leases: SnapshotLease[] = []; // not preallocated, because a corrupt count could be huge
   for (let left = input.u32(); left > 0; left--) leases.push(decodeLease(input));
   const directory: DirectoryEntry[] = [];
   for (let left = state.directoryCount; left > 0; left--) directory.push(decodeEntry(input.raw(input.u32())));
@@ -82,7 +81,10 @@ const decodeLease = (input: ByteReader): SnapshotLease => ({
   remainingTtl: input.u53(),
 });
 
-/** The same chunks, from the head and the records. Yields undefined where dropped records have used up the slice of `meter`. */
+/**
+ * Yields the chunks of a snapshot from its head and records, and undefined where dropped records have used up the slice
+ * of `meter`.
+ */
 export function* snapshotChunks(
   head: Uint8Array,
   records: Iterable<HistoryStep>,
@@ -129,7 +131,7 @@ export interface SnapshotSink {
   record(record: HistoryRecord): Promise<void> | undefined;
 }
 
-/** Reads a snapshot and passes its content to `sink`. Throws DATA_CORRUPT if the stream is damaged or ends early. */
+/** Reads a snapshot and passes its content to `sink`. Throws DATA_CORRUPT if the stream is corrupt or truncated. */
 export async function decodeSnapshot(
   chunks: AsyncIterable<Uint8Array>,
   sink: SnapshotSink,

@@ -5,9 +5,9 @@ import type { AlarmMember } from "../messages.ts";
 export interface StoreState {
   readonly revision: number;
   readonly compactRevision: number;
-  /** The highest member id that was ever used. No id is given out twice. */
+  /** The highest member id that was ever used. No id is allocated twice. */
   readonly lastMemberId: number;
-  /** No timestamp above this was ever handed out (`timestamp-window.ts`). 0: none was. */
+  /** No timestamp above this was ever issued (`timestamp-window.ts`). 0: none was. */
   readonly timestampBound: number;
   /** The version of the directory; 0 before its first change. */
   readonly directoryVersion: number;

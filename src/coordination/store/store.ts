@@ -1,17 +1,17 @@
 /**
- * The state machine of the meta group: it applies the commands of `command.ts` to keys, leases, alarms,
- * timestamps and the directory, and answers reads on this replica.
+ * The state machine of the meta group: it applies the commands of `command.ts` to keys, leases, alarms, timestamps and
+ * the directory, and serves reads on this replica.
  *
- * S1. The result of `apply` depends only on the state, the command and its place in the log. A command that cannot be
- *     carried out returns an error as its result and changes nothing.
+ * S1. The result of `apply` depends only on the state, the command and its position in the log. A command that cannot
+ *     be executed returns an error as its result and changes nothing.
  * S2. Watchers see a revision only after the whole log entry that contains it was applied (`entryApplied`).
- * S3. A checkpoint contains exactly the state as of its call. What is applied while it is written belongs to the next
- *     one.
+ * S3. A checkpoint contains exactly the state as of its call. Changes that are applied while it is written belong to
+ *     the next one.
  * S4. While a snapshot is being installed (`isWhole` is false), nothing reads the state, and no listener is called.
  *     Only the directory can be read at any time: until the installation is complete, it is the previous one.
- * S5. Once this copy is found to be damaged (`damage` is set), it applies no command, answers no read and writes no
- *     checkpoint. `node/store-damage.ts` decides how the node gets a sound copy.
- * S6. A command that touches many keys is carried out in slices. Until its end, reads see the state before it (M5 of
+ * S5. Once this copy is found to be corrupt (`damage` is set), it applies no command, serves no read and writes no
+ *     checkpoint. `node/store-damage.ts` decides how the node gets an intact copy.
+ * S6. A command that touches many keys is executed in slices. Until it ends, reads see the state before it (M5 of
  *     `mvcc.ts`), and no checkpoint, snapshot or checksum begins.
  */
 import { assert } from "../../base/assert.ts";
@@ -56,26 +56,26 @@ export interface StoreOptions {
   readonly engine: Engine;
   readonly kernels: Kernels;
   readonly clock: Clock;
-  /** The lane of the node, for work that grows with data. Default: a new one. */
+  /** The node's lane for work that grows with the data. Default: a new one. */
   readonly lane?: BackgroundLane;
-  /** Hears when a reader thread is lost. Default: nobody. */
+  /** Notified when a reader thread is lost. Default: none. */
   readonly observer?: Observer;
   /** Memory for values that were read from disk. Default 16 MiB. */
   readonly cacheBytesMax?: number;
-  /** How many keys one step of a compaction looks at. Tests make it small, so that little data needs many steps. */
+  /** The number of keys that one compaction step examines. Tests set it low, so that little data needs many steps. */
   readonly compactionKeys?: number;
 }
 
-/** Learns what this replica has applied, after each whole log entry. */
+/** Notified of what this replica has applied, after each whole log entry. */
 export interface StoreListener {
-  /** The revisions from `from` to `to`, both included, are new. */
+  /** The revisions from `from` to `to`, inclusive, are new. */
   published(from: number, to: number): void;
   /** A snapshot has replaced the whole state by a later one. */
   replaced(): void;
   /** A compaction was applied: `compactStep` has old records to delete. */
   compacting?(): void;
   directoryChanged?(): void;
-  /** This copy was found to be damaged (S5). Called once, after the turn in which the damage was found. */
+  /** This copy was found to be corrupt (S5). Called once, after the event-loop iteration that found the corruption. */
   damaged?(error: AlthingError): void;
 }
 
@@ -86,7 +86,8 @@ const CACHE_BYTES_MAX = 16 * 1024 * 1024;
 const COMPACTION_KEYS = 256;
 /**
  * How much the engine's file grows for each record that is deleted and compacted, until the checkpoint after it: one
- * batch deletes all of them, and each page that it touches is copied. Measured: 130 to 150 bytes with values of 100 bytes.
+ * batch deletes all of them, and each page that it touches is copied. Measured: 130 to 150 bytes with values of 100
+ * bytes.
  */
 const DELETION_BYTES = 200;
 
@@ -94,7 +95,7 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
   readonly results: Codec<StoreResult> = storeResultCodec;
   readonly leases: LeaseTable;
   readonly mvcc: Mvcc;
-  /** Does work that grows with data, also for the services above. */
+  /** Runs work that grows with the data, also for the services above. */
   readonly lane: BackgroundLane;
   /** The thread that reads the engine. Undefined: it has none. */
   readonly readers: ReaderLane | undefined;
@@ -103,7 +104,7 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
   readonly #clock: Clock;
   readonly #data: StoreData;
   readonly #listeners = new Set<StoreListener>();
-  /** The version of the directory of which listeners know. */
+  /** The directory version that listeners were last notified of. */
   #publishedDirectory = 0;
   #published: number = FIRST_REVISION;
   #isWhole = true;
@@ -138,12 +139,12 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
 
   // Can be read at any time
 
-  /** False while a snapshot is being installed, and for ever if the installation failed (S4). */
+  /** False while a snapshot is being installed, and permanently if the installation failed (S4). */
   get isWhole(): boolean {
     return this.#isWhole;
   }
 
-  /** The damage that was found in this copy, if any (S5): an error with the code DATA_CORRUPT. */
+  /** The corruption that was found in this copy, if any (S5): an error with the code DATA_CORRUPT. */
   get damage(): AlthingError | undefined {
     return this.#damage;
   }
@@ -157,22 +158,22 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
     return this.mvcc.revision;
   }
 
-  /** The last revision that listeners know of. Equal to `revision` except during `apply` and `restore`. */
+  /** The last revision that listeners were notified of. Equal to `revision` except during `apply` and `restore`. */
   get publishedRevision(): number {
     return this.#published;
   }
 
-  /** Reads at a lower revision are refused. −1: nothing was compacted yet. */
+  /** Reads at a lower revision are rejected. −1: nothing was compacted yet. */
   get compactRevision(): number {
     return this.mvcc.compactRevision;
   }
 
-  /** No timestamp above this was ever handed out. */
+  /** No timestamp above this was ever issued. */
   get timestampBound(): number {
     return this.#data.timestampBound;
   }
 
-  /** S4: the installation of a snapshot replaces the object, so read it anew each time. */
+  /** S4: the installation of a snapshot replaces the object, so do not cache it. */
   get directory(): Pick<DirectoryState, "version" | "get" | "list"> {
     return this.#data.directory;
   }
@@ -186,9 +187,9 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
     return this.#data.alarms.all;
   }
 
-  // Needs a complete and sound state
+  // Needs a complete and intact state
 
-  /** Throws the damage, if there is one. Reading during an installation is a bug of the caller. */
+  /** Throws if the copy is corrupt. Reading during an installation is a bug of the caller. */
   #checkReadable(): void {
     if (this.#damage !== undefined) throw this.#damage;
     assert(this.#isWhole, "S4: the state is not read while a snapshot is being installed");
@@ -199,21 +200,21 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
     return range(this.mvcc, request);
   }
 
-  /** For people who look at the keys as a tree. */
+  /** Lists one level of the keys as a tree, for browsing. */
   folder(request: Parameters<typeof folderPage>[1]): FolderPage {
     this.#checkReadable();
     return folderPage((from, to) => this.mvcc.entries(from, to), request);
   }
 
-  /** Answers a transaction without writes. */
+  /** Executes a read-only transaction. */
   readTxn(request: TxnRequest): TxnResult {
     this.#checkReadable();
     return readTxn(this.mvcc, request);
   }
 
   /**
-   * S4 for a read in slices. Returns REPLACED if a snapshot began to replace the state before its end. Then it must
-   * begin again, once the new state is complete.
+   * S4 for a sliced read. Returns REPLACED if a snapshot began to replace the state before the read ended. The caller
+   * must then restart it, once the new state is complete.
    */
   *inSlices<T>(begin: () => Steps<T>): Steps<T | typeof REPLACED> {
     if (!this.#isWhole) return REPLACED;
@@ -229,7 +230,7 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
         if (this.#era !== era) return REPLACED;
       }
     } finally {
-      steps.return(undefined as T); // releases what it holds, if it has not ended
+      steps.return(undefined as T); // releases its resources, if it has not finished
     }
   }
 
@@ -258,7 +259,7 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
 
   /**
    * A checksum of the history up to `revision` (0: the newest). Replicas with the same compacted revision return the
-   * same value. Reads the whole history without a pause, so only tests call it; services use `hashInSlices`.
+   * same value. Reads the whole history without yielding, so only tests call it; services use `hashInSlices`.
    */
   hash(revision: number, everything = false): HashResult {
     this.#checkReadable();
@@ -271,12 +272,12 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
     return hashOf(this.hash(0, true));
   }
 
-  /** `everything`: of the whole replicated state. */
+  /** `everything`: covers the whole replicated state. */
   hashInSlices(revision: number, everything = false): Steps<HashResult> {
     return checksum(this.#data, this.#kernels, { revision, everything }, this.lane.meter);
   }
 
-  /** The same for the reader thread. */
+  /** Plans the checksum of `hashInSlices` for the reader thread. */
   planHash(revision: number, everything = false): Planning<HashResult> {
     return planChecksum(this.#data, this.#kernels, { revision, everything }, this.lane.meter);
   }
@@ -300,7 +301,7 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
   #failed(error: unknown): StoreResult {
     if (error instanceof BytesError) return { type: "error", error: "REQUEST_MALFORMED" };
     if (this.#damage === undefined || !hasCode(error, "DATA_CORRUPT")) throw error;
-    // The other replicas carry the command out, so S1 does not hold here any more. S5 keeps that from doing harm.
+    // The other replicas execute the command, so S1 no longer holds on this one. S5 makes that harmless.
     return { type: "error", error: "CORRUPT" };
   }
 
@@ -360,7 +361,8 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
     this.#checkReadable();
     // Replicas delete old records at different times. Equal states must give equal bytes, so delete all of them now.
     if (this.mvcc.isSuspended || !this.mvcc.finishCompaction()) {
-      throw new AlthingError("GROUP_OVERLOADED", "Cannot open a snapshot now: a large change or read is under way"); // S6
+      // S6
+      throw new AlthingError("GROUP_OVERLOADED", "Cannot open a snapshot now: a large change or read is under way");
     }
     const { lane, readers } = this;
     const parts = { kernels: this.#kernels, lane, readers, sliceUnits: this.#clock.sliceUnits };
@@ -368,7 +370,7 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
   }
 
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    if (this.#damage !== undefined) throw this.#damage; // a sound state must not go into a damaged file
+    if (this.#damage !== undefined) throw this.#damage; // an intact state must not go into a corrupt file
     this.#isWhole = false;
     this.#era++;
     this.#data.directory = await installSnapshot(this.#data, chunks, this.#write, this.#kernels);
@@ -378,8 +380,8 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
   }
 
   /**
-   * Only the newest state can be read from now on, as after a compaction, and `revision` is the newest one. For a state that was just restored,
-   * before any node runs on it.
+   * Makes `revision` the newest revision and the only readable one, as after a compaction. For a state that was just
+   * restored, before any node runs on it.
    */
   endHistory(revision: number): void {
     this.mvcc.endHistory(revision);
@@ -409,7 +411,7 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
     this.leases.announceReset();
   }
 
-  /** A write can find damage too, because it reads the pages that it reuses. */
+  /** A write can find corruption too, because it reads the pages that it reuses. */
   readonly #write = async (writes: readonly EngineWrite[]): Promise<void> => {
     try {
       await this.#engine.write(writes);
@@ -427,7 +429,10 @@ export class Store implements StateMachine<StoreResult, StoreQuery, StoreAnswer>
     });
   }
 
-  /** The changes of the revisions from `from` to `to`, both included, for watches. `fromSub` changes of `from` are left out. */
+  /**
+   * The changes of the revisions from `from` to `to`, inclusive, for watches. The first `fromSub` changes of `from` are
+   * skipped.
+   */
   changes(from: number, to: number, fromSub = 0): Generator<HistoryRecord, void, undefined> {
     this.#checkReadable();
     return this.mvcc.changes(from, to, fromSub);

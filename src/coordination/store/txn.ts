@@ -1,10 +1,9 @@
 /**
- * etcd's transactions: comparisons decide which of two lists of operations is carried out, under one main revision.
+ * etcd's transactions: comparisons decide which of two lists of operations is executed, under one main revision.
  * Source  the protocol and the behaviour of etcd 3.4.
  *
- * - All comparisons see the state before the transaction, also those of nested transactions.
- * - Everything that can fail is checked before the first write. So a transaction is carried out completely or not at
- *   all.
+ * - All comparisons see the state before the transaction, including those of nested transactions.
+ * - Everything that can fail is checked before the first write. So a transaction is atomic.
  * - A read sees the earlier writes of the same transaction.
  */
 import { assert } from "../../base/assert.ts";
@@ -42,7 +41,7 @@ export function isReadOnly(request: TxnRequest): boolean {
   return request.success.every(reads) && request.failure.every(reads);
 }
 
-/** True if a branch contains a put, including nested transactions. A full disk refuses such a transaction. */
+/** True if a branch contains a put, including nested transactions. Such a transaction is rejected on a full disk. */
 export function hasPut(request: TxnRequest): boolean {
   const puts = (op: RequestOp): boolean =>
     op.request?.type === "requestPut" || (op.request?.type === "requestTxn" && hasPut(op.request.value));
@@ -57,7 +56,7 @@ interface Choice {
   readonly nested: ReadonlyMap<number, Choice>;
 }
 
-/** What the steps of one transaction share. */
+/** The state that the steps of one transaction share. */
 interface Context {
   readonly mvcc: Mvcc;
   readonly meter: SliceMeter;
@@ -68,7 +67,7 @@ interface Context {
   readonly oldest: number;
 }
 
-/** Carries out a transaction. `leases` is needed to check that the leases of puts exist. */
+/** Executes a transaction. `leases` is needed to check that the leases of puts exist. */
 export function* executeTxn(mvcc: Mvcc, leases: LeaseTable, request: TxnRequest, meter: SliceMeter): Steps<TxnResult> {
   const { revision: newest, compactRevision: oldest } = mvcc;
   const context: Context = { mvcc, meter, now: () => mvcc.readRevision, newest, oldest };
@@ -81,13 +80,13 @@ export function* executeTxn(mvcc: Mvcc, leases: LeaseTable, request: TxnRequest,
   return { type: "txn", revision, response };
 }
 
-/** `readTxnInSlices` at once. */
+/** `readTxnInSlices` without yielding. */
 export function readTxn(mvcc: Mvcc, request: TxnRequest): TxnResult {
   return runToEnd(readTxnInSlices(mvcc, request, unlimited));
 }
 
 /**
- * The same for a transaction that `isReadOnly`: it may run on any replica that is fresh enough. All of it sees the state
+ * Executes a transaction that `isReadOnly`, which may run on any replica that is fresh enough. All of it sees the state
  * as of the first slice.
  */
 export function* readTxnInSlices(mvcc: Mvcc, request: TxnRequest, meter: SliceMeter): Steps<TxnResult> {
@@ -151,7 +150,7 @@ function related(compare: Compare, order: number): boolean {
 /** Negative, 0 or positive if the key's attribute is less than, equal to or greater than the operand (default 0). */
 function orderOf(mvcc: Mvcc, compare: Compare, found: KeyPlace | undefined): number {
   const operand = compare.targetUnion;
-  // The entry has the attributes of the newest revision only; those of an older one stand in its record.
+  // The entry has the attributes of the newest revision only; those of an older one are in its record.
   const state = found === undefined || found.place === found.entry ? found?.entry : mvcc.read(found);
   switch (compare.target) {
     case CompareTarget.VERSION:
@@ -207,7 +206,7 @@ function checkReads(context: Context, choice: Choice): EtcdErrorCode | undefined
   return undefined;
 }
 
-/** Checks that the reads together do not find too many bytes. Runs them for that only if they find many keys. */
+/** Checks the total size of the reads' results. It executes the reads for that only if they match many keys. */
 function* checkFound({ mvcc, meter, now }: Context, choice: Choice): Steps<EtcdErrorCode | undefined> {
   const reads = readsOf(choice);
   let count = 0;
@@ -227,10 +226,12 @@ function* checkFound({ mvcc, meter, now }: Context, choice: Choice): Steps<EtcdE
   return undefined;
 }
 
-/** So few keys are never over the limit, because each value was written by one request, of 1.5 MiB by default. */
+/**
+ * This many keys never exceed the limit, because each value was written by one request, of at most 1.5 MiB by default.
+ */
 const SMALL_KEYS = 128;
 
-/** What remains of the limit after `SMALL_KEYS` values. */
+/** The rest of the limit after `SMALL_KEYS` values. */
 const SMALL_OWN_BYTES = 64 * 1024 * 1024;
 
 /**
@@ -276,7 +277,7 @@ function readsOf(choice: Choice): RangeRequest[] {
   });
 }
 
-/** Headers inside a transaction contain only the revision. That of a nested transaction has 0 there. */
+/** Headers inside a transaction contain only the revision, which is 0 for a nested transaction. */
 function header(revision: number): ResponseHeader {
   return { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
 }
@@ -295,12 +296,13 @@ function* runOp(context: Context, op: RequestOp, nested: Choice | undefined): St
     case undefined:
       return undefined;
     case "requestRange": {
-      // It was checked, before writes that it may see.
+      // The size was already checked, before the writes that this read may see.
       const bytesMax = Number.POSITIVE_INFINITY;
       const result = yield* findInSlices(mvcc, op.request.value, meter, { now: now(), bytesMax });
       assert(result.type === "range", "the reads of a transaction were checked before", { result });
       const { revision, kvs, more, count } = result;
-      if (op.request.value.rangeEnd.length === 0 && meter.spend(result.foundBytes)) yield; // a range has counted its rows
+      // A range has counted its rows
+      if (op.request.value.rangeEnd.length === 0 && meter.spend(result.foundBytes)) yield;
       return { type: "responseRange", value: { header: header(revision), kvs, more, count } };
     }
     case "requestPut": {
@@ -322,7 +324,7 @@ function* runOp(context: Context, op: RequestOp, nested: Choice | undefined): St
   }
 }
 
-/** Within a transaction: deletes the keys of a range, and gives them back if that is wanted. */
+/** Within a transaction: deletes the keys of a range, and returns them if requested. */
 export function* deleteInSlices(
   mvcc: Mvcc,
   request: DeleteRangeRequest,

@@ -16,7 +16,7 @@ export class FakeTimestamps implements Timestamps {
     this.#last = from - 1;
   }
 
-  /** The last timestamp that was handed out. */
+  /** The last timestamp that was issued. */
   get last(): Timestamp {
     return timestamp(this.#last);
   }

@@ -1,4 +1,4 @@
-/** The coordination services on a group of one replica, with a clock that the test moves. */
+/** The coordination services on a single-replica group, with a manual clock. */
 import { utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { defaultLimits, type Limits } from "../../config/limits.ts";

@@ -1,7 +1,7 @@
 /**
- * A group of one replica, without consensus, log or disk. Proposals are committed at the end of the turn. The rest of
- * the handle's contract holds: order, exactly once, callbacks that are never synchronous, deadlines, and errors without
- * a leader. A test can take the leadership away and give it back.
+ * A single-replica group without consensus, log or disk. Proposals are committed at the end of the event-loop
+ * iteration. The rest of the handle's contract holds: order, exactly once, callbacks that are never synchronous,
+ * deadlines, and errors without a leader. A test can revoke and restore the leadership.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -80,7 +80,7 @@ export class LocalGroup<Result, Query, Answer> implements GroupHandle<Result, Qu
     return this.#members;
   }
 
-  /** Takes the leadership away. Waiting proposals and reads fail. */
+  /** Revokes the leadership. Pending proposals and reads fail. */
   stepDown(): void {
     this.#leading = false;
     this.#changed();
@@ -125,7 +125,7 @@ export class LocalGroup<Result, Query, Answer> implements GroupHandle<Result, Qu
       isAnswered = true;
       done(outcome);
     };
-    // The command is still carried out, like one that was already sent to the leader.
+    // The command is still executed, like one that was already sent to the leader.
     options.signal?.addEventListener("abort", () => answer({ type: "unknown", reason: "aborted" }), { once: true });
     this.#proposals.push({ command: command.slice(), done: answer }); // a copy, because the caller may reuse its memory
     this.#planFlush();
@@ -202,10 +202,7 @@ export class LocalGroup<Result, Query, Answer> implements GroupHandle<Result, Qu
     return { index: this.applied, chunks: snapshot.chunks(), close: () => snapshot.close() };
   }
 
-  /**
-   * Installs a snapshot of another replica, as a follower does that is far behind. Meanwhile nothing is applied or
-   * read.
-   */
+  /** Installs a snapshot of another replica, as a lagging follower does. Meanwhile nothing is applied or read. */
   async install(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#isWhole = false;
     await this.#machine.restore(chunks);

@@ -11,7 +11,7 @@ export class MapEngine implements Engine {
   #writing = false;
   /** While this is set, a write waits for it. If it rejects, the write fails and nothing is written. */
   gate: Promise<void> | undefined;
-  /** While this is set, a write is carried out, but its promise resolves only after this one. */
+  /** While this is set, a write is executed, but its promise resolves only after this one. */
   reportGate: Promise<void> | undefined;
   /** Reads of the keys for which this returns true fail like a wrong checksum. */
   isDamaged: ((key: Uint8Array) => boolean) | undefined;

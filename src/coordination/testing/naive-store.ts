@@ -68,7 +68,7 @@ export class NaiveStore {
     return new Map([...state].sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  /** The number of changes that somebody can still read or watch. */
+  /** The number of changes that a client can still read or watch. */
   get recordCount(): number {
     const { changes, compacted } = this;
     return changes.filter(({ main, sub, key, put }) => {
@@ -175,7 +175,7 @@ export class NaiveStore {
     return kvs.every((kv) => relate(order(kv)));
   }
 
-  /** Evaluates all comparisons on the state before the transaction, and then carries out the chosen operations. */
+  /** Evaluates all comparisons on the state before the transaction, and then executes the chosen operations. */
   txn(q: TxnRequest): { answer: unknown; revision: number } {
     const plan = this.#plan(q);
     this.#check(plan, "put");

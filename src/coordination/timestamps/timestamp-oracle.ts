@@ -1,17 +1,18 @@
 /**
- * The leader's side of the timestamp oracle. Every node has one, but only the leader's hands out timestamps.
+ * The leader's side of the timestamp oracle. Every node has one, but only the leader's issues timestamps.
  * Owns    the proof that this node still leads, and the reservations through the log.
- * Leaves  the arithmetic to `timestamp-window.ts`, and batches and retries of requests to `timestamp-requests.ts`.
+ * Leaves  the arithmetic to `timestamp-window.ts`, and batching and retries of requests to `timestamp-requests.ts`.
  * Source  Peng & Dabek 2010 (Percolator), section 2.3; the proof of leadership is ReadIndex: Ongaro 2014, section 6.4.
  *
- * O4. A new leader starts with an empty window. It hands out only timestamps that it has reserved itself, in its own
- *     term, after the reservation was applied. All reservations of former leaders lie below.
- * O5. A reservation names the term of its leader, and does nothing in any other term. So a leader that was replaced
- *     cannot reserve timestamps any more.
- * O6. A request is answered after a proof of leadership that began after the request arrived, and only if this node
- *     still leads in the same term. So if caller A has its timestamp before caller B asks, B gets a higher one, even
- *     from another leader: the next leader's first reservation lies above everything that this leader can hand out.
- *     A request of a follower in the same term is such a proof itself if the two nodes are a quorum: one of them would have voted for a later leader.
+ * O4. A new leader starts with an empty window. It issues only timestamps that it has reserved itself, in its own term,
+ *     after the reservation was applied. All reservations of former leaders are lower.
+ * O5. A reservation carries the term of its leader, and is a no-op in any other term. So a deposed leader cannot
+ *     reserve timestamps.
+ * O6. A request is served after a proof of leadership that began after the request arrived, and only if this node still
+ *     leads in the same term. So if caller A has its timestamp before caller B requests one, B gets a higher one, even
+ *     from another leader: the next leader's first reservation is above everything that this leader can issue. A
+ *     follower's request in the same term is itself such a proof if the two nodes form a quorum: one of them would have
+ *     voted for a later leader.
  *
  * Without requests nothing is reserved, so a cluster that does not use timestamps has no reservations in its log.
  */
@@ -80,8 +81,8 @@ export class TimestampOracle {
   }
 
   /**
-   * Takes `count` consecutive timestamps and returns the first one. Throws GROUP_NO_LEADER if this node is not the
-   * leader, or has stopped being it; the caller then tries the next leader. Throws DISK_FULL if the log cannot take a
+   * Allocates `count` consecutive timestamps and returns the first one. Throws GROUP_NO_LEADER if this node is not, or
+   * no longer, the leader; the caller then tries the next leader. Throws DISK_FULL if the log has no space for a
    * reservation. `caller`: another node, and its term when it sent the request.
    */
   take(count: number, caller?: Caller & { readonly term: number }): Promise<number> {
@@ -96,7 +97,7 @@ export class TimestampOracle {
     });
   }
 
-  /** The same at once; undefined if that needs a round of heartbeats or a reservation. */
+  /** The synchronous form of `take`; undefined if it would need a round of heartbeats or a reservation. */
   takeNow(count: number): number | undefined {
     const state = this.#state;
     const { clock, handle } = this.#options;
@@ -122,7 +123,7 @@ export class TimestampOracle {
     return handle.isReadyLeader && handle.term === term;
   }
 
-  /** Answers as many requests as possible, and reserves more timestamps if few are left. */
+  /** Serves as many requests as possible, and reserves more timestamps if few are left. */
   #serve(state: Leading): void {
     const wallUs = this.#options.clock.wallMs() * 1_000;
     let served = 0;
@@ -152,7 +153,7 @@ export class TimestampOracle {
   }
 
   #reserved(state: Leading, outcome: Outcome<StoreResult>): void {
-    if (this.#state !== state) return; // O4: these timestamps are never handed out
+    if (this.#state !== state) return; // O4: these timestamps are never issued
     state.isReserving = false;
     const isDone = outcome.type === "committed" && outcome.result.type === "timestamps";
     if (isDone && outcome.result.after < outcome.result.upTo) {

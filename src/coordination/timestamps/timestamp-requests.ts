@@ -1,12 +1,12 @@
 /**
- * The client side of the timestamp oracle on each node. All timestamps that are needed in one turn of the event loop
- * are taken with one request to the leader, or directly from `timestamp-oracle.ts` if this node leads.
- * Owns    batches, the number of requests in progress, deadlines and retries.
+ * The client side of the timestamp oracle on each node. All timestamps that are needed in one event-loop iteration are
+ * fetched with one request to the leader, or directly from `timestamp-oracle.ts` if this node leads.
+ * Owns    batching, the number of requests in flight, deadlines and retries.
  *
  * O7. A request is sent only after all its callers have called. So the proof of leadership for the request (O6) holds
  *     for each of them.
- * O8. Each caller gets its own part of the response. If a request was replaced by a retry, or a caller has given up,
- *     those timestamps are lost. They are never given to another caller.
+ * O8. Each caller gets its own part of the response. If a request was superseded by a retry, or a caller has aborted,
+ *     those timestamps are discarded. They are never given to another caller.
  */
 import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
@@ -26,14 +26,14 @@ export interface TimestampRequestsOptions {
   readonly handle: Pick<GroupHandle<never, never, unknown>, "callLeader" | "leader" | "term" | "onChange"> & {
     status(): Pick<GroupStatus, "missing">;
   };
-  /** This node's own oracle, for the time in which it leads. */
+  /** This node's own oracle, used while it leads. */
   readonly oracle: Pick<TimestampOracle, "take" | "takeNow" | "isLeading">;
   readonly clock: Clock;
   /** How long a call tries to get a response from a leader. */
   readonly callTimeoutMs: number;
-  /** How long one request waits for its response before it is sent again. */
+  /** The timeout after which a request is retried. */
   readonly attemptMs: number;
-  /** Callers that may wait at the same time; more are refused. Default 100,000. */
+  /** The maximum number of waiting callers; more are rejected. Default 100,000. */
   readonly waitingMax?: number;
 }
 
@@ -53,8 +53,8 @@ interface Attempt {
 }
 
 /**
- * With this many requests in progress, further callers wait and share the next one, because many small requests cost
- * the leader more.
+ * With this many requests in flight, further callers wait and share the next one, because many small requests cost the
+ * leader more.
  */
 const UNDER_WAY_MAX = 4;
 const RETRY_MS = 50;
@@ -64,7 +64,7 @@ export class TimestampRequests implements Timestamps {
   readonly #options: TimestampRequestsOptions;
   readonly #stopListening: () => void;
   readonly #underWay = new Set<Attempt>();
-  /** Callers that are in no request yet, in the order of their calls. */
+  /** Callers that are not part of a request yet, in call order. */
   #waiting: Caller[] = [];
   #isScheduled = false;
   #retry: Timer | undefined;
@@ -111,7 +111,7 @@ export class TimestampRequests implements Timestamps {
     return first === undefined ? undefined : timestamp(first);
   }
 
-  /** Sends the next request at the end of this turn (O7). */
+  /** Sends the next request at the end of this event-loop iteration (O7). */
   #schedule(): void {
     if (this.#isScheduled || this.#waiting.length === 0 || this.#underWay.size >= UNDER_WAY_MAX) return;
     this.#isScheduled = true;
@@ -129,7 +129,7 @@ export class TimestampRequests implements Timestamps {
       for (const caller of this.#waiting) {
         if (count + caller.count > TIMESTAMPS_TAKEN_MAX) break;
         taken++;
-        if (caller.isSettled) continue; // gave up
+        if (caller.isSettled) continue; // aborted or timed out
         callers.push(caller);
         count += caller.count;
       }
@@ -184,7 +184,7 @@ export class TimestampRequests implements Timestamps {
     }
   }
 
-  /** Puts the callers back at the head of the queue, except those whose time is over. */
+  /** Puts the callers back at the head of the queue, except those that have timed out. */
   #requeue(attempt: Attempt): void {
     this.#waiting = [...attempt.callers, ...this.#waiting];
     this.#expire();
@@ -210,7 +210,7 @@ export class TimestampRequests implements Timestamps {
     this.#schedule();
   }
 
-  /** Sends requests to former leaders again, because those nodes may never respond. */
+  /** Retries requests that went to former leaders, because those nodes may never respond. */
   #leaderChanged(): void {
     const { leader } = this.#options.handle;
     if (this.#isClosed || leader === undefined) return;
@@ -230,7 +230,7 @@ function settle(caller: Caller, resolveOrReject: () => void): void {
   resolveOrReject();
 }
 
-/** Lets a caller give up while it waits. */
+/** Lets a caller abort while it waits. */
 function rejectOnAbort(caller: Caller, signal: AbortSignal): void {
   const giveUp = (): void => settle(caller, () => caller.reject(aborted()));
   signal.addEventListener("abort", giveUp, { once: true });

@@ -1,24 +1,25 @@
 /**
- * The arithmetic of the timestamp oracle: which timestamps a reservation in the log gives, and which of them the leader
- * hands out next. Timestamps are microseconds since 1970. They follow the leader's clock, but are not exactly its time.
+ * The arithmetic of the timestamp oracle: which timestamps a reservation in the log grants, and which of them the
+ * leader issues next. Timestamps are microseconds since 1970. They track the leader's clock, but are not exactly its
+ * time.
  * Source  Peng & Dabek 2010 (Percolator), section 2.3: the leader reserves a range of timestamps through the log, and
- *         then hands them out from memory. Two things are added here: a reservation is an interval, so one that is
- *         applied late overlaps with no other; and a wrong clock can move the timestamps only by limited steps.
+ *         then issues them from memory. Two things are added here: a reservation is an interval, so one that is applied
+ *         late overlaps with no other; and a wrong clock can advance the timestamps only by limited steps.
  *
- * O1. The bound in the replicated state only rises. A reservation gives the timestamps above the old bound, up to the
- *     new one. So no two reservations have a timestamp in common, whichever leaders made them.
- * O2. A window hands out each timestamp once, in rising order, and only reserved ones.
- * O3. After the first reservation, the leader's clock moves the timestamps ahead by at most `RESERVED_MAX_US` per
- *     `PACE_MS` (on the monotonic clock). If the clock stands still or jumps back, nobody waits: the next timestamp is
- *     the last one plus 1.
+ * O1. The bound in the replicated state only increases. A reservation grants the timestamps above the old bound, up to
+ *     the new one. So no two reservations overlap, whichever leaders made them.
+ * O2. A window issues each timestamp once, in ascending order, and only reserved ones.
+ * O3. After the first reservation, the leader's clock advances the timestamps by at most `RESERVED_MAX_US` per
+ *     `PACE_MS` (on the monotonic clock). If the clock stops or jumps back, no caller waits: the next timestamp is the
+ *     last one plus 1.
  *
  * Why the bound is durable before a timestamp is used (times in seconds, a window is 3 s):
  *
  *     node 1 leads, its clock is at 100.0; it reserves 100.0 … 103.0 through the log, and the bound is 103.0
- *     node 1 hands out 100.2 from memory, and crashes
+ *     node 1 issues 100.2 from memory, and crashes
  *     node 2 leads, its clock is at 100.1; it reserves 103.0 … 106.0, and its first timestamp is just above 103.0
  *
- * Without the bound, node 2 would begin at its own clock and hand out 100.2 a second time.
+ * Without the bound, node 2 would begin at its own clock and issue 100.2 a second time.
  */
 import { assert } from "../../base/assert.ts";
 import { TIMESTAMP_MAX } from "../../base/timestamp.ts";
@@ -26,24 +27,24 @@ import { TIMESTAMP_MAX } from "../../base/timestamp.ts";
 /** How far a reservation goes beyond the clock, or beyond the last timestamp if that is ahead of the clock. */
 export const WINDOW_US = 3_000_000;
 /**
- * The last second of a window is a reserve: the clock never moves the timestamps into it. Only counting by ones uses
+ * The last second of a window is a reserve: the clock never advances the timestamps into it. Only increments by one use
  * it, until the next reservation is applied.
  */
 export const TAIL_US = 1_000_000;
 /** The next reservation is made when the timestamps, or the clock, are this close to the end of their part. */
 export const RENEW_US = 500_000;
-/** The most timestamps that one request may take. They always fit into the last part of a window. */
+/** The maximum number of timestamps per request. They always fit into the last part of a window. */
 export const TIMESTAMPS_TAKEN_MAX = 1_000_000;
-/** The most timestamps that one reservation gives. */
+/** The maximum number of timestamps per reservation. */
 export const RESERVED_MAX_US = 10_000_000;
 /**
  * The shortest time between two reservations that follow the clock. So a clock that is far ahead moves the timestamps
  * at most 20 times as fast as real time.
  */
 export const PACE_MS = 500;
-/** A clock that is later than this, in the year 2112, counts as this. So a wrong clock cannot use up all timestamps. */
+/** Later clock readings are clamped to this time, in the year 2112. So a wrong clock cannot exhaust the timestamps. */
 export const CLOCK_MAX_US = 2 ** 52;
-/** A restored cluster skips one hour, because the clock of the old cluster may have been ahead of the present one. */
+/** A restored cluster skips one hour, because the clock of the old cluster may have been ahead of the current one. */
 export const RESTORE_GAP_US = 3_600_000_000;
 
 const LAST_US = TIMESTAMP_MAX - 1;
@@ -55,9 +56,9 @@ export interface Reservation {
 }
 
 /**
- * Carries out a reservation up to `wanted` (O1). The new bound is the `upTo` of the result. The result is empty if
- * `wanted` is not above the bound: another leader, or an earlier attempt, has reserved those timestamps. Only the first
- * reservation of a cluster may go as far as it wants.
+ * Applies a reservation up to `wanted` (O1). The new bound is the `upTo` of the result. The result is empty if `wanted`
+ * is not above the bound: another leader, or an earlier attempt, has reserved those timestamps. Only the first
+ * reservation of a cluster has no size limit.
  */
 export function reserve(bound: number, wanted: number): Reservation {
   const isFirst = bound === 0;
@@ -68,18 +69,18 @@ export function reserve(bound: number, wanted: number): Reservation {
 
 /**
  * The bound of a cluster that is restored from a backup at the time `wallUs`. It is higher than every timestamp that
- * the old cluster handed out after the backup.
+ * the old cluster issued after the backup.
  */
 export function restoredBound(bound: number, wallUs: number): number {
   return Math.min(Math.max(bound, clampClock(wallUs)) + RESTORE_GAP_US, LAST_US);
 }
 
-/** Limits the time of a clock to the range of timestamps that the oracle accepts. */
+/** Clamps a clock reading to the range of timestamps that the oracle accepts. */
 function clampClock(wallUs: number): number {
   return Math.min(Math.max(0, Math.floor(wallUs)), CLOCK_MAX_US);
 }
 
-/** The timestamps that one leader may hand out in one term. Empty at the beginning. */
+/** The timestamps that one leader may issue in one term. Initially empty. */
 export class TimestampWindow {
   #last = 0;
   #upTo = 0;
@@ -95,7 +96,7 @@ export class TimestampWindow {
     assert(after <= upTo && upTo <= LAST_US, "a reservation is an interval", { after, upTo });
     if (after === upTo) return;
     assert(after >= this.#upTo, "O1: reservations have no timestamp in common", { after, upTo, before: this.#upTo });
-    // The timestamps in between were reserved by an attempt without a result. They are never handed out.
+    // The timestamps in between were reserved by an attempt without a result. They are never issued.
     if (after > this.#upTo) this.#last = after;
     this.#upTo = upTo;
     if (this.#follows) this.#clockMax = Math.min(upTo - TAIL_US, this.#last + RESERVED_MAX_US); // O3

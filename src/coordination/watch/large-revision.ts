@@ -1,6 +1,6 @@
 /**
- * Serves the watchers of one large revision, such as a deletion of 100,000 keys, in slices (W8 of `watch-hub.ts`). Watchers
- * that want the same events get the same list, so that it is made and encoded once for all of them.
+ * Serves the watchers of one large revision, such as a deletion of 100,000 keys, in slices (W8 of `watch-hub.ts`).
+ * Watchers that want the same events share one list, so that it is built and encoded once.
  */
 import { hasCode } from "../../base/errors.ts";
 import { GLANCE_UNITS, ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
@@ -12,7 +12,7 @@ import type { Store } from "../store/store.ts";
 import { eventOf, previousOf, sizeOfEvent } from "./watch-response.ts";
 import { WatcherIndex } from "./watcher-index.ts";
 
-/** What decides the responses of a watcher. */
+/** The options that determine a watcher's responses. */
 export interface Interest {
   readonly keys: KeyRange;
   readonly puts: boolean;
@@ -24,30 +24,30 @@ export interface Interest {
 export interface LargeWatcher extends Interest {
   /** The first revision that it has not received. */
   next: number;
-  /** It is unsynced, and a job makes its response for the revision `next`. */
+  /** The watcher is unsynced, and a job is building its response for the revision `next`. */
   hasJob: boolean;
-  /** The last revision that it has met and that is large. 0: none. */
+  /** The last large revision that the watcher has reached. 0: none. */
   largeRevision: number;
 }
 
 type Parts = readonly (readonly Event[])[];
 
 export interface LargeRevisionsPort<W> {
-  /** False if the watcher is gone or cannot take a large response now. Then a later job begins again for it. */
+  /** False if the watcher is gone or cannot accept a large response now. A later job then starts over for it. */
   waits(watcher: W): boolean;
-  /** The events of each response. */
+  /** Splits the events into responses. */
   partsOf(events: readonly Event[], interest: Interest): Parts;
-  /** What encodes the events for this watcher's stream. */
+  /** Returns the function that encodes the events for this watcher's stream. */
   prepare(watcher: W): ((events: readonly Event[], meter: SliceMeter) => Steps<void>) | undefined;
-  /** `parts` undefined: they have more bytes than an answer may have. */
+  /** `parts` undefined: the events exceed the size limit of a response. */
   serve(watcher: W, revision: number, parts: Parts | undefined): void;
   /** The revision could not be read. */
   failed(error: unknown, watchers: readonly W[]): void;
-  /** A job has ended, in whatever way. */
+  /** A job has ended, with any outcome. */
   ended(): void;
 }
 
-/** A response that is encoded already costs no more work than so many bytes. */
+/** The upper bound on the cost of sending a response that is already encoded, in units of one copied byte. */
 const SENT_UNITS_MAX = 1024 * 1024;
 
 /** Runs a job of the background lane for each large revision that watchers have reached. */
@@ -60,7 +60,7 @@ export class LargeRevisions<W extends LargeWatcher> {
     this.#port = port;
   }
 
-  /** Serves those of the candidates whose next revision is this large one. */
+  /** Serves the candidates whose next revision is this large one. */
   start(revision: number, candidates: readonly W[]): void {
     const [store, port] = [this.#store, this.#port];
     const reached = candidates.filter((watcher) => watcher.next === revision);
@@ -71,7 +71,7 @@ export class LargeRevisions<W extends LargeWatcher> {
     const oldest = Math.max(revision - 1, store.compactRevision);
     const { era } = store;
     const release = store.mvcc.hold(oldest); // a compaction often follows a large deletion
-    // A snapshot may have replaced the state, and what was held, before the job has its first slice.
+    // A snapshot may have replaced the state, including the pinned records, before the job's first slice.
     const steps = store.inSlices(() => this.#serveAll({ revision, oldest }, store.era === era ? watchers : []));
     store.lane.run("watch", steps, (end) => {
       release();
@@ -94,7 +94,7 @@ export class LargeRevisions<W extends LargeWatcher> {
     const port = this.#port;
     const { meter } = this.#store.lane;
     const { events } = audience;
-    audience.events = []; // the audience is kept until the job ends
+    audience.events = []; // frees the events, because the audience lives until the job ends
     const parts = events === undefined || events.length === 0 ? [] : port.partsOf(events, audience);
     for (const watcher of audience.watchers) {
       const prepare = port.prepare(watcher);
@@ -110,15 +110,18 @@ export class LargeRevisions<W extends LargeWatcher> {
 /** Watchers with the same interest, and their events. */
 interface Audience<W> extends Interest {
   readonly watchers: W[];
-  /** Undefined: they have more bytes than an answer may have. */
+  /** Undefined: the events exceed the size limit of a response. */
   events: Event[] | undefined;
   bytes: number;
 }
 
-/** The revision is read once for so many different key ranges, because each may need a list of all its changes. */
+/**
+ * The maximum number of distinct key ranges per pass over the revision, because each may need a list of all its
+ * changes.
+ */
 const SPANS_MAX = 16;
 
-/** The audiences, in the portions in which their events are collected. */
+/** Groups the watchers into audiences, and these into the batches for which events are collected together. */
 function audiencesOf<W extends Interest>(watchers: readonly W[]): readonly (readonly Audience<W>[])[] {
   const alike = Map.groupBy(watchers, ({ keys, puts, deletes, prevKv, fragment }) =>
     JSON.stringify([keys, puts, deletes, prevKv, fragment]),
@@ -138,7 +141,7 @@ function audiencesOf<W extends Interest>(watchers: readonly W[]): readonly (read
   return [...portions, portion];
 }
 
-/** Fills the `events` of the audiences. The caller holds the history from `oldest` on (M4 of `mvcc.ts`). */
+/** Fills the `events` of the audiences. The caller pins the history from `oldest` on (M4 of `mvcc.ts`). */
 function* collectEvents<W>(
   store: Store,
   { revision, oldest }: { readonly revision: number; readonly oldest: number },
@@ -165,7 +168,7 @@ function* collectEvents<W>(
   };
   for (let sub = 0, isCut = true; isCut; ) {
     isCut = false;
-    // A scan must not last beyond a turn, so each slice has its own.
+    // A scan must not outlive an event-loop iteration, so each slice has its own.
     for (const change of store.changes(revision, revision, sub)) {
       sub = change.sub + 1;
       isCut = store.lane.meter.spend(add(change));

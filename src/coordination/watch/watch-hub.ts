@@ -3,36 +3,37 @@
  * Source  etcd documentation, "API guarantees", section Watch.
  *
  * W1. A watcher gets every change of its keys from its start revision on, in order and once. All changes of one
- *     revision come in one response, unless the watcher asked for fragments.
+ *     revision come in one response, unless the watcher requested fragments.
  * W2. A watcher is *synced* (it has everything up to the published revision) or *unsynced*. Unsynced watchers read the
  *     history from the store in slices until they are synced. Nothing is queued for them in memory.
  * W3. A stream with a slow client is paused, and its watchers become unsynced. Other streams are not affected. Watchers
  *     that are almost synced do not wait for watchers that have a long history to read.
  * W4. If the next revision of a watcher was compacted, the watcher is cancelled with the compacted revision. It never
  *     skips changes silently. While a snapshot is being installed, unsynced watchers neither catch up nor are
- *     cancelled, because an incomplete state cannot say what they missed.
- * W5. A progress response names a revision only when every watcher of the stream has received everything up to it.
- *     A watcher that starts at the future revision 2000 gets no progress response
- *     "1200": after a reconnect its client would start at 1201 and get changes that it does not want (etcd issue
- *     20221).
- * W6. In one turn of the event loop, a stream gets at most `queueBytesMax` bytes of events, or one revision for one
- *     watcher. So no more than that is in memory before the client can say that it is slow. Watchers for which there
- *     was no room become unsynced.
- * W7. As in etcd, a watcher that reads its history gets up to a thousand revisions in a response. The last response has the revision of the store.
- *     The ones before have the revision up to which the watcher has everything. etcd puts the store's revision there too. Then clients that resume
- *     after the revision in the header, as the npm client `etcd3` does, lose the rest of the history when their connection breaks.
- *     If very many watchers read the same history, the responses are shorter.
- * W8. A *large* revision, one with many changes or large previous values, is never handled in one turn. Its watchers become
- *     unsynced, and a job of the background lane collects and encodes their events in slices. Other watchers go on meanwhile.
- * W9. A stream for whose responses the node has no memory left counts as paused, until there is some again.
+ *     cancelled, because an incomplete state cannot show what they missed.
+ * W5. A progress response reports a revision only when every watcher of the stream has received everything up to it. A
+ *     watcher that starts at the future revision 2000 gets no progress response "1200": after a reconnect its client
+ *     would start at 1201 and get changes that it does not want (etcd issue 20221).
+ * W6. In one event-loop iteration, a stream gets at most `queueBytesMax` bytes of events, or one revision for one
+ *     watcher. So no more than that is in memory before the client can apply backpressure. Watchers whose events did
+ *     not fit become unsynced.
+ * W7. As in etcd, a watcher that reads its history gets up to a thousand revisions per response. The last response
+ *     carries the store's revision. Earlier ones carry the revision up to which the watcher has everything. etcd sends
+ *     the store's revision there too, so clients that resume after the header's revision, as the npm client `etcd3`
+ *     does, lose the rest of the history when their connection breaks. If very many watchers read the same history, the
+ *     responses are shorter.
+ * W8. A *large* revision, one with many changes or large previous values, is never handled in one event-loop iteration.
+ *     Its watchers become unsynced, and a job of the background lane collects and encodes their events in slices. Other
+ *     watchers continue meanwhile.
+ * W9. A stream for whose responses the node has no memory left counts as paused until memory is available again.
  *
  * Two watchers of one stream; the published revision is 1200 and each revision has one change:
  *
  *     A starts at 1201    synced: it gets 1201 as soon as that is applied
  *     B starts at 1       unsynced: it reads 1 … 1000 and 1001 … 1200 from the store, and is synced then
  *
- * The client asks for progress after the first slice. The response "1200" waits until B is synced. If it came at once,
- * the client could reconnect with the start revision 1201, and would never see 1001 … 1200.
+ * The client requests progress after the first slice. The response "1200" waits until B is synced. If it came
+ * immediately, the client could reconnect with the start revision 1201, and would never see 1001 … 1200.
  */
 
 import { AlthingError, isCoreError } from "../../base/errors.ts";
@@ -59,39 +60,42 @@ export interface WatchHubOptions {
   readonly clock: Clock;
   readonly observer: Observer;
   readonly header: (revision: number) => ResponseHeader;
-  /** How often a watcher without events gets a progress response, if it asked for that. In etcd every ten minutes. */
+  /** The interval of progress notifications for idle watchers that requested them. Ten minutes in etcd. */
   readonly progressIntervalMs: number;
-  /** Larger responses are cut into fragments, if the watcher allows that. */
+  /** Larger responses are split into fragments, if the watcher allows that. */
   readonly fragmentBytes: number;
-  /** Watchers on this node; more are refused. */
+  /** The maximum number of watchers on this node. */
   readonly watchersMax: number;
-  /** Bytes of events that one stream gets in one turn (W6). Default: that of `limits.watchQueueBytesMax`. */
+  /**
+   * The bytes of events that one stream gets per event-loop iteration (W6). Default: that of
+   * `limits.watchQueueBytesMax`.
+   */
   readonly queueBytesMax?: number;
-  /** A revision with more changes is large (W8). Tests make it small. Default 256: only deletions have so many. */
+  /** A revision with more changes is large (W8). Tests set it low. Default 256, which only deletions exceed. */
   readonly smallChangesMax?: number | undefined;
   /** Returns an error if this node cannot serve watches now. Call `endIfRefused` when that may have changed. */
   readonly refusal?: () => AlthingError | undefined;
 }
 
-/** The events for one watcher in one turn. */
+/** The events for one watcher in one event-loop iteration. */
 interface Delivery {
   readonly events: Event[];
   /** The revision of the newest event, and the number and the bytes of the events that have this revision. */
   last: number;
   lastCount: number;
   lastBytes: number;
-  /** The first revision for which there was no room (W6). */
+  /** The first revision that did not fit (W6). */
   cut: number | undefined;
 }
 
-/** The deliveries of one turn. */
+/** The deliveries of one event-loop iteration. */
 class Round {
   readonly deliveries = new Map<Watcher, Delivery>();
-  /** Those who take part. Undefined: all. */
+  /** The watchers that take part. Undefined: all. */
   readonly watchers: ReadonlySet<Watcher> | undefined;
-  /** Of all deliveries together. */
+  /** The total size of all deliveries. */
   eventBytes = 0;
-  /** The previous values that were read for the present revision. */
+  /** The size of the previous values that were read for the current revision. */
   previousBytes = 0;
 
   constructor(watchers?: ReadonlySet<Watcher>) {
@@ -99,15 +103,15 @@ class Round {
   }
 }
 
-/** Changes that are read from the history in one turn for unsynced watchers: a few milliseconds of work. W7 */
+/** The number of changes read for unsynced watchers per event-loop iteration (W7): a few milliseconds of work. */
 const SLICE_CHANGES = 1_000;
 const SLICE_BYTES = 1024 * 1024;
-/** The events of all watchers together that end a slice, in bytes. Each has to be encoded. */
+/** A slice also ends when the events of all watchers reach this total size, because each has to be encoded. */
 const SLICE_EVENT_BYTES = 4 * SLICE_BYTES;
 /** W8. */
 const SMALL_CHANGES_MAX = 256;
 const SMALL_PREVIOUS_BYTES_MAX = 2 * 1024 * 1024;
-/** W9. Streams without room are asked again after this time. */
+/** W9. The poll interval for streams that lack memory. */
 const ROOM_MS = 50;
 /** In a response, this id means the whole stream. */
 const ALL_WATCHERS = -1;
@@ -127,7 +131,7 @@ export class WatchHub {
   #catchUpPlanned = false;
   /** The next slice of the history is for the watchers that are almost synced (W3). */
   #isForRecent = false;
-  /** Counts the turns in which events were delivered. */
+  /** Counts the event-loop iterations in which events were delivered. */
   #turn = 1;
   #turnOpen = false;
   #progressTimer: Timer | undefined;
@@ -308,7 +312,7 @@ export class WatchHub {
     if (wasCut) this.scheduleCatchUp();
   }
 
-  /** W8. Those who watch a key that these revisions have changed read them from the history. */
+  /** W8. Watchers of a key that these revisions have changed read them from the history. */
   #unsyncConcerned(from: number, to: number): void {
     const found: Watcher[] = [];
     const note = (watcher: Watcher): void => {
@@ -323,7 +327,9 @@ export class WatchHub {
     this.scheduleCatchUp();
   }
 
-  /** False if the stream is paused, or has no room (W9). In both cases a catch-up is scheduled when that may be over. */
+  /**
+   * False if the stream is paused, or lacks memory (W9). In both cases a catch-up is scheduled when that may be over.
+   */
   #mayGet(stream: Stream, response: "small" | "large"): boolean {
     if (stream.paused) return false;
     if (stream.listener.hasRoom?.(response) !== false) return true;
@@ -347,7 +353,7 @@ export class WatchHub {
     if (change.sub === 0) round.previousBytes = 0;
     else if (round.previousBytes > SMALL_PREVIOUS_BYTES_MAX) return false;
     const { mvcc, compactRevision } = this.#store;
-    // Watchers share the event objects. An event with the previous value is made only if a watcher wants it.
+    // Watchers share the event objects. An event with the previous value is built only if a watcher wants it.
     let plain: Event | undefined;
     let withPrevious: Event | undefined;
     index.match(change.name, (watcher) => {
@@ -367,7 +373,7 @@ export class WatchHub {
     return true;
   }
 
-  /** Adds the event. If there is no room (W6), ends the delivery before its revision, which must stay whole (W1). */
+  /** Adds the event. If it does not fit (W6), ends the delivery before its revision, which must not be split (W1). */
   #addEvent(stream: Stream, delivery: Delivery, event: Event, revision: number): void {
     const size = sizeOfEvent(event);
     if (delivery.last !== revision) {
@@ -386,7 +392,7 @@ export class WatchHub {
     stream.turnBytes += size;
   }
 
-  /** Bytes of events that the stream got in this turn. */
+  /** The bytes of events that the stream got in this event-loop iteration. */
   #turnBytes(stream: Stream): number {
     if (!this.#turnOpen) {
       this.#turnOpen = true;
@@ -482,7 +488,7 @@ export class WatchHub {
     this.#synced.add(watcher);
   }
 
-  /** W8. `parts` undefined: the events are too large for an answer. */
+  /** W8. `parts` undefined: the events are too large for a response. */
   #serveLarge(watcher: Watcher, revision: number, parts: readonly (readonly Event[])[] | undefined): void {
     if (parts === undefined) this.#cancelWith(watcher, { cancelReason: watchRefusals.tooLarge });
     else {
@@ -514,7 +520,9 @@ export class WatchHub {
     this.#end(streams, error);
   }
 
-  /** Reads whole revisions from `from` on until the slice is full or a large one comes. Returns the last one before. */
+  /**
+   * Reads whole revisions from `from` on, until the slice is full or the next one is large. Returns the last one read.
+   */
   #readSlice(from: number, round: Round): number {
     const sliceBytes = Math.min(SLICE_BYTES, this.#queueBytesMax);
     let count = 0;

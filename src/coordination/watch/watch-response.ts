@@ -31,7 +31,7 @@ export function previousOf(mvcc: Mvcc, change: HistoryRecord, oldest: number): K
   return created || before < oldest ? undefined : mvcc.getAt(change.name, before);
 }
 
-/** Cuts events into parts of at most `bytesMax`. A larger event is a part of its own. */
+/** Splits events into parts of at most `bytesMax`. A larger event gets its own part. */
 export function splitEvents(events: readonly Event[], bytesMax: number): readonly (readonly Event[])[] {
   const parts: Event[][] = [];
   let bytes = 0;
@@ -49,7 +49,7 @@ export function splitEvents(events: readonly Event[], bytesMax: number): readonl
   return parts;
 }
 
-/** The size of an event in a response, as an estimate. */
+/** The estimated size of an event in a response. */
 export function sizeOfEvent(event: Event): number {
   return sizeOf(event.kv) + sizeOf(event.prevKv) + 16;
 }

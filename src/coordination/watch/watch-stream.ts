@@ -8,7 +8,7 @@ export interface WatchListener {
   readonly onResponse: (response: WatchResponse) => void;
   /** The stream has ended with an error. Nothing follows. */
   readonly onFailure: (error: unknown) => void;
-  /** W8. Does in slices what `onResponse` would have to do for these events. Many responses may have the same list. */
+  /** W8. Does the work of `onResponse` for these events in advance, in slices. Many responses may share the list. */
   readonly prepare?: (events: readonly Event[], meter: SliceMeter) => Steps<void>;
   /** W9. Whether there is memory for a response now. Default: always. */
   readonly hasRoom?: (response: "small" | "large") => boolean;
@@ -29,11 +29,11 @@ export interface Watcher extends LargeWatcher {
   readonly stream: Stream;
   readonly id: number;
   readonly progressNotify: boolean;
-  /** It has received something since the last progress notifications. */
+  /** The watcher has received something since the last progress notifications. */
   wasActive: boolean;
 }
 
-/** What a stream needs of `WatchHub`. */
+/** The part of `WatchHub` that a stream uses. */
 interface StreamHub {
   create(stream: Stream, request: WatchCreateRequest): void;
   cancel(stream: Stream, id: number): void;
@@ -47,7 +47,7 @@ export class Stream implements WatchStream {
   readonly #hub: StreamHub;
   readonly listener: WatchListener;
   readonly watchers = new Map<number, Watcher>();
-  /** Bytes of events that it got in the turn with the number `turn` (W6). */
+  /** The bytes of events that the stream got in the event-loop iteration `turn` (W6). */
   turnBytes = 0;
   turn = 0;
   #state: "open" | "paused" | "closed" = "open";
