@@ -127,7 +127,8 @@ export interface NodeOptions {
 /**
  * Starts a node in this process. It never ends the process and installs no signal handlers.
  * Fails with AlthingError: CONFIG_INVALID (its message and `details.field` name the option), ADDRESS_IN_USE,
- * ADDRESS_UNSAFE, DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, GROUP_DAMAGED, DISK_FULL, DISK_FAILED.
+ * ADDRESS_UNSAFE, DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, GROUP_DAMAGED, DISK_FULL,
+ * DISK_FAILED.
  */
 export async function start(options: StartOptions): Promise<EmbeddedNode> {
   checkStartOptions(options);

@@ -48,8 +48,8 @@ export interface PaxosOptions<Result, Query, Answer> extends ReplicateOptions<Re
 /**
  * Starts this node of a replicated group. Resolves when its files are open and it accepts connections. There may be no
  * leader yet: `propose` and linearizable `read` wait for one. Fails with AlthingError: CONFIG_INVALID (also if two
- * quorums of the founders share no voter: the message names them), DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT,
- * ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
+ * quorums of the founders share no voter: the message names them), DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER,
+ * DATA_CORRUPT, ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
  */
 export async function replicate<Result, Query, Answer>(
   options: PaxosOptions<Result, Query, Answer>,

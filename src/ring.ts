@@ -1,5 +1,6 @@
 /**
- * `althing/ring`: which node holds which key. No dependency, no Node.js: it runs in browsers and workers as well.
+ * `althing/ring`: maps keys to nodes. It has no dependencies and does not need Node.js, so it also runs in browsers and
+ * workers.
  *
  * ```ts
  * import { Ring, SlotTable } from "althing/ring";

@@ -10,10 +10,11 @@
  * const body = v.object({ account: v.string(), cents: v.number() });
  * const charge = participant({ secret, body, barrier: pgBarrier(new Pool()) }, {
  *   action: async ({ body }, db) => {
- *     const { rowCount } = await db.query("update account set cents = cents - $1 where id = $2 and cents >= $1", [body.cents, body.account]);
- *     if (rowCount === 0) throw new SagaAbort("there is not enough money");
+ *     const { rowCount } = await db.query("update account set cents = cents - $1 where id = $2 and cents >= $1",
+ *     [body.cents, body.account]); if (rowCount === 0) throw new SagaAbort("there is not enough money");
  *   },
- *   compensate: ({ body }, db) => db.query("update account set cents = cents + $1 where id = $2", [body.cents, body.account]),
+ *   compensate: ({ body }, db) => db.query("update account set cents = cents + $1 where id = $2", [body.cents,
+ *   body.account]),
  * });
  * createServer(charge).listen(4000);
  * ```
@@ -50,7 +51,7 @@ export function participant<C = undefined, B = unknown>(
   checkKnownOptions("serve sagas", options, ["secret", "body", "barrier", "onError"]);
   checkKnownOptions("serve sagas", handlers, ["action", "compensate"]);
   const { onError = warn } = options;
-  // From an environment variable that is not set. Without this, the service would be open to everybody.
+  // An unset environment variable would otherwise leave the service without authentication.
   if (Object.hasOwn(options, "secret") && (options.secret ?? "") === "") {
     const next = "set it, or leave `secret` out to allow unauthenticated calls";
     throw new AlthingError("REQUEST_INVALID", `Cannot serve sagas: the secret is empty; ${next}`);
@@ -74,7 +75,7 @@ async function answerTo<C, B>(
     pieces.push(piece);
   }
   const { method = "", url = "", headers } = request;
-  // Express takes the path of a router away from `url`.
+  // Express strips a router's mount path from `url`.
   const original: unknown = Reflect.get(request, "originalUrl");
   const target = typeof original === "string" ? original : url;
   const texts = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, String(value)]));

@@ -57,8 +57,8 @@ export const rehearse: Rehearse = (saga, input, options = {}) => rehearseIn(saga
  * the first incompatibility, which would park the run.
  *
  * ```ts
- * for (const line of journals.trim().split("\n")) expect((await replay([order], JSON.parse(line))).difference).toBeUndefined();
- * ```
+ * for (const line of journals.trim().split("\n")) expect((await replay([order],
+ * JSON.parse(line))).difference).toBeUndefined(); ```
  */
 export const replay = (sagas: readonly AnySaga[], run: ExportedRun): Promise<ReplayedRun> =>
   replayRun(sagas, run, real);

@@ -6,9 +6,9 @@
  * import { SagaAbort, openEngine, saga } from "althing/saga";
  *
  * const order = saga("order", async (ctx, order: Order) => {
- *   await ctx.step("reserve", ({ key }) => stock.reserve(order, key), { compensate: ({ key }) => stock.release(order, key) });
- *   await ctx.step("charge", ({ key }) => bank.charge(order, key), { compensate: ({ key }) => bank.refund(order, key) });
- *   return await ctx.step("ship", ({ key }) => shipping.send(order, key));
+ *   await ctx.step("reserve", ({ key }) => stock.reserve(order, key), { compensate: ({ key }) => stock.release(order,
+ *   key) }); await ctx.step("charge", ({ key }) => bank.charge(order, key), { compensate: ({ key }) =>
+ *   bank.refund(order, key) }); return await ctx.step("ship", ({ key }) => shipping.send(order, key));
  * });
  *
  * await using node = await start({ dir: "data" });
@@ -80,7 +80,7 @@ export type { TimelineRow } from "./saga/timeline.ts";
  */
 export type JournalSource = { readonly db: Database; readonly endpoints?: readonly string[] } | string;
 
-/** What an embedded node has, and a client has not. */
+/** The members that an embedded node has and a client lacks. */
 interface Embedded {
   readonly keyspace: HomeKeyspace;
   status(): Promise<{ readonly id: NodeId }>;
@@ -198,7 +198,10 @@ async function journalOf(source: JournalSource, home: Home | undefined): Promise
   }
 }
 
-/** A write that fails is repeated five times a second, and no run of the process goes on meanwhile. That is said once for each cause that does not pass by itself. */
+/**
+ * A failed write is retried five times per second, and all runs of the process are blocked meanwhile. Warns once for
+ * each cause that is not transient.
+ */
 function warner(): (event: SagaEvent) => void {
   let last = "";
   return (event) => {
@@ -213,7 +216,7 @@ function warner(): (event: SagaEvent) => void {
   };
 }
 
-/** What needs a person must be seen, also in a program that did not ask for events. */
+/** Events that need an operator must be visible, even if the application did not subscribe to events. */
 function warn(event: SagaEvent): void {
   if (event.type === "worker-full") {
     const next = "others wait until some of them have ended, or for another process; maxRuns changes that";

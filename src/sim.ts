@@ -1,13 +1,13 @@
 /**
- * `althing/sim`: the deterministic simulator that tests Althing itself, for your own state machines and for any code that
- * is written against the ports. One seed is one run, bit for bit.
+ * `althing/sim`: the deterministic simulator that tests Althing itself, for your own state machines and for any code
+ * that is written against the ports. One seed is one run, bit for bit.
  *
  * ```ts
  * import { test } from "vitest"; // or "node:test"
  * import { replicatedGroup, simulationTests } from "althing/sim";
  * const simulationTest = simulationTests(test);
- * simulationTest("the bank keeps its money", (seed) => ({ ...replicatedGroup({ machine: () => new Bank() }), … }), { seeds: 50 });
- * ```
+ * simulationTest("the bank keeps its money", (seed) => ({ ...replicatedGroup({ machine: () => new Bank() }), … }), {
+ * seeds: 50 }); ```
  */
 import { relative } from "node:path";
 import { crc32 } from "node:zlib";
@@ -148,12 +148,12 @@ function checkedScenario<TNode extends SimNode>(scenario: SimulationScenario<TNo
   };
 }
 
-/** Equal in every result to the kernels that the simulator has by itself, and faster. */
+/** Gives the same results as the simulator's built-in kernels, but faster. */
 const kernels = { ...simKernels, crc32: (bytes: Uint8Array, seed?: number): number => crc32(bytes, seed) };
 
 /**
- * Runs a scenario under one seed. Rejects with `SimulationFailure`: it names the few faults that the failure takes, and how
- * to see it again.
+ * Runs a scenario with one seed. Rejects with `SimulationFailure`, which lists the minimized faults and how to
+ * reproduce the failure.
  */
 export async function simulate<TNode extends SimNode>(
   scenario: SimulationScenario<TNode>,
@@ -163,7 +163,10 @@ export async function simulate<TNode extends SimNode>(
   return await runScenario(nodeHost, checkedScenario(scenario), options);
 }
 
-/** Runs a scenario once for each change of a node's disk, with the node killed there. Rejects with `SimulationFailure`. */
+/**
+ * Runs a scenario once for each change to a node's disk, killing the node at that point. Rejects with
+ * `SimulationFailure`.
+ */
 export async function killAtEveryWrite<TNode extends SimNode>(
   scenario: SimulationScenario<TNode>,
   options: KillPointOptions,
@@ -172,7 +175,7 @@ export async function killAtEveryWrite<TNode extends SimNode>(
   return await killAtEvery(nodeHost, checkedScenario(scenario), options);
 }
 
-/** Registers scenarios as tests: give it `test` of vitest or of node:test. */
+/** Registers scenarios as tests. Pass it the `test` function of vitest or node:test. */
 export function simulationTests(
   test: RegisterTest,
 ): <TNode extends SimNode>(name: string, scenario: SimulationScenario<TNode>, options: SimulationTestOptions) => void {

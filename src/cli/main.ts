@@ -17,8 +17,9 @@ if (major < 22 || (major === 22 && minor < 18)) {
 } else {
   // libuv's threads for disk I/O. With the default of four, a few large reads would delay the log's fsync.
   process.env["UV_THREADPOOL_SIZE"] ??= "16";
-  // The flags of the first line concern the heap, which exists now. But V8 uses no code cache that was made with other flags,
-  // and Node.js compiles its own modules anew for each thread. So they have their defaults again while the program loads.
+  // The flags in the shebang line configure the heap, which exists by now. But V8 rejects a code cache that was built
+  // with other flags, and Node.js recompiles its own modules for each thread. So the flags are reset to their defaults
+  // while the program loads.
   process
     .getBuiltinModule("node:v8")
     .setFlagsFromString("--max-semi-space-size=0 --initial-old-space-size=0 --heap-growing-percent=0");

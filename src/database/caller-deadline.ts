@@ -1,5 +1,6 @@
 /**
- * The deadline of a transaction's caller: its signal or its timeout, whichever comes first, over all runs and pauses.
+ * The deadline of a transaction's caller: its signal or its timeout, whichever fires first, across all attempts and
+ * backoff delays.
  * Source  AbortSignal: DOM Standard, section 3.2.
  */
 import { AlthingError } from "../base/errors.ts";
@@ -50,7 +51,7 @@ export class CallerDeadline {
     });
   }
 
-  /** Calls `listener` once, when the deadline passes, or at once if it has passed. */
+  /** Calls `listener` once when the deadline passes, or immediately if it has already passed. */
   onEnd(listener: () => void): void {
     if (this.#end === undefined) this.#listener = listener;
     else listener();

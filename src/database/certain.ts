@@ -1,10 +1,10 @@
-/** Repeats what may be done twice, while nobody can tell whether it was done. */
+/** Retries an idempotent operation while its outcome is unknown. */
 import { hasCode } from "../base/errors.ts";
 
-/** Each of them has waited for an answer already. */
+/** Each attempt has already waited for a response. */
 const TRIES_MAX = 5;
 
-/** Fails with OUTCOME_UNKNOWN after the last try, and with any other error at once. */
+/** Fails with OUTCOME_UNKNOWN after the last attempt, and immediately with any other error. */
 export async function certain<T>(work: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++) {
     try {

@@ -1,8 +1,8 @@
 /**
- * The errors of the database for programs: outcomes of transactions, and options that do not exist.
+ * The errors that the database reports to applications: transaction outcomes and unknown options.
  * Source  PostgreSQL's documentation, section A (error codes): 40001, 40P01, 55P03, 57014 and 40003 are separate codes,
- *         because a program reacts differently to each. So are ours. RFC 9413: an input that is wrong and accepted
- *         stays wrong, and others come to rely on it.
+ *         because an application handles each differently. So are ours. RFC 9413: invalid input that is accepted is
+ *         never fixed, and others come to rely on it.
  */
 import { AlthingError } from "../base/errors.ts";
 import type { RetryReason, TransactionOutcome } from "../txn/transaction-service.ts";
@@ -58,7 +58,7 @@ function abortError(why: Extract<TransactionOutcome, { readonly type: "aborted" 
   }
 }
 
-/** The kind of a wrong argument, for messages: "text", "a number". */
+/** Describes the type of an invalid argument for error messages: "text", "a number". */
 export function kindOf(given: unknown): string {
   if (given === undefined || given === null) return String(given);
   if (typeof given === "string") return "text";

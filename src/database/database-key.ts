@@ -1,10 +1,10 @@
 /**
- * Keys of programs and their stored bytes. A key is text, bytes, or a tuple, which sorts by its parts.
+ * Application keys and their encoding. A key is a string, bytes, or a tuple, which sorts by its parts.
  * Source  section "Keys and values" of `docs/guide/transactions.md`; tuples as in `keyspace/tuple.ts`.
  *
- * - Each of the three forms has a key range of its own: tuples first, then texts, then bytes. So a key is read back in
- *   the form in which it was written, and `"a"` is another key than `["a"]`.
- * - Texts sort by code points, bytes as memcmp does.
+ * - Each of the three forms has its own key range: tuples first, then strings, then bytes. So a key is read back in the
+ *   form in which it was written, and `"a"` is a different key from `["a"]`.
+ * - Strings sort by code points, bytes as with memcmp.
  */
 import { compareBytes, EMPTY_BYTES, fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -31,7 +31,7 @@ export interface Span<K extends Key = Key> {
   readonly to?: K;
 }
 
-/** The first byte of stored texts and bytes. The first byte of every tuple is smaller. */
+/** The first byte of encoded strings and bytes. The first byte of every tuple is smaller. */
 const TEXT = 0x50;
 const BYTES = 0x58;
 
@@ -53,7 +53,7 @@ export function decodeKey(bytes: Uint8Array): Key {
   return bytes[0] === BYTES ? bytes.slice(1) : decodeTuple(bytes);
 }
 
-/** Decodes the keys of a scan, one after the other. */
+/** Decodes the keys of a scan in sequence. */
 export class KeySequence {
   readonly #tuples = new TupleSequence();
 
@@ -120,7 +120,7 @@ function plainBytesOf(doing: string, key: Key): Uint8Array {
   }
 }
 
-/** For callers in JavaScript: TypeScript checks the same. */
+/** For JavaScript callers; TypeScript checks this at compile time. */
 function checkParts(doing: string, parts: readonly unknown[]): void {
   for (const part of parts) {
     if (Array.isArray(part)) checkParts(doing, part);
@@ -154,7 +154,7 @@ const invalid = (doing: string, why: string): AlthingError =>
 
 const KEY_SHOWN = 80;
 
-/** A key for messages: on one line, and shortened if it is long. */
+/** Formats a key for messages: on one line, and truncated if it is long. */
 export function textOfKey(key: Key): string {
   const text = JSON.stringify(plainOf(key));
   return text.length > KEY_SHOWN ? `${text.slice(0, KEY_SHOWN)}…` : text;

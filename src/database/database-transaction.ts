@@ -1,6 +1,6 @@
 /**
- * The transaction that a program's function gets: typed keys and values over the calls of one run.
- * Owns    the checks of arguments, and the paging of scans.
+ * The transaction that an application's callback receives: typed keys and values on top of the calls of one attempt.
+ * Owns    argument validation and the paging of scans.
  * Leaves  the order of calls, failures and savepoints to `transaction-calls.ts`.
  * Source  section "In a transaction" of `docs/guide/transactions.md`.
  */
@@ -58,7 +58,7 @@ export const scanOptions: readonly (keyof ScanOptions | keyof LockOptions)[] = [
   ...lockOptions,
 ];
 
-/** Rows of a scan's first page, unless it says another number. Later pages are larger, as long as they stay under `PAGE_BYTES`. */
+/** The default size of a scan's first page. Later pages are larger, as long as they stay under `PAGE_BYTES`. */
 export const PAGE_ROWS = 32;
 const PAGE_ROWS_MAX = 1_024;
 const PAGE_BYTES = 512 * 1024;
@@ -127,7 +127,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
     });
   }
 
-  /** Options are checked at once. Entries are fetched while the caller iterates. */
+  /** Options are validated immediately. Entries are fetched while the caller iterates. */
   scan<K extends Key = Key, T extends V = V>(options: ScanOptions<K> & LockOptions = {}): AsyncIterable<Entry<K, T>> {
     return this.#entries(this.#pagesOf(options));
   }
@@ -220,7 +220,8 @@ export class DatabaseTransaction<V> implements Reader<V> {
   #valuesOf<T extends V>(answer: Answer): readonly (T | undefined)[] {
     assert(answer.type === "values", "a read is answered with values", { got: answer.type });
     return answer.values.map(
-      (bytes) => (bytes === undefined ? undefined : (decodeValue("get", this.#codec, bytes) as T)), // the caller's claim
+      // Asserted by the caller
+      (bytes) => (bytes === undefined ? undefined : (decodeValue("get", this.#codec, bytes) as T)),
     );
   }
 
@@ -254,7 +255,7 @@ function rowsOf(answer: Answer): Rows {
 const invalid = (doing: string, why: string): AlthingError =>
   new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${why}`);
 
-/** The rest of a range after `key`. No other key begins with a key of the greatest length. */
+/** The rest of a range after `key`. A key of the maximum length is not a prefix of any other key. */
 export function rangeAfter(
   key: Uint8Array,
   to: Uint8Array | undefined,
@@ -265,7 +266,10 @@ export function rangeAfter(
   return next === undefined ? undefined : { from: next, to };
 }
 
-/** How many rows to ask for after this page, which may have had `asked` rows. So a page of long values does not fill the memory. */
+/**
+ * The number of rows to request after this page, whose limit was `asked`. It bounds the memory of pages with large
+ * values.
+ */
 export function nextPageRows(page: Rows["rows"], asked: number, rowsMax: number): number {
   let bytes = 0;
   for (const [key, value] of page) bytes += key.length + value.length;

@@ -1,15 +1,16 @@
 /**
- * Transactions that only write, as long as one row has a certain value: the fence of a lease, which hardly ever changes. Each of them is one call.
- * Owns    the timestamp up to which the row is known.
- * Leaves  validation to the commit, and further runs to `transaction-runner.ts`.
- * Source  fencing: Gray & Cheriton 1989, section 2; validation of reads at the commit: Kung & Robinson 1981, section 3.
+ * Write-only transactions that commit only while a guard row has a certain value, such as the fence of a lease, which
+ * rarely changes. Each transaction is one request.
+ * Owns    the timestamp up to which the row is known to be unchanged.
+ * Leaves  validation to the commit, and retries to `transaction-runner.ts`.
+ * Source  fencing: Gray & Cheriton 1989, section 2; read validation at commit: Kung & Robinson 1981, section 3.
  *
- * G1. What is written commits only if the row has not changed between the read that `check` has accepted and the commit.
+ * G1. A write commits only if the row has not changed between the read that `check` accepted and the commit.
  *
- *     first write     reads the row: "live"      commits at 20: nothing has changed until then
- *     second write    names the row and 20       commits at 35: nothing has changed between 20 and 35
- *     somebody        row = "ended" at 40
- *     third write     names the row and 35       refused. It reads the row, and `check` throws
+ *     first write     reads the row: "live"      commits at 20: the row is unchanged up to then
+ *     second write    sends the key and 20       commits at 35: the row is unchanged between 20 and 35
+ *     another client  row = "ended" at 40
+ *     third write     sends the key and 35       rejected. It reads the row, and `check` throws
  */
 import { hasCode } from "../base/errors.ts";
 import type { Timestamp } from "../base/timestamp.ts";
@@ -22,7 +23,7 @@ import type { ValueCodec } from "./value-codec.ts";
 
 export interface Guard<V> {
   readonly key: Key;
-  /** Throws if nothing may be written. */
+  /** Throws if the value does not allow writes. */
   readonly check: (value: V | undefined) => void;
 }
 
@@ -32,7 +33,7 @@ export class GuardedWrites<V> {
   readonly #guard: Guard<V>;
   readonly #reach: Reach;
   readonly #keys: readonly Uint8Array[];
-  /** `check` has accepted the value, and it was the same up to here. */
+  /** `check` has accepted the value, and it was unchanged up to this timestamp. */
   #knownAt: Timestamp | undefined;
 
   constructor(runner: TransactionRunner, codec: ValueCodec<V>, guard: Guard<V>, reach: Reach) {
@@ -43,7 +44,7 @@ export class GuardedWrites<V> {
     this.#keys = [keyIn(reach, "write", guard.key, runner.service.limits.keyBytesMax)];
   }
 
-  /** `work` only writes, and may run several times. Fails as a transaction does, and with what `check` throws. */
+  /** `work` only writes, and may be retried. Fails as a transaction does, or with the error of `check`. */
   async write(work: (tx: DatabaseTransaction<V>) => void): Promise<void> {
     if (this.#knownAt !== undefined && (await this.#writeAtOnce(work, this.#knownAt))) return;
     let last: TransactionCalls | undefined;
@@ -67,7 +68,7 @@ export class GuardedWrites<V> {
       await calls.commit();
     } catch (error) {
       calls.giveUp();
-      // Earlier nodes do not know this call. If the request itself is wrong, it is refused again.
+      // Older nodes do not support this call. If the request itself is invalid, the retry is rejected too.
       if (!mayRunAgain(error) && !hasCode(error, "REQUEST_INVALID")) throw error;
       return false;
     }
@@ -75,7 +76,7 @@ export class GuardedWrites<V> {
     return true;
   }
 
-  /** Several writes may be under way, and end in another order. */
+  /** Concurrent writes may finish out of order. */
   #know(at: Timestamp | undefined): void {
     if (at !== undefined && (this.#knownAt ?? 0) < at) this.#knownAt = at;
   }

@@ -1,17 +1,20 @@
 /**
- * Transactions that follow one another, read what the last one has read, and write keys that are usually new: the uploads of a node. Their reads are
- * guessed, and the commit checks the guesses. That saves the timestamp of a snapshot and the read, which are two of four round trips.
- * Owns    the rows of the last transaction, and whether guessing pays.
- * Leaves  validation to the commit, and all further runs to `transaction-runner.ts`.
- * Source  validation of reads at the commit: Kung & Robinson 1981, section 3.
+ * Speculative reads for consecutive transactions that read the same rows and write keys that are usually new, such as
+ * the uploads of a node. The reads are guessed, and the commit validates the guesses. That saves the snapshot timestamp
+ * and the read, two of four round trips.
+ * Owns    the cached rows of the last transaction, and the decision whether to speculate.
+ * Leaves  validation to the commit, and retries to `transaction-runner.ts`.
+ * Source  read validation at commit: Kung & Robinson 1981, section 3.
  *
- * E1. A run with guesses counts only if its commit has checked every one of them: a remembered row has not changed since the last commit, and a key that
- *     was taken for new does not exist. Otherwise the function runs again, and reads. So it does if it wrote nothing, or threw.
- * E2. Only the first read may take a key for new. Later ones follow what they have found, so their rows are probably there.
+ * E1. A speculative attempt counts only if its commit has validated every guess: a cached row has not changed since the
+ *     last commit, and a key assumed to be new does not exist. Otherwise the function is retried with real reads. It is
+ *     also retried if it wrote nothing, or threw.
+ * E2. Only the first read may assume that a key is new. Later reads follow from earlier results, so their rows probably
+ *     exist.
  *
  *     put a      reads the folder and a      commits at 20
  *     put b      reads nothing               commits at 35: the folder has not changed since 20, and there is no b
- *     put a      reads nothing               refused, because a exists. It runs again, reads the folder and a, and replaces a
+ *     put a      reads nothing               rejected, as a exists. The retry reads the folder and a, and replaces a
  */
 import { AssertionError } from "../base/assert.ts";
 import { equalBytes } from "../base/bytes.ts";
@@ -31,15 +34,17 @@ import { TransactionCalls } from "./transaction-calls.ts";
 import { mayRunAgain, type RunPorts, TransactionRunner } from "./transaction-runner.ts";
 import type { ValueCodec } from "./value-codec.ts";
 
-/** A wrong guess costs about twice as much as a right one saves. So it takes two points, and a right one gives one. */
+/**
+ * A wrong guess costs about twice as much as a right one saves. So it subtracts two points, and a right one adds one.
+ */
 const WRONG_POINTS = 2;
 const GUESSING_POINTS = 2;
 const POINTS_MAX = 4;
 
-/** By the names of keys; undefined: there is no such row. */
+/** By key name. undefined: the row does not exist. */
 type Rows = Map<string, Uint8Array | undefined>;
 
-/** What a transaction has read and written, as it was at its commit. */
+/** The rows that a transaction has read and written, as of its commit. */
 interface Known {
   readonly rows: Rows;
   readonly at: Timestamp;
@@ -60,7 +65,10 @@ export class GuessedReads<V> {
     this.#reach = reach;
   }
 
-  /** As a serializable transaction of `Database`. But `work` may see rows that are wrong, in a run that does not count. It must not change their bytes. */
+  /**
+   * Runs a serializable transaction, like `Database`. But `work` may see wrong rows, in an attempt that is then
+   * discarded. It must not modify their bytes.
+   */
   async transaction<R>(work: (tx: DatabaseTransaction<V>) => Promise<R>): Promise<R> {
     const service = this.#service;
     const { limits } = service;
@@ -91,7 +99,7 @@ export class GuessedReads<V> {
     return result;
   }
 
-  /** Another transaction has changed what the last one has read. */
+  /** Drops the cached rows, because another transaction has changed them. */
   forget(): void {
     this.#known = undefined;
   }
@@ -106,14 +114,14 @@ export class GuessedReads<V> {
 const FIRST_RUN = { level: "serializable", run: 1, readOnly: false } as const;
 const WRONG: TransactionOutcome = { type: "retry", why: "changed" };
 
-/** The reads and writes of one run, and whether they fit what was known `before`. */
+/** The reads and writes of one attempt, and whether they match the rows cached `before`. */
 class Trace {
   readonly before: Known | undefined;
-  /** Set by a commit that has written, if the run had no other steps than reads. */
+  /** Set by a commit with writes, if all steps of the attempt were reads. */
   after: Known | undefined;
-  /** Keys that were read, and that `before` has. */
+  /** Keys that were read and are cached in `before`. */
   readonly remembered: Uint8Array[] = [];
-  /** The others. */
+  /** Keys that were read and are not cached. */
   readonly unknown: Set<string> = new Set();
   readonly written: Rows = new Map();
   readonly #read: Rows = new Map();
@@ -125,14 +133,14 @@ class Trace {
     this.before = before;
   }
 
-  /** E1, E2: a commit could check every guess, and no read has shown that one is wrong. */
+  /** E1, E2: a commit could validate every guess, and no read has contradicted one. */
   get isAsGuessed(): boolean {
     if (this.isLost || this.written.size === 0) return false;
     for (const name of this.unknown) if (!this.written.has(name)) return false;
     return true;
   }
 
-  /** Whatever follows, it is not as guessed. */
+  /** The attempt cannot match the guesses, whatever follows. */
   get isLost(): boolean {
     return this.#isWrong || this.#hasOtherSteps;
   }
@@ -145,7 +153,7 @@ class Trace {
     });
   }
 
-  /** Returns the guess for each key. `found`: what the keys really have. */
+  /** Returns the guess for each key. `found` has the actual values. */
   read(keys: readonly Uint8Array[], found?: readonly (Uint8Array | undefined)[]): readonly (Uint8Array | undefined)[] {
     const isFirst = !this.#hasRead;
     this.#hasRead = true;
@@ -181,7 +189,7 @@ const isSame = (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean =
 const plainKeys = (writes: readonly PlainWrite[], step: TransactionStep): readonly Uint8Array[] | undefined =>
   step.type === "read" && step.lock === undefined && writes.length === 0 ? step.keys : undefined;
 
-/** A run that really reads. */
+/** An attempt with real reads. */
 function traced(plain: PlainTransaction, trace: Trace): PlainTransaction {
   return {
     run: async (writes, step) => {
@@ -199,7 +207,7 @@ function traced(plain: PlainTransaction, trace: Trace): PlainTransaction {
   };
 }
 
-/** A run that sends nothing before its commit. */
+/** A speculative attempt, which sends nothing before its commit. */
 class GuessedRun implements PlainTransaction {
   readonly trace: Trace;
   readonly #service: TransactionService;

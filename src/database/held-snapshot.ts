@@ -167,7 +167,7 @@ async function pageAt(
 ): Promise<Page> {
   const calls = new TransactionCalls(service, { level: "read-committed", run: 1, readOnly: true });
   try {
-    // The first statement takes a new timestamp. Only then a scan may name an older one.
+    // The first statement takes a new timestamp. Only then may a scan request an older one.
     const first = calls.call(
       "scan",
       () => ({ type: "read", keys: [Uint8Array.of(0)] }),

@@ -1,13 +1,14 @@
 /**
- * Changes of one key that many callers of this process want at the same time. They share one transaction, so a counter with 64 callers costs one commit
- * and not 64 in a row.
+ * Combines concurrent updates of one key from this process. They share one transaction, so a counter with 64 callers
+ * costs one commit instead of 64 sequential ones.
  * Source  flat combining: Hendler, Incze, Shavit & Tzafrir 2010. Why locks are not released early instead: ADR 30.
  *
- * B1. The changes of a key are applied in the order of their calls, each to the result of the one before.
- * B2. A caller hears of its change only after the commit, also if the change has thrown. It may have thrown because of a value that is never committed.
+ * B1. The updates of a key are applied in call order, each to the result of the previous one.
+ * B2. A caller gets its result only after the commit, even if its update threw. It may have thrown because of a value
+ *     that is never committed.
  *
- * Example for B2: one ticket is left. A takes it, and B, in the same transaction, sees 0 and throws "sold out". Then the leader dies before the commit.
- * The ticket is still there, so B must not have heard "sold out".
+ * Example for B2: one ticket is left. A takes it, and B, in the same transaction, sees 0 and throws "sold out". Then
+ * the leader crashes before the commit. The ticket is still there, so B must not have received "sold out".
  */
 import { assert } from "../base/assert.ts";
 import { keyName } from "../txn/key-name.ts";
@@ -23,21 +24,24 @@ interface Update {
   readonly reject: (error: unknown) => void;
 }
 
-/** The changes of a transaction run in one turn of the event loop. */
+/** The updates of a transaction run in one event-loop iteration. */
 const SHARED_MAX = 256;
-/** The lock keeps others out, and its grant brings the value. */
+/** The lock excludes other writers, and its grant returns the value. */
 const LOCKING = { isolation: "read-committed" } as const;
 
 export class KeyUpdates {
   readonly #runner: TransactionRunner;
-  /** By the names of the keys that a transaction is under way for. */
+  /** Queued updates, by the name of each key that has a transaction in progress. */
   readonly #waiting = new Map<string, Update[]>();
 
   constructor(runner: TransactionRunner) {
     this.#runner = runner;
   }
 
-  /** Resolves with what `change` has returned, when that is durable. Fails with the error of `change`, or as a transaction does. */
+  /**
+   * Resolves with the result of `change` when it is durable. Fails with the error of `change`, or as a transaction
+   * does.
+   */
   update(key: Uint8Array, change: Update["change"]): Promise<Stored> {
     return new Promise((resolve, reject) => {
       const update = { change, resolve, reject };
@@ -53,7 +57,7 @@ export class KeyUpdates {
     this.#waiting.delete(keyName(key));
   }
 
-  /** Those who come while the transaction waits for its lock are in it too. */
+  /** Updates that arrive while the transaction waits for its lock join it. */
   async #commitSome(key: Uint8Array, waiting: Update[]): Promise<void> {
     let shared: readonly Update[] | undefined;
     try {
@@ -80,7 +84,7 @@ function lockedValue(calls: TransactionCalls, key: Uint8Array): Promise<Stored> 
   );
 }
 
-/** B1. Returns the functions that answer the callers. */
+/** B1. Returns the functions that settle the callers' promises. */
 function applyAll(
   calls: TransactionCalls,
   key: Uint8Array,

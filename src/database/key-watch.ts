@@ -1,18 +1,20 @@
 /**
- * Tells a program when keys of the database change, so that it need not read them again and again.
- * Owns    which keys are watched, one call for all of them, and when it is made again.
- * Leaves  waiting to the leaders of the tablets (`txn/tablet/key-watches.ts`).
+ * Notifies an application when database keys change, so that it need not poll.
+ * Owns    the set of watched keys, one long-poll request for all of them, and when it is sent again.
+ * Leaves  waiting to the tablet leaders (`txn/tablet/key-watches.ts`).
  * Source  one-time watches: Hunt et al. 2010 (ZooKeeper), section 2.1.
  *
- * N1. After `add` has resolved with true, whoever reads the keys and then waits hears of every later change, or hears `lost`.
- * N2. A key is told once, and watched again after the next `add`. The news may be false: it is a hint to read.
- * N3. There are at most `CALLS_MAX` calls at a time, and the nodes look at no more than `KEYS_PER_MS` keys in a millisecond.
+ * N1. After `add` has resolved with true, a caller that reads the keys and then waits is notified of every later
+ *     change, or receives `lost`.
+ * N2. A key is reported once, and is watched again after the next `add`. A notification may be spurious: it is a hint
+ *     to read.
+ * N3. At most `CALLS_MAX` requests are in flight, and the nodes check at most `KEYS_PER_MS` keys per millisecond.
  *
  * Why N1 needs a timestamp:
  *     add("a")         takes the timestamp 50
  *     read a           at 60: "old"
- *     somebody else    a = "new", at 70
- *     the call         arrives only now, and names 50: the tablet finds the version 70 and answers at once
+ *     another client   a = "new", at 70
+ *     the request      arrives only now, with timestamp 50: the tablet finds version 70 and responds immediately
  */
 
 import { type Backoff, backoffMs } from "../base/backoff.ts";
@@ -36,17 +38,17 @@ interface Watched {
   readonly after: Timestamp;
 }
 
-/** As many as one request may name (`txn-limits.ts`). */
+/** The maximum number of keys in one request (`txn-limits.ts`). */
 export const WATCHED_KEYS_MAX = 1_000;
-/** N3: calls that nobody needs any more end by themselves a little later. */
+/** N3: superseded requests end automatically a little later. */
 const CALLS_MAX = 4;
 const KEYS_PER_MS = 4;
-/** Keys that come within this time share a call. */
+/** Keys that are added within this time share a request. */
 const GATHER_MS = 5;
 /** The delays after consecutive failures add up to more than an election takes. */
 const BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 800 };
 const FAILURES_MAX = 6;
-/** So long nothing is watched after `lost`. */
+/** No key is watched for this long after `lost`. */
 export const REST_MS = 5_000;
 const NO_KEYS = { from: Uint8Array.of(0), to: Uint8Array.of(0, 0) } as const;
 
@@ -58,10 +60,10 @@ export class KeyWatch {
   readonly #watcher: number;
   readonly #keys = new Map<string, Watched>();
   #calls: readonly AbortController[] = [];
-  /** The number of the last call. */
+  /** The number of the latest request. */
   #last = 0;
   #timer: Timer | undefined;
-  /** Of the last calls, one after the other. */
+  /** The number of consecutive failed requests. */
   #failures = 0;
   #restsUntilMs = 0;
   #isClosed = false;
@@ -142,7 +144,7 @@ export class KeyWatch {
     this.#calls = this.#calls.filter((other) => other !== call);
     if (this.#isClosed) return;
     for (const bytes of changed ?? []) this.#tell(keyName(bytes));
-    if (number !== this.#last) return; // the last one has all keys
+    if (number !== this.#last) return; // the latest request has all keys
     if (changed !== undefined) {
       this.#failures = 0;
       this.#callWithin(GATHER_MS);

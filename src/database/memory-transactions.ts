@@ -1,8 +1,8 @@
 /**
- * Transactions on a database in the memory of one process, for tests of programs: `openDatabase(new MemoryTransactions(), …)`. It behaves as a
- * cluster does, conflicts included. It is made for some thousand rows: a scan sorts all of them.
- * Source  Kung & Robinson 1981 (On Optimistic Methods for Concurrency Control), with the whole database as the read set: a transaction that has read
- *         commits only if no other one has committed since.
+ * Transactions on an in-memory database, for application tests: `openDatabase(new MemoryTransactions(), …)`. It behaves
+ * like a cluster, including conflicts. It is meant for a few thousand rows, because a scan sorts all of them.
+ * Source  Kung & Robinson 1981 (On Optimistic Methods for Concurrency Control), with the whole database as the read
+ *         set: a transaction that has read commits only if no other one has committed since.
  */
 import { timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
@@ -20,7 +20,7 @@ import type {
 } from "../txn/transaction-service.ts";
 import { defaultTxnLimits } from "../txn/txn-limits.ts";
 
-/** By the name of the key. A commit replaces the map, so whoever holds one has a snapshot. */
+/** By key name. A commit replaces the map, so a reference to it is a snapshot. */
 type Rows = ReadonlyMap<string, Uint8Array>;
 
 interface Committed {
@@ -57,13 +57,13 @@ interface Savepoint {
 class MemoryTransaction implements PlainTransaction {
   readonly #store: Store;
   readonly #readAt: number | undefined;
-  /** What the first step has seen. */
+  /** The snapshot taken by the first step. */
   #snapshot: Committed | undefined;
   #rows = new Map<string, Uint8Array>();
   #savepoints: readonly Savepoint[] = [];
   #isOver = false;
 
-  /** `readAt`: it counts as having read everything then. */
+  /** `readAt`: the transaction counts as having read everything at that timestamp. */
   constructor(store: Store, readAt?: number) {
     this.#store = store;
     this.#readAt = readAt;
@@ -124,7 +124,7 @@ class MemoryTransaction implements PlainTransaction {
       case "compute":
         return { type: "computed", page: undefined };
       case "lock":
-        return { type: "locked" }; // whoever commits second is told so then
+        return { type: "locked" }; // the second transaction to commit gets the conflict
       case "lock-rows":
         return { type: "row-locks", states: step.keys.map(() => "locked") };
       case "write":

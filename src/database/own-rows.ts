@@ -1,14 +1,16 @@
 /**
- * The rows that Althing keeps for itself, beside those of programs (ADR 33):
+ * The reserved rows, in which Althing stores its own data next to application rows (ADR 33):
  *
  *     ["althing …", …]     sagas, jobs, held snapshots     clients write them, through `withValues(codec, "own")`
  *     ["fs", …]            files                           only nodes read and write them
  *     the byte 60, …       SQL                             only nodes write them; no `Key` is stored there
  *
- * O1. The database of a program refuses such keys, and its scans leave them out.
- * O2. A node refuses every call of a client that names a row of files or of SQL, whatever the client is. Only who may save everything may scan tables.
- * O3. A node rejects a write to the rows of sagas, jobs and held snapshots whose key is not a tuple: no scan could pass it,
- *     and no `Key` could delete it. Their values and the shapes of their keys are input, which each reader validates.
+ * O1. An application's database rejects such keys, and its scans skip them.
+ * O2. A node rejects every call that names a file row or a SQL row, from any client. Only a client with permission to
+ *     back up everything may scan tables.
+ * O3. A node rejects a write to the rows of sagas, jobs and held snapshots whose key is not a tuple: no scan could pass
+ *     it, and no `Key` could delete it. Their values and the shapes of their keys are input, which each reader
+ *     validates.
  */
 import { BytesError, EMPTY_BYTES } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -16,19 +18,19 @@ import { containsKey, intersectRanges, type KeyRange, prefixRange, rangesOverlap
 import { decodeTuple, encodeTuple, tupleRange } from "../keyspace/tuple.ts";
 import { encodeKey, type Key, textOfKey } from "./database-key.ts";
 
-/** Which rows a database has. `own`: also Althing's own. */
+/** The rows that a database can access. `own` includes the reserved rows. */
 export type Reach = "programs" | "own";
 
-/** Without the zero that ends a text, so it is the beginning of every text that goes on. */
+/** Without the string's terminating zero, so it is a prefix of every longer string. */
 const services = prefixRange(encodeTuple(["althing "]).slice(0, -1));
 export const FILE_ROWS: KeyRange = tupleRange(["fs"]);
 /** As in `sql/storage/row-keys.ts`. */
 export const SQL_ROWS: KeyRange = prefixRange(Uint8Array.of(0x60));
 
-/** Every `Key` that is left, in their order. */
+/** The ranges of all other keys, in key order. */
 const ofPrograms: readonly KeyRange[] = [
   { from: EMPTY_BYTES, to: services.from },
-  { from: services.to as Uint8Array, to: FILE_ROWS.from }, // these two ranges have ends
+  { from: services.to as Uint8Array, to: FILE_ROWS.from }, // both ranges are bounded
   { from: FILE_ROWS.to as Uint8Array, to: SQL_ROWS.from },
 ];
 
@@ -49,7 +51,7 @@ export function partsIn(reach: Reach, range: KeyRange, reverse = false): readonl
   return reverse ? parts.reverse() : parts;
 }
 
-/** O2. Whether the row belongs to files or to SQL, which have rights of their own. */
+/** O2. Whether the row belongs to files or to SQL, which have their own permissions. */
 export const isGuardedKey = (key: Uint8Array): boolean => containsKey(FILE_ROWS, key) || containsKey(SQL_ROWS, key);
 
 /** O3 */

@@ -1,18 +1,18 @@
 /**
- * One run of a transaction, in bytes: it buffers writes, passes calls on to the gateway, and remembers failures.
- * Owns    writes that were not sent yet, the size of all writes, savepoints, and the keys that the next run should lock
- *         first.
- * Leaves  typed keys and values to `database-transaction.ts`, further runs to `transaction-runner.ts`.
- * Source  Kung & Robinson 1981, section 2 (a transaction writes to a buffer of its own until it commits).
+ * One attempt of a transaction, at the byte level: it buffers writes, forwards calls to the gateway, and records
+ * failures.
+ * Owns    unsent writes, the size of all writes, savepoints, and the keys that the next attempt should lock first.
+ * Leaves  typed keys and values to `database-transaction.ts`, retries to `transaction-runner.ts`.
+ * Source  Kung & Robinson 1981, section 2 (a transaction writes to a private buffer until it commits).
  *
  * Q1. Buffered writes are sent with the next call or with the commit, and are applied before it.
- * Q2. The commit waits for every call, also for those that the function did not await. If one of these fails, the
- *     transaction does not commit, because the function could not react to the failure.
+ * Q2. The commit waits for every call, including those that the function did not await. If one of these fails, the
+ *     transaction does not commit, because the function could not handle the failure.
  * Q3. When the transaction as a whole has failed, nothing more is sent, and the commit fails too, even if the function
  *     caught the error.
  *
- * If the first call is a read with a lock, the lock is taken before the snapshot. Otherwise the snapshot would be older
- * than the write of the holder for whom it has waited, and the function would always have to run again.
+ * If the first call is a locking read, the lock is acquired before the snapshot is taken. Otherwise the snapshot would
+ * be older than the write of the previous lock holder, and the function would always be retried.
  */
 import { AlthingError } from "../base/errors.ts";
 import type { Timestamp } from "../base/timestamp.ts";
@@ -30,13 +30,13 @@ import { errorOf, type Failure } from "./database-errors.ts";
 
 export type Answer = Exclude<StepResult, { readonly type: "refused" | "failed" }>;
 
-/** Keys that are remembered for the next run (U3 of `transaction-runner.ts`). */
+/** The maximum number of keys recorded for the next attempt (U3 of `transaction-runner.ts`). */
 const KEYS_MAX = 256;
 const NO_WRITES: readonly PlainWrite[] = [];
 const ignore = (): void => undefined;
 
 export interface CallsOptions extends Pick<PlainTransactionOptions, "level" | "readBefore"> {
-  /** 1 for the first run. */
+  /** 1 for the first attempt. */
   readonly run: number;
   readonly readOnly: boolean;
   readonly isSingleRead?: boolean;
@@ -45,7 +45,7 @@ export interface CallsOptions extends Pick<PlainTransactionOptions, "level" | "r
 export class TransactionCalls {
   readonly run: number;
   readonly limits: TransactionService["limits"];
-  /** What it has read was still true at this timestamp. undefined: it has not committed. */
+  /** The transaction's reads were still valid at this timestamp. undefined: it has not committed. */
   committedAt: Timestamp | undefined;
   readonly #plain: PlainTransaction;
   readonly #isOptimistic: boolean;
@@ -63,16 +63,16 @@ export class TransactionCalls {
   readonly #reads: Uint8Array[] = [];
   readonly #locked: Uint8Array[] = [];
   #savepoints = 0;
-  /** Savepoints that have not ended, the newest last. */
+  /** Open savepoints, the newest last. */
   readonly #openSavepoints: number[] = [];
-  /** Calls without an answer. */
+  /** The number of calls in flight. */
   #pending = 0;
   #whenDone: (() => void) | undefined;
   /** Q3: the transaction as a whole has failed. */
   #failure: AlthingError | undefined;
   /** The last failure, which may be one that rolling back to a savepoint repairs. */
   #lastFailure: AlthingError | undefined;
-  /** Q2: an error that came after the function had returned. */
+  /** Q2: an error that occurred after the function had returned. */
   #unseen: { readonly error: unknown } | undefined;
 
   constructor(service: TransactionService, options: CallsOptions) {
@@ -111,22 +111,22 @@ export class TransactionCalls {
   }
 
   /**
-   * `step` checks the arguments and makes the request; `take` makes the result from the answer. An error that they
-   * throw goes to the caller and does not fail the transaction.
+   * `step` validates the arguments and builds the request; `take` builds the result from the response. An error that
+   * they throw goes to the caller and does not fail the transaction.
    */
   call<R>(doing: string, step: () => TransactionStep, take: (answer: Answer) => R): Promise<R> {
     return this.#watched(this.#call(doing, step).then(take));
   }
 
   /**
-   * Runs `work`. If it throws, its writes and locks are undone, and the error is thrown on. Savepoints may nest, but
-   * not overlap.
+   * Runs `work`. If it throws, its writes and locks are rolled back, and the error is rethrown. Savepoints may nest,
+   * but not overlap.
    */
   savepoint<R>(work: () => R | Promise<R>): Promise<R> {
     return this.#watched(this.#savepoint(work));
   }
 
-  /** Fails with the failure of the transaction, or with an error that came after the function had returned (Q2). */
+  /** Fails with the failure of the transaction, or with an error that occurred after the function had returned (Q2). */
   async commit(): Promise<void> {
     this.#phase = "returned";
     while (this.#pending > 0) {
@@ -142,7 +142,7 @@ export class TransactionCalls {
       this.committedAt = outcome.at;
       return;
     }
-    this.#failure = errorOf(outcome); // the outcome counts, whatever failed before
+    this.#failure = errorOf(outcome); // the outcome overrides earlier failures
     throw this.#failure;
   }
 
@@ -179,12 +179,12 @@ export class TransactionCalls {
     return [...found].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, key]) => key);
   }
 
-  /** Before the function runs again: keeps other transactions from changing these keys. */
+  /** Locks these keys before the function is retried, so that other transactions cannot change them. */
   async lockFirst(keys: readonly Uint8Array[]): Promise<void> {
     this.#isFirstCall = false;
     const result = await this.#passed(this.#plain.run([], { type: "lock", keys, strength: "update" }));
     if (result.type === "locked") return;
-    // To the caller this is a conflict as any other, and no lock timeout: the function has asked for no lock.
+    // The caller sees an ordinary conflict and not a lock timeout, because the function requested no lock.
     throw this.#failed(errorOf({ type: "retry", why: "intent" }));
   }
 

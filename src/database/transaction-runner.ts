@@ -1,22 +1,22 @@
 /**
- * Runs a function as a transaction, and runs it again after a conflict with another transaction.
- * Owns    the decision to run again, the pause before it, and the result when the caller's deadline passes.
- * Leaves  one run to `transaction-calls.ts`.
- * Source  Kung & Robinson 1981, section 2 (a transaction that fails its validation starts again).
+ * Runs a function as a transaction, and retries it after a conflict with another transaction.
+ * Owns    the decision to retry, the backoff, and the result when the caller's deadline passes.
+ * Leaves  a single attempt to `transaction-calls.ts`.
+ * Source  Kung & Robinson 1981, section 2 (a transaction that fails validation restarts).
  *
- * U1. The function runs again only if the last run has certainly changed nothing. An unknown outcome is returned to the
- *     caller and never repeated.
- * U2. An error that the function throws reaches the caller unchanged, and nothing of the transaction has happened.
- * U3. A run after a conflict first locks the keys that the last run read and then wrote. So transactions that want the
- *     same keys wait in a queue, and each of them succeeds.
+ * U1. The function is retried only if the last attempt has certainly changed nothing. An unknown outcome is returned to
+ *     the caller and never retried.
+ * U2. An error that the function throws reaches the caller unchanged, and the transaction has no effect.
+ * U3. A retry after a conflict first locks the keys that the last attempt read and then wrote. So transactions that
+ *     contend for the same keys wait in a queue, and each of them succeeds.
  *
- * Two transactions increment a counter at the same time:
+ * Two transactions increment a counter concurrently:
  *     A reads n = 5 at timestamp 10, and B reads n = 5 at timestamp 11
  *     A writes n = 6 and commits at timestamp 12
  *     B writes n = 6, but n has changed since timestamp 11: the commit fails with TXN_RETRY and writes nothing
  *     B waits for a short random time, locks n (U3), reads n = 6, writes n = 7 and commits
- * If B had committed its first n = 6, the increment of A would be lost. Without the lock, other transactions could
- * commit before B again and again, until B has no retries left.
+ * If B had committed its first n = 6, the increment of A would be lost. Without the lock, other transactions could keep
+ * committing before B until B has no retries left.
  */
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
@@ -60,7 +60,7 @@ export const transactionRetryPolicy: RetryPolicy = {
 
 type Work<R> = (calls: TransactionCalls) => R | Promise<R>;
 
-/** For a single write: it reads nothing, so it does the same at every isolation level. */
+/** A single write reads nothing, so it behaves the same at every isolation level. */
 const SINGLE_WRITE = { level: "serializable" } as const;
 
 export class TransactionRunner {
@@ -85,8 +85,8 @@ export class TransactionRunner {
   }
 
   /**
-   * A single write is a transaction in one call. If another transaction holds the key, the write locks it and so waits
-   * in its queue.
+   * A single write is a transaction in one call. If another transaction holds the key, the write requests the lock and
+   * waits in its queue.
    */
   async write(doing: string, { key, value }: PlainWrite): Promise<void> {
     try {
@@ -133,7 +133,7 @@ export class TransactionRunner {
   }
 }
 
-/** U1: nothing of the run has happened, and another run may well succeed. */
+/** U1: the attempt had no effect, and a retry is likely to succeed. */
 export function mayRunAgain(error: unknown): error is AlthingError {
   if (!(error instanceof AlthingError)) return false;
   return error.code === "TXN_RETRY" || error.code === "TXN_DEADLOCK" || error.code === "GROUP_OVERLOADED";

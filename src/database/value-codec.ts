@@ -1,8 +1,8 @@
 /**
- * Values of programs and their stored bytes.
+ * Application values and their encoding.
  * Source  RFC 8259, section 3 (the values of JSON).
  *
- * A value is read back as it was written. So the JSON codec refuses values that JSON would silently change: a `Date`, a
+ * A value is read back as it was written. So the JSON codec rejects values that JSON would silently change: a `Date`, a
  * `Map`, `NaN`.
  */
 import { fromUtf8, utf8 } from "../base/bytes.ts";
@@ -51,7 +51,7 @@ export const byteValues: ValueCodec<Uint8Array> = {
 
 /** JSON values of your own type, which is not checked at run time: `db.withValues(jsonOf<Account>())`. */
 export function jsonOf<V extends JsonCompatible>(): ValueCodec<V> {
-  return jsonValues as ValueCodec<JsonCompatible> as ValueCodec<V>; // the caller's claim
+  return jsonValues as ValueCodec<JsonCompatible> as ValueCodec<V>; // asserted by the caller
 }
 
 /** The fields of a stored JSON object, for the caller to validate. Any other value has none. */
@@ -78,7 +78,9 @@ export function encodeValue<V>(doing: string, codec: ValueCodec<V>, value: V): U
   }
 }
 
-/** Fails with AlthingError REQUEST_INVALID. A scan gives the `key`, because its caller does not know which one failed. */
+/**
+ * Fails with AlthingError REQUEST_INVALID. A scan passes `key`, because its caller does not know which entry failed.
+ */
 export function decodeValue<V>(doing: string, codec: ValueCodec<V>, bytes: Uint8Array, key?: Key): V {
   try {
     return codec.decode(bytes);
@@ -96,7 +98,7 @@ const messageOf = (error: unknown): string => (error instanceof Error ? error.me
 /** Values that are deeper than `DEPTH_MAX`. */
 class DepthError extends TypeError {}
 
-/** Many programs and libraries fail at values that are a few thousand levels deep. */
+/** Many programs and libraries fail on values that are nested a few thousand levels deep. */
 export const DEPTH_MAX = 1_000;
 
 interface Fault {
@@ -146,7 +148,7 @@ function faultInObject(value: object, depth: number): Fault | undefined {
   return undefined;
 }
 
-/** Without a class, also if the object comes from another JavaScript realm: it has no prototype, or the root one. */
+/** Whether this is a plain object, possibly from another JavaScript realm: it has no prototype, or the root one. */
 function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === null || Object.getPrototypeOf(prototype) === null;

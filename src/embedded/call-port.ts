@@ -1,20 +1,20 @@
 /**
- * Calls between two threads, over a message port: a name and bytes there, bytes or an error back.
- * Owns    the pairing of calls and answers, and the batches in which they cross.
- * Leaves  what the bytes mean to `node-calls.ts` and its neighbours, the threads to `node-thread.ts`.
- * Source  Birrell & Nelson 1984, section 3 (a call and its answer carry the same number).
+ * RPC between two threads over a message port. A request is a name and bytes; a response is bytes or an error.
+ * Owns    the matching of responses to calls, and their batching.
+ * Leaves  the payloads to `node-calls.ts` and its neighbours, the threads to `node-thread.ts`.
+ * Source  Birrell & Nelson 1984, section 3 (a call and its response carry the same number).
  *
- * A message between threads costs tens of microseconds however small it is. So everything that one turn of the event
- * loop says travels as one buffer, which is moved to the other thread and not copied.
+ * A message between threads costs tens of microseconds however small it is. So all frames of one event-loop iteration
+ * are sent as one buffer, which is transferred to the other thread and not copied.
  *
- * C1. Each call ends once: with its answer, with the error that the other side failed with, or with the reason why the
- *     port was closed.
+ * C1. Each call settles once: with its response, with the other side's error, or with the reason why the port was
+ *     closed.
  * C2. Calls begin on the other side in the order in which they were made.
- * C3. However many calls arrive together, the serving thread returns to its timers and sockets every few milliseconds.
- * C4. Bytes that were received keep at most twice their own size of memory alive.
+ * C3. However many calls arrive together, the serving thread yields to its timers and sockets every few milliseconds.
+ * C4. Received bytes retain at most twice their own size in memory.
  *
- * Why C3: an application that starts 100,000 puts at once sends them in a few batches. If the node began all of them in
- * one turn, it would send no heartbeats for a second, and the other nodes would elect a new leader.
+ * Why C3: an application that starts 100,000 concurrent puts sends them in a few batches. If the node began all of them
+ * in one event-loop iteration, it would send no heartbeats for a second, and the other nodes would elect a new leader.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
@@ -27,11 +27,11 @@ export interface Port {
   on(event: "message", listener: (batch: Uint8Array) => void): unknown;
 }
 
-/** A batch leaves at this size even if its turn goes on. */
+/** A batch is flushed at this size, even before the event-loop iteration ends. */
 const BATCH_BYTES = 256 * 1024;
 /** C3 */
 const SLICE_MS = 4;
-/** The time is read only once for so many calls: a call takes about ten microseconds. */
+/** The clock is read once per this many calls. A call takes about ten microseconds. */
 const SLICE_CALLS = 32;
 
 const ABORT = 0xff;
@@ -42,7 +42,7 @@ const IS_URGENT = 8;
 const ANSWERED = 0;
 const FAILED = 1;
 
-/** Gathers what this thread says in one turn. */
+/** Batches the frames that this thread sends in one event-loop iteration. */
 class Outbox {
   readonly #port: Port;
   readonly #flushLater = (): void => this.flush();
@@ -57,7 +57,7 @@ class Outbox {
   /** Write one whole frame, then call `written`. */
   get batch(): ByteWriter {
     if (this.#batch !== undefined) return this.#batch;
-    // It runs after the promise jobs: callers that are woken by one batch of answers make their next calls in those.
+    // The flush runs after the microtasks, in which callers woken by a batch of responses make their next calls.
     process.nextTick(this.#flushLater);
     return (this.#batch = new ByteWriter(this.#capacity));
   }
@@ -71,7 +71,8 @@ class Outbox {
     const bytes = this.#batch.finish();
     this.#batch = undefined;
     this.#capacity = Math.min(BATCH_BYTES, bytes.length + 256);
-    this.#port.postMessage(bytes, [bytes.buffer as ArrayBuffer]); // a `ByteWriter` has its own memory, and not shared memory
+    // A `ByteWriter` has its own memory, and not shared memory
+    this.#port.postMessage(bytes, [bytes.buffer as ArrayBuffer]);
   }
 }
 
@@ -86,13 +87,13 @@ interface PendingCall {
   readonly stopListening: (() => void) | undefined;
 }
 
-/** What a part needs that makes some of the calls. */
+/** The part of the client that a module needs for its subset of the calls. */
 export interface Caller<Name extends string> {
-  /** Fails with the error of the other side, or with the reason given to `close`. `body` may be used again afterwards. */
+  /** Fails with the other side's error, or with the reason passed to `close`. `body` may be reused afterwards. */
   call(name: Name, body: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
-/** The side that calls. */
+/** The client side. */
 export class CallClient<Name extends string> implements Caller<Name> {
   readonly #names: readonly Name[];
   readonly #outbox: Outbox;
@@ -159,7 +160,7 @@ export class CallClient<Name extends string> implements Caller<Name> {
   }
 }
 
-/** Returns the signal if the other side must hear of its end. */
+/** Returns the signal if the other side must be notified when it aborts. */
 function putOptions(out: ByteWriter, { signal, timeoutMs, urgent }: CallOptions): AbortSignal | undefined {
   const isAborted = signal?.aborted === true;
   out.u8(
@@ -172,7 +173,7 @@ function putOptions(out: ByteWriter, { signal, timeoutMs, urgent }: CallOptions)
   return isAborted ? undefined : signal;
 }
 
-/** One call on the side that serves. Answer it once, or fail it once. */
+/** One call on the server side. The handler responds to it or fails it, exactly once. */
 export interface ServedCall {
   /** undefined: the caller gave none. */
   readonly options: CallOptions | undefined;
@@ -180,11 +181,11 @@ export interface ServedCall {
   readonly fail: (error: unknown) => void;
 }
 
-/** `body` may be kept. What it throws is a bug, and ends the thread. */
+/** The handler may retain `body`. An exception is a bug, and ends the thread. */
 export type CallHandler = (body: Uint8Array, call: ServedCall) => void;
 export type CallHandlers<Name extends string> = Readonly<Record<Name, CallHandler>>;
 
-/** The side that serves. */
+/** The server side. */
 export class CallServer<Name extends string> {
   readonly #names: readonly Name[];
   readonly #handlers: Partial<CallHandlers<Name>>;

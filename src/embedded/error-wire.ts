@@ -1,9 +1,9 @@
 /**
- * Errors and plain data as bytes, so that they cross from one thread to another.
- * Owns    the classes: an `AlthingError` or `EtcdError` arrives as one, with its code, details and causes. Any other
+ * Serializes errors and plain data for transfer between threads.
+ * Owns    the error classes: an `AlthingError` or `EtcdError` keeps its class, code, details and causes. Any other
  *         error arrives as an `Error` with the same name, message and stack.
  *
- * Both threads run the same version, so V8's own format does for data that has no wire format yet.
+ * Both threads run the same version, so V8's serialization format suffices for data that has no wire format yet.
  */
 import { deserialize, serialize } from "node:v8";
 import { AlthingError, type ErrorCode, isCoreError } from "../base/errors.ts";
@@ -20,15 +20,15 @@ interface PlainError {
   readonly cause: { readonly error?: PlainError; readonly value?: unknown } | undefined;
 }
 
-/** A chain of causes is cut here: it may be a circle. */
+/** A chain of causes is truncated at this length, because it may be a cycle. */
 const CAUSES_MAX = 8;
 
-/** Numbers, texts, bytes, lists, maps and plain objects of them. Throws on functions and symbols. */
+/** Encodes numbers, strings, bytes, and arrays, maps and plain objects of them. Throws on functions and symbols. */
 export function encodeData(value: unknown): Uint8Array {
   return serialize(value);
 }
 
-/** The caller says what it is: both sides are the same build. */
+/** The caller asserts the type: both sides are the same build. */
 export function decodeData<T>(bytes: Uint8Array): T {
   return deserialize(bytes) as T;
 }
@@ -68,7 +68,7 @@ function causeOf(cause: unknown, depth: number): PlainError["cause"] {
   return cause instanceof Error ? { error: plainOf(cause, depth + 1) } : { value: portable(cause) };
 }
 
-/** The value itself. Where it holds something that cannot leave its thread, a text such as `[function]` takes its place. */
+/** Returns the value, with a string such as `[function]` in place of anything that cannot be sent to another thread. */
 export function portable(value: unknown): unknown {
   if (canCross(value)) return value;
   if (typeof value !== "object" || value === null) return `[${typeof value}]`;

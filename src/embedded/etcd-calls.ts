@@ -1,7 +1,7 @@
 /**
- * etcd's services between threads: one table of methods with their messages, the caller's half and the node's half.
- * Leaves  numbers and batches to `call-port.ts`, streams to `stream-calls.ts` and `watch-calls.ts`.
- * Source  rpc.proto, v3lock.proto and v3election.proto of etcd 3.4, whose messages are the bytes of the calls.
+ * etcd's services between threads: a table of methods with their messages, the client side and the server side.
+ * Leaves  call numbers and batching to `call-port.ts`, streams to `stream-calls.ts` and `watch-calls.ts`.
+ * Source  rpc.proto, v3lock.proto and v3election.proto of etcd 3.4, whose messages are the payloads of the calls.
  */
 import { concatBytes } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
@@ -91,14 +91,14 @@ type Methods = typeof methods;
 type RequestOf<Name extends EtcdCallName> = Methods[Name] extends Method<infer Request, infer _> ? Request : never;
 type ResponseOf<Name extends EtcdCallName> = Methods[Name] extends Method<infer _, infer Response> ? Response : never;
 
-// The caller's half
+// Client side
 
 export type UnaryServices = Omit<CoordinationServices, "watches" | "elections" | "maintenance"> & {
   readonly elections: Omit<CoordinationServices["elections"], "observe">;
   readonly maintenance: Omit<CoordinationServices["maintenance"], "snapshot">;
 };
 
-/** All methods with one request and one response. */
+/** All unary methods. */
 export function etcdClient(port: Caller<EtcdCallName>): UnaryServices {
   const call = <Name extends EtcdCallName>(
     name: Name,
@@ -156,14 +156,14 @@ export function etcdClient(port: Caller<EtcdCallName>): UnaryServices {
   };
 }
 
-/** The thread of the node has ended. etcd's clients know both cases: the server stopped, or nobody knows what happened. */
+/** Converts the end of the node's thread to an etcd error: either the server stopped, or the outcome is unknown. */
 export function inEtcdWords(error: unknown): unknown {
   if (hasCode(error, "CLOSED")) return new EtcdError("CLOSED", { cause: error });
   if (hasCode(error, "OUTCOME_UNKNOWN")) return new EtcdError("TIMEOUT_CONNECTION_LOST", { cause: error });
   return error;
 }
 
-// The node's half
+// Server side
 
 type Serve<Name extends EtcdCallName> = (
   request: RequestOf<Name>,
@@ -216,7 +216,7 @@ export function etcdHandlers(coordination: Coordination): CallHandlers<EtcdCallN
   };
 }
 
-/** The hot paths take bytes and make no promise. They have no options. */
+/** The hot paths take bytes and allocate no promise. They have no options. */
 function inBytes(withOptions: CallHandler, serve: (body: Uint8Array, done: BytesDone) => void): CallHandler {
   return (body, call) => {
     if (call.options !== undefined) return withOptions(body, call);

@@ -1,9 +1,9 @@
 /**
- * The events of a node in another thread, for the application's observer.
- * Owns    the events that the application has not taken yet.
+ * Forwards the events of a node in another thread to the application's observer.
+ * Owns    the events that the application has not received yet.
  *
- * E1. The observer is told the events in their order. While the application is too slow, events are left out, and an
- *     event `events-skipped` in their place says how many.
+ * E1. The observer receives the events in order. While the application is too slow, events are dropped, and an
+ *     `events-skipped` event in their place reports how many.
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
 import type { ObservedEvent, Observer } from "../ports/observer.ts";
@@ -11,13 +11,14 @@ import type { Caller, ServedCall } from "./call-port.ts";
 import { decodeData, encodeData, portable } from "./error-wire.ts";
 import { tell } from "./tell.ts";
 
-/** An application that blocks its event loop for some seconds still hears everything. */
+/** An application that blocks its event loop for a few seconds still receives all events. */
 const EVENT_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Tells `observer` what happens until the node has closed, or its thread has ended. */
+/** Delivers events to `observer` until the node has closed, or its thread has ended. */
 export async function tellEvents(port: Caller<"events">, observer: Observer): Promise<void> {
   for (;;) {
-    const answer = await port.call("events", EMPTY_BYTES).catch(() => EMPTY_BYTES); // the others hear why the thread ended
+    // Other calls report why the thread ended
+    const answer = await port.call("events", EMPTY_BYTES).catch(() => EMPTY_BYTES);
     if (answer.length === 0) return;
     const events = new ByteReader(answer);
     while (events.remaining > 0) {
@@ -27,7 +28,7 @@ export async function tellEvents(port: Caller<"events">, observer: Observer): Pr
   }
 }
 
-/** The node's half. */
+/** The server side. */
 export class EventQueue implements Observer {
   #events = new ByteWriter();
   #skipped = 0;
@@ -45,13 +46,13 @@ export class EventQueue implements Observer {
     this.#plan();
   }
 
-  /** Answers with what has gathered, or waits for the next event. */
+  /** Responds with the queued events, or waits for the next event. */
   take(call: ServedCall): void {
     this.#asked = call;
     this.#answer();
   }
 
-  /** Nothing more will happen: calls are answered at once from now on, and empty after the last event. */
+  /** Ends the stream: from now on calls get an immediate response, which is empty after the last event. */
   close(): void {
     this.#isClosed = true;
     this.#answer();
@@ -64,7 +65,7 @@ export class EventQueue implements Observer {
     this.#events.bytes(encodeData(event));
   }
 
-  /** One answer for all events of a turn. */
+  /** Schedules one response for all events of an event-loop iteration. */
   #plan(): void {
     if (this.#isPlanned || this.#asked === undefined) return;
     this.#isPlanned = true;

@@ -1,8 +1,8 @@
 /**
- * Files between threads: `FileService` in the application's thread, and its half on the node.
- * Leaves  the bytes of a file that is read to `stream-calls.ts`: the node fetches the next piece when the application asks for it.
+ * Files between threads: `FileService` in the application's thread, and its server side on the node.
+ * Leaves  the contents of a file that is read to `stream-calls.ts`: the node fetches each chunk on request.
  *
- * A write crosses as one call, because `fs/files/upload.ts` cuts long data into parts.
+ * A write is one call, because `fs/files/upload.ts` splits large data into parts.
  */
 import { ByteReader, ByteWriter } from "../base/bytes.ts";
 import type {
@@ -27,7 +27,7 @@ interface FileCall {
   readonly request: never;
 }
 
-// The caller's half
+// Client side
 
 export function fileClient(port: Caller<FileCallNames>, streams: Pick<StreamClient, "items">): FileService {
   return {
@@ -51,7 +51,7 @@ export function fileClient(port: Caller<FileCallNames>, streams: Pick<StreamClie
   };
 }
 
-// The node's half
+// Server side
 
 export function fileHandlers(files: FileService): CallHandlers<FileCallNames> {
   return {
@@ -68,7 +68,7 @@ export function fileHandlers(files: FileService): CallHandlers<FileCallNames> {
   };
 }
 
-/** The description of the file, then its bytes. */
+/** Yields the file's metadata, then its contents. */
 export async function* fileItems(
   files: FileService,
   request: Uint8Array,

@@ -9,9 +9,9 @@ import { type StreamCallName, streamCallNames } from "./stream-calls.ts";
 import { type WatchCallName, watchCallNames } from "./watch-calls.ts";
 
 const ownNames = [
-  /** Answered when the node is open, with an `OpenedNode`. Fails as `openServer` does, and then the thread is done. */
+  /** Responds with an `OpenedNode` when the node is open. Fails as `openServer` does, and then the thread ends. */
   "open",
-  /** Fails with the reason when the node cannot go on; never answered. */
+  /** Fails with the reason when the node cannot continue. It never succeeds. */
   "failed",
   "status",
   /** One call of a transaction, in the format of `database/remote/call-wire.ts`. */

@@ -1,4 +1,4 @@
-/** The first file of a node's thread. It turns on Node's cache for compiled code before anything else is loaded. */
+/** The entry point of a node's thread. It enables the compile cache of Node.js before anything else is loaded. */
 import { enableCompileCache } from "node:module";
 
 enableCompileCache();

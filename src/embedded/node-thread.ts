@@ -1,11 +1,11 @@
 /**
- * A node in a thread of its own, as its application sees it. An application that keeps its event loop busy does not
- * delay the node's heartbeats, so the cluster does not replace a leader that works.
- * Owns    the thread, and what the application hears when it ends.
+ * The application's side of a node in a worker thread. An application that blocks its event loop does not delay the
+ * node's heartbeats, so the cluster does not replace a healthy leader.
+ * Owns    the thread, and the errors that the application gets when it ends.
  * Leaves  the other side to `served-node.ts`.
  *
  * N1. When the thread ends without `close`, every open call fails, and `failed` resolves with the reason.
- * N2. `close` resolves when the node has closed its files and the thread is gone.
+ * N2. `close` resolves when the node has closed its files and the thread has exited.
  */
 import type { Worker } from "node:worker_threads";
 import { EMPTY_BYTES } from "../base/bytes.ts";
@@ -150,7 +150,7 @@ class NodeThread {
   #database(limits: TransactionService["limits"]): Database {
     const ports = { clock: new NodeClock(), random: new NodeRandom() };
     const link = { nodes: 1, send: (_: number, call: Uint8Array) => this.port.call("transaction", call) };
-    // The node does not wait for heartbeats: this process cannot vanish without its thread.
+    // The node does not wait for heartbeats: this process cannot exit without ending the node's thread.
     return openDatabase(
       new RemoteTransactions({ link, limits, ...ports, heartbeatMs: Number.MAX_SAFE_INTEGER }),
       ports,
@@ -178,7 +178,7 @@ class NodeThread {
   }
 }
 
-/** The node may have carried the call out before it ended. */
+/** The node may have executed the call before it ended. */
 function unanswered(reason: AlthingError): AlthingError {
   const message = `Cannot determine whether the call was carried out: ${reason.message}`;
   return new AlthingError("OUTCOME_UNKNOWN", message, { cause: reason });

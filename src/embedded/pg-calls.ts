@@ -6,18 +6,19 @@ import type { PgTransport } from "./pg-socket.ts";
 export const pgCallNames = ["writePg", "readPg", "closePg"] as const;
 export type PgCallName = (typeof pgCallNames)[number];
 
-/** The application's half. */
+/** The client side. */
 export function pgClient(port: Caller<PgCallName>): PgTransport {
   const call = (name: PgCallName, connection: number, bytes = EMPTY_BYTES): Promise<Uint8Array> =>
     port.call(name, new ByteWriter(8 + bytes.length).varint(connection).raw(bytes).finish());
   return {
     write: async (connection, bytes) => void (await call("writePg", connection, bytes)),
     read: (connection) => call("readPg", connection),
-    close: (connection) => void call("closePg", connection).catch(() => undefined), // an ended thread has no connections
+    // An ended thread has no connections
+    close: (connection) => void call("closePg", connection).catch(() => undefined),
   };
 }
 
-/** The node's half. */
+/** The server side. */
 export function pgHandlers(transport: PgTransport): CallHandlers<PgCallName> {
   return {
     writePg: (body, call) => {

@@ -1,5 +1,5 @@
 /**
- * The thread of a node: opens the node, and answers the calls of the application's thread.
+ * The thread of a node: opens the node, and serves the calls of the application's thread.
  * Leaves  the other side to `node-thread.ts`, and the node itself to `server/server.ts`.
  */
 import { parentPort, workerData } from "node:worker_threads";
@@ -28,14 +28,14 @@ import { sqlHandlers } from "./sql-calls.ts";
 import { streamHandlers } from "./stream-calls.ts";
 import { watchHandlers } from "./watch-calls.ts";
 
-/** What the thread is started with. */
+/** The start-up data of the thread. */
 export interface ThreadOptions {
   readonly server: Omit<ServerOptions, "observer">;
   readonly isObserved: boolean;
   readonly writes: WriteGate;
 }
 
-/** The answer to `open`. */
+/** The response to `open`. */
 export interface OpenedNode {
   readonly address: string;
   readonly limits: TransactionService["limits"];
@@ -47,24 +47,24 @@ export interface KeyspaceCall {
 }
 
 /**
- * Clients in other processes may vanish, so their transactions end when they are silent. The application of this process
- * cannot: a transaction waits for it even if it blocks its event loop for long.
+ * Clients in other processes may vanish, so their idle transactions time out. The application in this process cannot,
+ * so a transaction waits for it even if it blocks its event loop for a long time.
  */
 const IDLE_MS = 2 ** 31 - 1;
 
 export function serveNode(): void {
   const port = parentPort;
   assert(port !== null, "this file runs as a worker thread");
-  const { server: options, isObserved, writes } = workerData as ThreadOptions; // of `node-thread.ts`
+  const { server: options, isObserved, writes } = workerData as ThreadOptions; // set by `node-thread.ts`
   useWriteGate(writes);
   const events = new EventQueue();
   const observer = isObserved ? events : silentObserver;
   const opening = openServer({ ...options, observer });
-  opening.catch(() => events.close()); // `open` tells why
+  opening.catch(() => events.close()); // `open` reports the error
   const handlers: Partial<Record<NodeCallName, CallHandler>> = {
     open: (_, call) => {
       opening.then((server) => {
-        Object.assign(handlers, handlersOf(server, events, observer)); // the application calls them after this answer
+        Object.assign(handlers, handlersOf(server, events, observer)); // the application calls them after this response
         const { limits } = keyspaceOf(server).service;
         call.answer(encodeData({ address: server.address, limits } satisfies OpenedNode));
       }, call.fail);
@@ -107,7 +107,8 @@ function handlersOf(
     },
     keyspace: (body, call) => {
       const { name, given } = decodeData<KeyspaceCall>(body);
-      const method = admin[name] as (...given: readonly unknown[]) => unknown; // `given` are the arguments of this method
+      // `given` are the arguments of this method
+      const method = admin[name] as (...given: readonly unknown[]) => unknown;
       const result = async (): Promise<Uint8Array> => encodeData(await method.apply(admin, [...given]));
       result().then(call.answer, call.fail);
     },

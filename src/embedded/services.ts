@@ -1,6 +1,6 @@
 /**
- * What an application has of the node inside it, whichever thread the node runs in. Types only.
- * `node-thread.ts` gives it from another thread, `local-node.ts` from this one.
+ * The services of an embedded node, whichever thread it runs in. Types only. `node-thread.ts` implements them across
+ * threads, `local-node.ts` in the caller's thread.
  */
 import { withKnownOptions } from "../base/known-options.ts";
 import type { Coordination } from "../coordination/coordination.ts";
@@ -26,7 +26,7 @@ export interface CoordinationServices {
   >;
 }
 
-/** Where tablets are, and what transactions wait for. Every method returns a promise. */
+/** Tablet placement, and what transactions wait for. Every method returns a promise. */
 export type KeyspaceServices = {
   readonly [Name in keyof KeyspaceAdmin]: (
     ...given: Parameters<KeyspaceAdmin[Name]>
@@ -36,7 +36,7 @@ export type KeyspaceServices = {
 export interface NodeServices {
   /** `host:port` of the public port. */
   readonly address: string;
-  /** Resolves with the reason when the node cannot go on. */
+  /** Resolves with the reason when the node cannot continue. */
   readonly failed: Promise<unknown>;
   readonly coordination: CoordinationServices;
   readonly db: Database;

@@ -6,7 +6,7 @@ import type { SqlRequest, SqlResponse, SqlService } from "../client/sql/sql-serv
 export const sqlCallNames = ["runSql", "openSql", "closeSql"] as const;
 export type SqlCallName = (typeof sqlCallNames)[number];
 
-/** The application's half. */
+/** The client side. */
 export function sqlClient(port: Caller<SqlCallName>): SqlService {
   return {
     run: async (request, signal) =>
@@ -18,7 +18,7 @@ export function sqlClient(port: Caller<SqlCallName>): SqlService {
   };
 }
 
-/** The node's half. */
+/** The server side. */
 export function sqlHandlers(service: SqlService): CallHandlers<SqlCallName> {
   return {
     runSql: (body, call) => {

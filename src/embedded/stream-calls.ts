@@ -1,10 +1,10 @@
 /**
- * Streams between threads: the caller takes each item with a call.
+ * Pull-based streams between threads: the caller requests each item with a call.
  * Owns    the streams that a caller has open.
- * Source  Reactive Streams 1.0, rule 1.1 (nothing is sent that was not asked for).
+ * Source  Reactive Streams 1.0, rule 1.1 (nothing is sent that was not requested).
  *
- * S1. The node makes the next item when the caller asks for it. So one item is in memory, however slow the caller is.
- * S2. A stream that the caller leaves early is closed on the node.
+ * S1. The node produces the next item on request. So one item is in memory, however slow the caller is.
+ * S2. A stream that the caller abandons early is closed on the node.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
@@ -15,11 +15,11 @@ import type { Caller, CallHandlers, ServedCall } from "./call-port.ts";
 import { type Codec, inEtcdWords } from "./etcd-calls.ts";
 import type { CoordinationServices } from "./services.ts";
 
-/** The first call of a stream opens it and asks for its first item. */
+/** The first call of a stream opens it and requests its first item. */
 export const streamCallNames = ["observe", "snapshot", "readFile", "next", "leave"] as const;
 export type StreamCallName = (typeof streamCallNames)[number];
 
-// The caller's half
+// Client side
 
 export class StreamClient {
   readonly #port: Caller<StreamCallName>;
@@ -74,7 +74,7 @@ async function* decoded<T>(
   }
 }
 
-// The node's half
+// Server side
 
 interface Served {
   readonly items: AsyncIterator<Uint8Array>;
@@ -131,7 +131,7 @@ export function streamHandlers(
       const stream = streams.get(id);
       streams.delete(id);
       stream?.abort.abort();
-      stream?.items.return?.().catch(() => undefined); // S2; nobody waits for how it ends
+      stream?.items.return?.().catch(() => undefined); // S2; the result is ignored
       call.answer(EMPTY_BYTES);
     },
   };
@@ -139,7 +139,7 @@ export function streamHandlers(
 
 const asTheyAre: Pick<Codec<Uint8Array>, "encode"> = { encode: (bytes) => bytes };
 
-/** Each item behind one byte, so that no item is empty: an empty answer is the end. */
+/** Prefixes each item with one byte, so that no item is empty: an empty response marks the end. */
 async function* encoded<T>(
   items: Pick<Codec<T>, "encode">,
   source: AsyncIterable<T>,

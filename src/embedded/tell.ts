@@ -1,6 +1,6 @@
 /**
- * Calls a function of the application. If it throws, the process hears of it as of any other error that nobody caught,
- * and the caller of `tell` goes on: one listener's fault takes nothing from the others.
+ * Calls an application callback. If it throws, the error is raised as an uncaught exception, and the caller of `tell`
+ * continues: a faulty listener does not affect the others.
  */
 export function tell(listener: () => void): void {
   try {

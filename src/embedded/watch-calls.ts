@@ -1,14 +1,14 @@
 /**
  * Watches between threads.
- * Owns    the responses that the node has for a caller, and those that a paused caller has not taken yet.
+ * Owns    the responses that the node has queued for a caller, and those that a paused caller has not consumed yet.
  * Leaves  watchers and their history to `coordination/watch/watch-hub.ts`.
- * Source  etcd documentation, "API guarantees", section Watch (responses in order, none left out).
+ * Source  etcd documentation, "API guarantees", section Watch (responses in order, without gaps).
  *
- * The caller always has one call out, which the node answers with all responses that have gathered.
+ * The caller always has one call in flight, and the node completes it with all queued responses.
  *
  * W1. Each response reaches the listener once, in order, and none while the stream is paused.
- * W2. A caller that does not take its responses pauses the node's stream: from `GATHERED_BYTES` on, events wait in the
- *     store and not in memory.
+ * W2. A caller that does not consume its responses applies backpressure to the node's stream: from `GATHERED_BYTES` on,
+ *     events wait in the store and not in memory.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
@@ -26,7 +26,7 @@ export type WatchCallName = (typeof watchCallNames)[number];
 const GATHERED_BYTES = 1024 * 1024;
 const ignore = (): void => undefined;
 
-// The caller's half
+// Client side
 
 export class WatchClient {
   readonly #port: Caller<WatchCallName>;
@@ -45,7 +45,7 @@ class CallerStream implements WatchStream {
   readonly #port: Caller<WatchCallName>;
   readonly #id: number;
   readonly #listener: WatchListener;
-  /** Arrived while the stream was paused, or with the response that paused it. */
+  /** Responses that arrived while the stream was paused, or together with the response that paused it. */
   #arrived: ByteReader | undefined;
   #isDelivering = false;
   #isPaused = false;
@@ -59,7 +59,8 @@ class CallerStream implements WatchStream {
   }
 
   request(request: WatchRequest): void {
-    if (!this.#isClosed) this.#send("watchRequest", WatchRequest.encode(request)).catch(ignore); // `#ask` hears of failures
+    // `#ask` handles failures
+    if (!this.#isClosed) this.#send("watchRequest", WatchRequest.encode(request)).catch(ignore);
   }
 
   pause(): void {
@@ -90,14 +91,14 @@ class CallerStream implements WatchStream {
       (error: unknown) => {
         if (this.#isClosed) return;
         this.#isClosed = true;
-        // Of a thread that has ended, the reason says more than that the outcome of this call is unknown.
+        // The reason why the thread ended is more informative than OUTCOME_UNKNOWN.
         const reason = hasCode(error, "OUTCOME_UNKNOWN") ? (error.cause ?? error) : error;
         tell(() => this.#listener.onFailure(reason));
       },
     );
   }
 
-  /** W1. The listener may pause, resume or close the stream from within. */
+  /** W1. The listener may pause, resume or close the stream reentrantly. */
   #deliver(responses: ByteReader): void {
     this.#arrived = responses;
     this.#isDelivering = true;
@@ -112,7 +113,7 @@ class CallerStream implements WatchStream {
   }
 }
 
-// The node's half
+// Server side
 
 export function watchHandlers(watches: Coordination["watches"]): CallHandlers<WatchCallName> {
   const streams = new Map<number, ServedStream>();
@@ -176,7 +177,7 @@ class ServedStream {
     this.#asked = undefined;
   }
 
-  /** Once the hub has handed out all that it has in this turn. */
+  /** Schedules the response for after the hub has delivered everything in this event-loop iteration. */
   #plan(): void {
     if (this.#isPlanned || this.#asked === undefined) return;
     this.#isPlanned = true;

@@ -1,9 +1,9 @@
 /**
  * The wire format of remote transaction calls, between a client in another process and the node that runs its
  * transactions.
- * Owns    the encoding of one call and of one answer, each with the version in front. Decoding is strict: bytes that
- *         are too short, too long or unknown are a `BytesError`.
- * Leaves  the meaning of the calls to `txn/transaction-service.ts`, repeated calls to `transaction-sessions.ts` and
+ * Owns    the encoding of a call and of a response, each prefixed with the version. Decoding is strict: truncated,
+ *         trailing or unknown bytes are a `BytesError`.
+ * Leaves  the meaning of the calls to `txn/transaction-service.ts`, retries to `transaction-sessions.ts` and
  *         `remote-transactions.ts`.
  * Source  RFC 4506, section 4 (no field names on the wire, because both sides know the version; a tag before each
  *         variant).
@@ -47,9 +47,9 @@ import {
 export type CallAction =
   | { readonly type: "run"; readonly writes: readonly PlainWrite[]; readonly step: TransactionStep }
   | { readonly type: "commit"; readonly writes: readonly PlainWrite[] }
-  /** A whole transaction, which changes nothing and takes no lock. Earlier nodes refuse it. */
+  /** A whole transaction that writes nothing and takes no lock. Older nodes reject it. */
   | { readonly type: "read"; readonly step: TransactionStep }
-  /** `TransactionService.watch`, with the number 1. It belongs to no transaction. Earlier nodes refuse it. */
+  /** `TransactionService.watch`, with the number 1. It belongs to no transaction. Older nodes reject it. */
   | ({ readonly type: "watch" } & KeyWatchCall)
   /** The client is alive and still needs the transaction. */
   | { readonly type: "heartbeat" }
@@ -60,9 +60,12 @@ export interface TransactionCall {
   readonly handle: Uint8Array;
   /** The calls of a transaction are numbered from 1. `heartbeat` and `give-up` have the number 0. */
   readonly number: number;
-  /** The call was sent before, and may have been carried out. */
+  /** The call was sent before, and may have been executed. */
   readonly isRepeated: boolean;
-  /** The same in each call. The first call begins the transaction with them. `readBefore` comes with a commit only, and earlier nodes refuse it. */
+  /**
+   * Identical in each call; the first call begins the transaction with them. `readBefore` is sent only with a commit,
+   * and older nodes reject it.
+   */
   readonly options: PlainTransactionOptions;
   readonly action: CallAction;
 }
@@ -71,15 +74,18 @@ export type CallAnswer =
   | { readonly type: "result"; readonly result: StepResult }
   | { readonly type: "outcome"; readonly outcome: TransactionOutcome }
   | { readonly type: "changed"; readonly keys: readonly Uint8Array[] | undefined }
-  /** The answer to `heartbeat` and `give-up`. */
+  /** The response to `heartbeat` and `give-up`. */
   | { readonly type: "acknowledged" };
 
 export const HANDLE_BYTES = 16;
 const VERSION = 1;
-/** Of the values in one response. It is the upper bound of `limits.transactionBytesMax`, so any single value fits. */
+/**
+ * The limit on the values in one response. It is the upper bound of `limits.transactionBytesMax`, so any single value
+ * fits.
+ */
 export const READ_BYTES_MAX: number = 30 * 1024 * 1024;
 
-// A tag on the wire is an index in one of these lists. So new names go to the end.
+// A tag on the wire is an index into one of these lists, so new names must be appended.
 
 const actions = [
   "run",
@@ -101,7 +107,7 @@ const steps = [
   "roll-back-to",
   "read-at",
 ] as const satisfies readonly (TransactionStep["type"] | "read-at")[];
-/** Statements of SQL run beside their gateway, and need no encoding. */
+/** SQL statements run in the same process as their gateway, and need no encoding. */
 type LocalStep = Extract<TransactionStep, { readonly type: "lock-rows" | "locked-read" | "compute" }>;
 type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" | "declined" }>;
 const answers = ["result", "outcome", "acknowledged", "changed"] as const satisfies readonly CallAnswer["type"][];
@@ -314,8 +320,8 @@ function takeLocking(input: ByteReader): Locking {
 }
 
 /**
- * Rounded up to whole milliseconds. 0 stands for undefined. Infinity becomes the largest number, which is as good as
- * for ever.
+ * Rounded up to whole milliseconds. 0 encodes undefined. Infinity becomes the largest number, which is unlimited in
+ * practice.
  */
 function putWait(out: ByteWriter, waitMs: number | undefined): void {
   out.varint(waitMs === undefined ? 0 : Math.min(Math.ceil(waitMs) + 1, Number.MAX_SAFE_INTEGER));
@@ -326,7 +332,7 @@ function takeWait(input: ByteReader): number | undefined {
   return coded === 0 ? undefined : coded - 1;
 }
 
-// Answers
+// Responses
 
 export function encodeCallAnswer(answer: CallAnswer): Uint8Array {
   const out = new ByteWriter().u8(VERSION).u8(answers.indexOf(answer.type));

@@ -1,4 +1,4 @@
-/** What a node checks before it carries out a call of a client: O2 and O3 of `own-rows.ts`. */
+/** The checks that a node applies before it executes a client's call: O2 and O3 of `own-rows.ts`. */
 import { AlthingError } from "../../base/errors.ts";
 import { containsRange } from "../../keyspace/key-range.ts";
 import type { TransactionStep } from "../../txn/transaction-service.ts";
@@ -6,8 +6,8 @@ import { hasGuardedKeys, isGuardedKey, isMalformedOwnKey, SQL_ROWS } from "../ow
 import type { TransactionCall } from "./call-wire.ts";
 
 /**
- * Fails with REQUEST_INVALID or ACCESS_DENIED. So does `checkReader`, if the client may not read all tables: the input of a job may be one. Its promise is returned if it was
- * asked.
+ * Fails with REQUEST_INVALID or ACCESS_DENIED. So does `checkReader`, if the client may not read all tables (the input
+ * of a job may be a table). Returns the promise of `checkReader` if it was called.
  */
 export function checkRows(
   { action, options }: TransactionCall,

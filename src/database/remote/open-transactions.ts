@@ -1,19 +1,20 @@
 /**
  * Transactions that clients in other processes have open on this node: one table for all protocols.
- * Owns    the limit on their number, the idle timeout, handles, and the memory of how transactions ended.
- * Leaves  requests and answers to the protocols: `transaction-sessions.ts` for the binary calls of `althing/client`,
+ * Owns    the limit on their number, the idle timeout, handles, and the recent transaction outcomes.
+ * Leaves  requests and responses to the protocols: `transaction-sessions.ts` for the binary calls of `althing/client`,
  *         `protocols/api/transaction-routes.ts` for JSON.
- * Source  Gray & Cheriton 1989, "Leases" (what was granted to a client ends by itself when the client is silent).
+ * Source  Gray & Cheriton 1989, "Leases" (a grant expires automatically when its client is silent).
  *
- * O1. At most `openMax` transactions are open, over all protocols together.
+ * O1. At most `openMax` transactions are open, across all protocols.
  * O2. A transaction whose client sends nothing for the idle timeout is rolled back, so a client that vanishes leaves no
- *     lock behind. `althing/client` sends a heartbeat every 3 s, so its transactions stay open while the program lives.
- *     The timeout does not run while a request of the transaction is carried out.
- * O3. A transaction has one request at a time. A second one is refused and changes nothing.
- * O4. The node remembers how its last transactions ended. A client whose connection broke can repeat its request and
- *     learns the outcome.
+ *     lock behind. `althing/client` sends a heartbeat every 3 s, so its transactions stay open while the application
+ *     runs. The timeout is suspended while a request of the transaction executes.
+ * O3. A transaction has one request at a time. A concurrent one is rejected and changes nothing.
+ * O4. The node retains the outcomes of its latest transactions. A client whose connection broke can retry its request
+ *     and learns the outcome.
  * O5. A handle is valid only in the protocol that began the transaction.
- * O6. After `close` no transaction begins. Idle ones are rolled back at once, the others when their request is done.
+ * O6. After `close` no transaction begins. Idle ones are rolled back immediately, the others when their request is
+ *     done.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
@@ -21,13 +22,13 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 export interface OpenTransactionsOptions {
   readonly clock: Clock;
   readonly openMax: number;
-  /** The idle timeout of a transaction that asks for no other. Default 10 s. */
+  /** The idle timeout of a transaction that does not set its own. Default 10 s. */
   readonly idleMs?: number;
 }
 
-/** Above three heartbeats of a client: one that is late ends no transaction. */
+/** More than three client heartbeat intervals, so a late heartbeat ends no transaction. */
 const IDLE_MS = 10_000;
-/** Endings that are remembered for each protocol: O4. */
+/** O4: the number of outcomes retained per protocol. */
 const ENDED_MAX = 10_000;
 
 export class OpenTransactions {
@@ -35,7 +36,7 @@ export class OpenTransactions {
   readonly idleMs: number;
   readonly #openMax: number;
   readonly #protocols: { readonly size: number; rollBackIdle(): void }[] = [];
-  /** Transactions of `within`. */
+  /** The number of transactions running in `within`. */
   #short = 0;
   #isClosed = false;
 
@@ -54,7 +55,7 @@ export class OpenTransactions {
     return this.#isClosed;
   }
 
-  /** The part of the table for one protocol, with handles of its own (O5). */
+  /** Creates the part of the table for one protocol, with its own handles (O5). */
   addProtocol<Transaction extends OpenTransaction<Ending>, Ending>(): ProtocolTransactions<Transaction, Ending> {
     const added = new ProtocolTransactions<Transaction, Ending>(this);
     this.#protocols.push(added);
@@ -69,7 +70,9 @@ export class OpenTransactions {
     throw new AlthingError("GROUP_OVERLOADED", `Cannot begin a transaction: ${why}; try again when one has ended`);
   }
 
-  /** Runs a whole transaction that belongs to one request, so it needs no handle. Fails as `checkRoom` and `work` do. */
+  /**
+   * Runs a whole transaction that belongs to one request, so it needs no handle. Fails as `checkRoom` and `work` do.
+   */
   async within<R>(work: () => Promise<R>): Promise<R> {
     this.checkRoom();
     this.#short++;
@@ -87,9 +90,9 @@ export class OpenTransactions {
   }
 }
 
-/** What a protocol keeps for one open transaction. `Ending` is what it remembers afterwards. */
+/** A protocol's state for one open transaction. `Ending` is the outcome that it retains afterwards. */
 export interface OpenTransaction<Ending> {
-  /** Rolls the transaction back. `isBusy`: a request is being carried out, and will fail. */
+  /** Rolls the transaction back. `isBusy`: a request is executing, and will fail. */
   rollBack(isBusy: boolean): Ending;
 }
 
@@ -134,8 +137,8 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Ending>, E
   }
 
   /**
-   * Carries out one request of a transaction. Throws AlthingError NOT_FOUND, or CONFLICT if another request is being
-   * carried out (O3); `work` has not begun then.
+   * Executes one request of a transaction. Throws AlthingError NOT_FOUND, or CONFLICT if another request is executing
+   * (O3); `work` is not called then.
    */
   use<R>(handle: string, work: (transaction: Transaction) => Promise<R>): Promise<R> {
     const entry = this.#open.get(handle);
@@ -149,13 +152,13 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Ending>, E
     return this.#carryOut(handle, entry, work);
   }
 
-  /** The client is alive: the idle timeout starts again. */
+  /** Restarts the idle timeout. */
   heartbeat(handle: string): void {
     const entry = this.#open.get(handle);
     if (entry !== undefined && !entry.isBusy) this.#startIdleTimeout(handle, entry);
   }
 
-  /** The transaction has ended by itself, for example with its commit. */
+  /** Records that the transaction has ended on its own, for example by committing. */
   end(handle: string, ending: Ending): void {
     const entry = this.#open.get(handle);
     if (entry === undefined) return;

@@ -1,22 +1,21 @@
 /**
  * The client side of transactions whose gateway is in another process: `althing/client` uses it where a node uses its
  * own gateway.
- * Owns    the choice of the node, repeated calls, and heartbeats between calls.
- * Leaves  the bytes to `call-wire.ts`, the server side to `transaction-sessions.ts`, connections to a `CallLink`.
- * Source  Birrell & Nelson 1984, section 3 (a call without an answer is sent again under the same number).
+ * Owns    the choice of the node, retries of calls, and heartbeats between calls.
+ * Leaves  the encoding to `call-wire.ts`, the server side to `transaction-sessions.ts`, connections to a `CallLink`.
+ * Source  Birrell & Nelson 1984, section 3 (a call without a response is resent with the same number).
  *
- * V1. All calls of a transaction go to one node, one after the other.
- * V2. A commit without an answer is `unknown` if the node may have carried it out. It has certainly not happened if the
- *     node could not be reached or was shutting down.
- * V3. The first call may try one node after the other. Later calls go to the node that has the transaction.
+ * V1. All calls of a transaction go to one node, sequentially.
+ * V2. A commit without a response is `unknown` if the node may have executed it. It has certainly not happened if the
+ *     node was unreachable or shutting down.
+ * V3. The first call may fail over to other nodes. Later calls go to the node that has the transaction.
+ * V4. A transaction with a single read is one call: the node keeps no state, so there is nothing to end. Older nodes
+ *     reject that call, and the client falls back to the calls that they support.
  *
- * V4. A transaction of one read is one call: the node keeps nothing, so nothing has to end. Earlier nodes refuse it, and get the calls that they
- *     know.
- *
- * What happens when a node dies, by the call that notices it:
- *     call 1 (read)    node 1 cannot be reached        → node 2 gets the call, and the transaction stays there
- *     call 2 (write)   node 2 has died                 → nothing was committed: the function runs again on node 3
- *     call 3 (commit)  node 2 dies before it answers   → the commit may have happened: the outcome is `unknown`
+ * The effect of a node crash depends on the call that detects it:
+ *     call 1 (read)    node 1 is unreachable           → node 2 gets the call, and the transaction stays there
+ *     call 2 (write)   node 2 has crashed              → nothing was committed: the function is retried on node 3
+ *     call 3 (commit)  node 2 crashes before replying  → the commit may have happened: the outcome is `unknown`
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
@@ -40,9 +39,9 @@ export interface CallLink {
   /** The number of nodes. `send` takes an index below it. */
   readonly nodes: number;
   /**
-   * Fails with AlthingError: with the node's own error if the node refused the call; with UNREACHABLE if the call
-   * certainly did not arrive; with OUTCOME_UNKNOWN if no answer came; with TIMEOUT if no answer will come, because the
-   * node hangs. A caller that aborts needs no answer; the call may go on without it.
+   * Fails with AlthingError: with the node's own error if the node rejected the call; with UNREACHABLE if the call
+   * certainly did not arrive; with OUTCOME_UNKNOWN if no response came; with TIMEOUT if none will come, because the
+   * node hangs. A caller that aborts needs no response; the call may continue without it.
    */
   send(node: number, call: Uint8Array, options?: { readonly signal?: AbortSignal | undefined }): Promise<Uint8Array>;
 }
@@ -88,7 +87,7 @@ export class RemoteTransactions implements TransactionService {
     return options.isSingleRead === true && this.#knowsReads ? this.#singleRead(transaction, options) : transaction;
   }
 
-  /** A watch is asked for again anyway, perhaps on another node. */
+  /** The caller retries a watch anyway, perhaps on another node. */
   async watch(watched: KeyWatchCall, signal?: AbortSignal): Promise<readonly Uint8Array[] | undefined> {
     if (this.#isClosed) return undefined;
     const { link, random } = this.#options;
@@ -105,7 +104,7 @@ export class RemoteTransactions implements TransactionService {
     }
   }
 
-  /** No transaction begins any more. Open ones go on to their end. */
+  /** Rejects new transactions. Open ones run to completion. */
   close(): void {
     this.#isClosed = true;
   }
@@ -142,11 +141,11 @@ export class RemoteTransactions implements TransactionService {
 
 interface NodeChoice {
   readonly preferred: () => number;
-  /** The node did not answer: new transactions begin on another one. */
+  /** The node did not respond: new transactions begin on another one. */
   readonly avoid: (node: number) => void;
 }
 
-/** A call without an answer has certainly not been carried out, or may have been. */
+/** A call without a response has certainly not been executed, or may have been. */
 type NoAnswer = "not-done" | "unknown";
 
 class RemoteTransaction implements PlainTransaction {
@@ -181,13 +180,13 @@ class RemoteTransaction implements PlainTransaction {
   async #run(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult> {
     if (this.#isOver) return failed(ROLLED_BACK);
     const answer = await this.#call({ type: "run", writes, step });
-    if (typeof answer === "string") return this.#ended(failed(LOST)); // without a commit nothing of it can happen
+    if (typeof answer === "string") return this.#ended(failed(LOST)); // without a commit it has no effect
     if (answer.type !== "result") throw wrongAnswer();
     const { result } = answer;
     return result.type === "failed" && !result.isRecoverable ? this.#ended(result) : result;
   }
 
-  /** V4: instead of all other calls. */
+  /** V4: replaces all other calls. */
   read(step: TransactionStep): Promise<StepResult> {
     return this.#next(failed(ROLLED_BACK), async () => {
       const answer = await this.#call({ type: "read", step });
@@ -235,7 +234,7 @@ class RemoteTransaction implements PlainTransaction {
     if (number === 1) this.#node = this.#nodes.preferred();
     let mayBeDone = false;
     let others = number === 1 ? link.nodes - 1 : 0; // V3
-    /** Of a node that answers: it knows more than that another one cannot be reached. */
+    /** The error of a node that responded, which is more informative than that another node is unreachable. */
     let refusal: unknown;
     const resends = new Retries({ clock }, RESEND_POLICY);
     for (;;) {
@@ -246,8 +245,7 @@ class RemoteTransaction implements PlainTransaction {
         return answer;
       } catch (error) {
         if (hasCode(error, "TIMEOUT")) mayBeDone = true;
-        // V2: a node that is too busy to read the repeated call says nothing about the first one, which it may have
-        // carried out.
+        // V2: if an overloaded node rejects the retry, it may still have executed the first call.
         else if (hasCode(error, "OUTCOME_UNKNOWN") || (mayBeDone && hasCode(error, "GROUP_OVERLOADED"))) {
           mayBeDone = true;
           if (!this.#isOver && (await resends.wait())) continue;
@@ -262,10 +260,7 @@ class RemoteTransaction implements PlainTransaction {
     }
   }
 
-  /**
-   * Without heartbeats the node would roll the transaction back while the caller's function works for long between two
-   * calls.
-   */
+  /** Without heartbeats the node would roll the transaction back during a long pause between two calls. */
   #scheduleHeartbeat(): void {
     if (this.#isOver) return;
     const { clock, background = clock, heartbeatMs = HEARTBEAT_MS } = this.#options;
@@ -282,9 +277,7 @@ class RemoteTransaction implements PlainTransaction {
   }
 }
 
-/**
- * This node has died, is shutting down, or has no contact with the cluster, for example because it was removed from it.
- */
+/** The node has crashed, is shutting down, or has no contact with the cluster, for example because it was removed. */
 const mayAnotherNodeHelp = (error: unknown, number: number): boolean =>
   hasCode(error, "UNREACHABLE") || hasCode(error, "CLOSED") || (number === 1 && hasCode(error, "GROUP_NO_LEADER"));
 

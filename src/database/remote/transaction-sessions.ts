@@ -1,25 +1,25 @@
 /**
- * The server side of the binary transaction calls: carries out each call of a client in another process once.
- * Owns    the number and the answer of each transaction's last call.
- * Leaves  the limit and the idle timeout to `open-transactions.ts`, the bytes to `call-wire.ts`, the client side to
+ * The server side of the binary transaction calls: executes each call of a client in another process once.
+ * Owns    the number and the response of each transaction's last call.
+ * Leaves  the limit and the idle timeout to `open-transactions.ts`, the encoding to `call-wire.ts`, the client side to
  *         `remote-transactions.ts`, the connection to the caller of `answer`.
- * Source  Birrell & Nelson 1984, section 3 (calls are numbered, and the server keeps its last answer).
+ * Source  Birrell & Nelson 1984, section 3 (calls are numbered, and the server caches its last response).
  *
- * W1. A call is carried out once. A repeated call gets the answer of the first one.
- * W2. A commit for an unknown transaction is carried out only if it is new and the transaction's first call. If it was
- *     sent before, a process that has ended may have carried it out: the outcome is unknown.
+ * W1. A call is executed once. A retried call gets the response of the first one.
+ * W2. A commit for an unknown transaction is executed only if it is not a retry and is the transaction's first call. If
+ *     it was sent before, a process that has since exited may have executed it: the outcome is unknown.
  * W3. A transaction that was rolled back keeps no rows in memory, because its client is gone.
- * W4. A `read` leaves nothing behind. If it is repeated it reads again, which changes nothing.
+ * W4. A `read` leaves no state. A retry reads again, which changes nothing.
  * W5. A response has at most `READ_BYTES_MAX` bytes of values, checked before it is encoded. A scan returns a shorter
- *     page. A larger read is rejected, and the client repeats it in pages (`paged-read.ts`).
+ *     page. A larger read is rejected, and the client retries it in pages (`paged-read.ts`).
  *
- * Why repeated calls are answered from memory (W1):
+ * Why retries get a cached response (W1):
  *     client  call 3: commit "balance = 90"              → node commits it
- *     node    answer "committed at 17"                   → lost, because the connection breaks
- *     client  call 3 again, marked as repeated           → node finds the answer of call 3 and sends it once more
- * Without the memory the node would find no open transaction and could only say "unknown", or it would commit the write
- * a second time, perhaps over a newer value. One answer for each transaction is enough, because a client sends call 4
- * only after it has the answer of call 3.
+ *     node    response "committed at 17"                 → lost, because the connection breaks
+ *     client  call 3 again, marked as a retry            → node finds the response to call 3 and resends it
+ * Without the cache the node would find no open transaction and could only respond "unknown", or it would commit the
+ * write a second time, perhaps over a newer value. One response per transaction is enough, because a client sends call
+ * 4 only after it has the response to call 3.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { keyName } from "../../txn/key-name.ts";
@@ -62,8 +62,7 @@ class Session implements OpenTransaction<LastCall> {
   }
 
   /**
-   * W3: the last answer can hold megabytes of rows. A call that is being carried out fails, and keeps its own small
-   * answer.
+   * W3: the last response can hold megabytes of rows. A call that is executing fails, and keeps its own small response.
    */
   rollBack(isBusy: boolean): LastCall {
     this.plain.giveUp();
@@ -84,8 +83,8 @@ export class TransactionSessions {
   }
 
   /**
-   * Fails with AlthingError: as the gateway does, and with CLOSED, GROUP_OVERLOADED, CONFLICT, ACCESS_DENIED. The call has done
-   * nothing then. `checkReader`: as for `checkRows`.
+   * Fails with AlthingError: as the gateway does, and with CLOSED, GROUP_OVERLOADED, CONFLICT, ACCESS_DENIED. The call
+   * has had no effect then. `checkReader`: as for `checkRows`.
    */
   async answer(call: TransactionCall, checkReader?: () => Promise<void>): Promise<CallAnswer> {
     const checking = checkRows(call, checkReader);
@@ -120,7 +119,7 @@ export class TransactionSessions {
     return await this.#carryOut(handle, begun, call, action);
   }
 
-  /** Answers the calls that wait for a change of keys, so that they do not hold up the end of the node. */
+  /** Responds to pending watch calls, so that they do not delay the node's shutdown. */
   close(): void {
     this.#closing.abort();
   }
@@ -152,7 +151,7 @@ export class TransactionSessions {
       if (result.type === "failed" && !result.isRecoverable) this.#sessions.end(handle, session.last);
       return { type: "result", result };
     });
-    session.last = { number, answer }; // before anything is awaited: a repeated call may come at any time from now on
+    session.last = { number, answer }; // before any await: a retry may arrive at any time from now on
     return answer;
   }
 }
@@ -174,7 +173,7 @@ async function runLimited(
   );
 }
 
-/** W2: the transaction was rolled back here, or lived in a process that has ended. */
+/** W2: the transaction was rolled back on this node, or ran in a process that has exited. */
 function notOpen({ type }: CallAction, isRepeated: boolean): CallAnswer {
   if (type === "commit") return { type: "outcome", outcome: isRepeated ? { type: "unknown" } : LOST };
   return { type: "result", result: { type: "failed", outcome: LOST, isRecoverable: false } };

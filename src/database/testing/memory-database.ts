@@ -1,4 +1,4 @@
-/** Gateways and databases over tablets in memory, for tests. Each gateway plays a process of its own. */
+/** Gateways and databases over in-memory tablets, for tests. Each gateway simulates a separate process. */
 import { Prng } from "../../base/prng.ts";
 import type { Random } from "../../ports/random.ts";
 import { Gateway, type GatewayOptions } from "../../txn/gateway/gateway.ts";
@@ -27,7 +27,7 @@ export class MemoryCluster {
     return gateway;
   }
 
-  /** With Althing's own rows, so that tests of files, sagas and jobs can look at theirs. */
+  /** Includes the reserved rows, so that tests of files, sagas and jobs can inspect theirs. */
   databaseOf(gateway: Gateway): Database {
     const random: Random = {
       unit: () => this.#prng.unit(),

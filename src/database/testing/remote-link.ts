@@ -1,4 +1,4 @@
-/** Clients and nodes in one process. The network between them loses calls and answers, and nodes die or hang. */
+/** Clients and nodes in one process. The network between them loses calls and responses, and nodes crash or hang. */
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -8,13 +8,13 @@ import type { CallLink } from "../remote/remote-transactions.ts";
 import type { TransactionSessions } from "../remote/transaction-sessions.ts";
 
 export class RemoteLink implements CallLink {
-  /** By node. undefined: the node has died and refuses connections. */
+  /** By node. undefined: the node has crashed and refuses connections. */
   readonly sessions: (TransactionSessions | undefined)[];
-  /** This node hangs: it accepts connections and never answers. */
+  /** The node that hangs: it accepts connections and never responds. */
   frozen: number | undefined;
-  /** The probability that a call, or its answer, is lost with its connection. */
+  /** The probability that a call, or its response, is lost with its connection. */
   loss = 0;
-  /** The nodes know neither the call `read` nor commits with `readBefore`. */
+  /** Simulates older nodes, which support neither the call `read` nor commits with `readBefore`. */
   isEarlier = false;
   /** Every call that arrived at a node, as `run 1`, `commit 2`. */
   readonly received: string[] = [];
