@@ -1,6 +1,6 @@
 /**
- * One simulated machine: a disk, clocks and a place on the network. They survive the processes that run on the machine
- * one after the other. `boot` starts a life with its ports; `kill` ends it.
+ * One simulated machine: a disk, clocks and a place on the network. They outlive the successive processes on the
+ * machine. `boot` starts a process (a *life*) with its ports; `kill` ends it.
  */
 import { assert } from "../base/assert.ts";
 import type { Prng } from "../base/prng.ts";
@@ -15,8 +15,8 @@ import { SimRandom } from "./sim-random.ts";
 import type { World } from "./world.ts";
 
 /**
- * `process`: only the process is killed; the kernel and its page cache remain. `power`:
- * the whole machine stops at once.
+ * `process`: only the process is killed; the kernel and its page cache remain. `power`: the whole machine stops
+ * instantly.
  */
 export type KillMode = "process" | "power";
 
@@ -51,7 +51,7 @@ export class Machine {
     this.#parts = parts;
   }
 
-  /** The living process, even if it is paused. */
+  /** The current process, even if it is paused. */
   get process(): SimProcess | undefined {
     return this.#process;
   }
@@ -60,7 +60,7 @@ export class Machine {
     return this.#process !== undefined;
   }
 
-  /** How many lives have begun. The number of restarts is one less. */
+  /** The number of processes started so far. The number of restarts is one less. */
   get lives(): number {
     return this.#lives;
   }
@@ -71,7 +71,7 @@ export class Machine {
     const { world, network, kernels, prng, observe } = this.#parts;
     const process = new SimProcess(this.node, this.#lives++);
     this.#process = process;
-    const lifePrng = prng.fork(); // one fork per life, so that the draws of one life do not change the next
+    const lifePrng = prng.fork(); // one fork per process, so that its draws do not affect the next one
     network.powerOn(this.node);
     const ports: Ports = {
       clock: new SimClock(world, process, this.clock, lifePrng.fork()),
@@ -88,7 +88,7 @@ export class Machine {
     return { process, ports };
   }
 
-  /** Ends the present life. Does nothing on a machine that is down. */
+  /** Kills the current process. Does nothing on a machine that is down. */
   kill(mode: KillMode, why: string): void {
     const process = this.#process;
     if (process === undefined) return;

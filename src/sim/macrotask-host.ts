@@ -1,7 +1,6 @@
 /**
- * The simulator's host on an event loop. It queues many macrotasks at once. The loop still runs all promise jobs
- * between two of them, but checks for input and timers only once per batch, and these checks are most of a macrotask's
- * cost.
+ * The simulator's host on an event loop. It queues macrotasks in batches. The loop still runs all microtasks between
+ * two of them, but polls for I/O and timers only once per batch, and that polling is most of a macrotask's cost.
  */
 import type { SimHost } from "./world.ts";
 

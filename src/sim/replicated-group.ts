@@ -27,10 +27,10 @@ import type { SimulationPlan } from "./simulate.ts";
 export interface ReplicatedGroupOptions<Result, Query, Answer> {
   /** The number of nodes, which all vote. Default 3. */
   readonly nodes?: number;
-  /** Makes an empty machine, for each start of each node. */
+  /** Creates an empty state machine, for each start of each node. */
   readonly machine: () => StateMachine<Result, Query, Answer>;
   readonly consensus?: NodeConfig["consensus"];
-  /** Default: small ones, so that even a short run contains checkpoints, trimmed logs and snapshots. */
+  /** Default: small limits, so that even a short run contains checkpoints, trimmed logs and snapshots. */
   readonly limits?: Partial<Limits>;
   readonly timings?: Partial<Timings>;
   /** Replaces a node's consensus core, for example to use other quorums or to instrument it. */

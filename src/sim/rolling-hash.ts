@@ -37,8 +37,8 @@ function hex(value: number): string {
 }
 
 /**
- * A 32-bit hash of bytes, continued from `seed`.
- * It works like FNV-1a, but on four bytes at once, and ends with murmur3's finaliser.
+ * A 32-bit hash of bytes, continued from `seed`. It works like FNV-1a, but on four bytes at a time, and ends with
+ * murmur3's finaliser.
  */
 export function hashBytes(bytes: Uint8Array, seed = 0): number {
   let h = seed ^ bytes.length;
@@ -59,7 +59,7 @@ export function hashBytes(bytes: Uint8Array, seed = 0): number {
   return h ^ (h >>> 13);
 }
 
-/** A 32-bit hash of a short text. */
+/** A 32-bit hash of a short string. */
 export function hashText(text: string, seed = 0): number {
   let h = seed ^ text.length;
   for (let i = 0; i < text.length; i++) h = Math.imul(h ^ text.charCodeAt(i), 0x01000193);

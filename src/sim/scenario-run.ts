@@ -10,7 +10,7 @@ import type { SimNode } from "./sim-cluster.ts";
 import { runSimulation, type SimulationPlan, type SimulationResult } from "./simulate.ts";
 import type { SimHost } from "./world.ts";
 
-/** Makes the plan for a seed. It is called once for each run, and must depend only on the seed. */
+/** Builds the plan for a seed. It is called once for each run, and must depend only on the seed. */
 export type SimulationScenario<TNode extends SimNode> = (seed: number) => SimulationPlan<TNode>;
 
 export interface SimulateOptions {
@@ -21,13 +21,13 @@ export interface SimulateOptions {
   readonly twice?: boolean;
   /** Whether to shrink a failure, and for how long. Default true. */
   readonly shrink?: boolean | ShrinkBudget;
-  /** Returns the command that repeats a failure. Default: this call, as code. */
+  /** Returns the command that reproduces a failure. Default: this call, as code. */
   readonly replay?: (key: ReplayKey) => string;
 }
 
 /**
  * Runs a scenario with one seed. Rejects with a `SimulationFailure`, which contains the faults that cause the failure
- * and the command that repeats it, or with an AssertionError R1 if two runs differ.
+ * and the command that reproduces it, or with an AssertionError R1 if two runs differ.
  */
 export async function runScenario<TNode extends SimNode>(
   host: SimHost,

@@ -1,6 +1,6 @@
 /**
- * A simulated client: an async function in virtual time that calls nodes. For each call it learns whether it was
- * answered, refused, or has an unknown outcome. Clients never crash, because the checks examine what they saw.
+ * A simulated client: an async function in virtual time that calls nodes. Each call gets a response, is refused, or has
+ * an unknown outcome. Clients never crash, because the checks examine what they observed.
  */
 import { AssertionError } from "../base/assert.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
@@ -45,7 +45,7 @@ export class SimClient<TNode extends SimNode> {
       readonly random: Prng;
       readonly options: ClientOptions;
       readonly control: { readonly stopping: boolean; readonly progress: () => void };
-      /** Called with calls and answers, for traces. */
+      /** Called with calls and responses, for traces. */
       readonly tell?: (event: ObservedEvent) => void;
     },
   ) {
@@ -131,7 +131,7 @@ export class SimClient<TNode extends SimNode> {
           settle(ran ? { type: "unknown", why: "died" } : { type: "refused" }, this.#travelMs()),
         );
         world.schedule(target.process, 0, EventKind.call, this.number, () => {
-          if (settled) return; // the caller has given up, so the request counts as too late
+          if (settled) return; // the caller has timed out, so the request counts as too late
           ran = true;
           run(target.instance).then(
             (value) => settle({ type: "answer", value }, this.#travelMs()),

@@ -18,7 +18,7 @@ export interface ClockSettings {
   driftPpm: number;
   /** Wall time minus true time, in milliseconds. */
   wallOffsetMs: number;
-  /** The longest delay with which timers fire. */
+  /** The maximum lateness of a timer. */
   timerLatenessMs: number;
 }
 
@@ -60,7 +60,8 @@ export class SimClock implements Clock {
   }
 
   timer(delayMs: number, callback: () => void): Timer {
-    assert(delayMs < Number.POSITIVE_INFINITY, "a timer has a finite delay", { delayMs }); // Node.js would fire at once
+    // Node.js would fire immediately
+    assert(delayMs < Number.POSITIVE_INFINITY, "a timer has a finite delay", { delayMs });
     if (!this.#process.alive) return { cancel: () => undefined };
     const delay = Math.max(0, delayMs);
     const target = this.monotonicMs() + delay;

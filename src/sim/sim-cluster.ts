@@ -1,6 +1,6 @@
 /**
  * The nodes under test: starts them on their machines, and restarts those that crashed or stopped. The factory decides
- * what a node is. In Althing's own runs it makes the production nodes of `node/`.
+ * what a node is. In Althing's own runs it creates the production nodes of `node/`.
  *
  * L1. If a sync fails with DISK_FAILED, the node stops within `STOP_GRACE_MS`, or the run fails.
  * L2. A node may fail to start only for reasons that its faults explain (`startMayFail`).
@@ -15,17 +15,19 @@ import type { SimProcess } from "./sim-process.ts";
 import { EventKind, type World } from "./world.ts";
 
 export interface SimNode {
-  /** Stops the node in order. */
+  /** Shuts the node down gracefully. */
   close(): Promise<void>;
   /**
-   * Settles when the node has stopped by itself, as it must after a failed sync.
-   * Without this promise the simulator stops the node.
+   * Settles when the node has stopped on its own, as it must after a failed sync. Without this promise the simulator
+   * stops the node.
    */
   readonly stopped?: Promise<unknown>;
 }
 
 export interface NodeFactory<TNode extends SimNode> {
-  /** Starts node `node`, counted from 1, with its ports. `restarts` is the number of earlier lives of the machine. */
+  /**
+   * Starts node `node`, counted from 1, with its ports. `restarts` is the number of earlier processes on the machine.
+   */
   start(ports: Ports, node: number, restarts: number): Promise<TNode>;
 }
 
@@ -56,7 +58,7 @@ const startFailures: ReadonlySet<ErrorCode> = new Set([
   "CLOSED",
 ]);
 
-/** The default of L2: the disk was broken or full, or the other nodes could not be reached. */
+/** The default of L2: the disk was broken or full, or the other nodes were unreachable. */
 export function startMayFail(error: AlthingError): boolean {
   return isCoreError(error) && startFailures.has(error.code);
 }
@@ -85,7 +87,7 @@ export class SimCluster<TNode extends SimNode> {
     return machine;
   }
 
-  /** The node, from the end of its start to the end of its life. */
+  /** The node, from the completion of its start until its process ends. */
   running(node: number): Running<TNode> | undefined {
     return this.#running.get(node);
   }
@@ -113,7 +115,7 @@ export class SimCluster<TNode extends SimNode> {
     this.#downMs.set(node, downMs);
   }
 
-  /** Ends a life, and starts the next one after `downMs`; with Infinity only `start` does. */
+  /** Kills the node's process, and restarts it after `downMs`; with Infinity only `start` does. */
   crash(node: number, mode: KillMode, downMs: number, why: string, whileDown?: () => void): void {
     const machine = this.machine(node);
     if (!machine.isUp) return;
@@ -126,7 +128,7 @@ export class SimCluster<TNode extends SimNode> {
     });
   }
 
-  /** Closes all nodes in order. Resolves when the last one has closed. No node is started any more. */
+  /** Closes all nodes in order. Resolves when the last one has closed. No node is started afterwards. */
   async closeAll(): Promise<void> {
     this.#restarting = false;
     this.#closing = true;
@@ -180,7 +182,7 @@ export class SimCluster<TNode extends SimNode> {
       return;
     }
     this.#end(machine, `did not start: ${error instanceof Error ? error.message : "unknown"}`);
-    if (damaged) machine.disk.wipe(); // as an operator does with a folder that cannot be repaired
+    if (damaged) machine.disk.wipe(); // as an operator does with a data directory that cannot be repaired
   }
 
   #end(machine: Machine, why: string): void {

@@ -11,7 +11,7 @@ import type { Cipher, Kernels } from "../ports/kernels.ts";
 
 export const crc32: Crc32 = crc32With(CRC32_POLYNOMIAL);
 
-/** The most characters for one call of `String.fromCharCode`, because arguments are on the stack. */
+/** The maximum number of characters per call of `String.fromCharCode`, because arguments are on the stack. */
 const CHUNK = 4_096;
 
 /** Turns each byte into the character with the same number. */

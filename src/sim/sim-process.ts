@@ -1,9 +1,9 @@
 /**
- * One life of a simulated process. Every event that calls a node's code belongs to such a life. This guarantees three
- * rules without help from the tested code:
+ * One life (incarnation) of a simulated process. Every event that calls a node's code belongs to a life. This
+ * guarantees three rules without help from the tested code:
  *
  * P1. A dead life never runs again: its timers, callbacks and I/O completions are dropped.
- * P2. A paused life (SIGSTOP) runs nothing. Its events are held, and run in their order after it resumes.
+ * P2. A paused life (SIGSTOP) runs nothing. Its events are held, and run in order after it resumes.
  * P3. A restart is a new life. Nothing of the old life reaches it except what is on disk.
  */
 type State =
@@ -39,7 +39,9 @@ export class SimProcess {
     return this.#state.type === "paused";
   }
 
-  /** Calls back once when the life ends, or at once if it has ended. Returns the function that stops listening. */
+  /**
+   * Calls back once when the life ends, or immediately if it has ended. Returns a function that removes the listener.
+   */
   onDeath(callback: () => void): () => void {
     if (!this.alive) {
       callback();
@@ -55,7 +57,7 @@ export class SimProcess {
     if (this.#state.type === "running") this.#state = PAUSED;
   }
 
-  /** Called by `World.resume`, which also passes on the held events. */
+  /** Called by `World.resume`, which also delivers the held events. */
   resume(): void {
     if (this.#state.type === "paused") this.#state = RUNNING;
   }

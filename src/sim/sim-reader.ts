@@ -1,6 +1,6 @@
 /**
- * Reader threads of simulated nodes. A slice is done in the same process, but at a drawn time after its request, so that
- * commands, checkpoints and compactions come in between. Sometimes the thread ends, or never answers again.
+ * Reader threads of simulated nodes. A slice runs in the same process, but at a random time after its request, so that
+ * commands, checkpoints and compactions interleave with it. Sometimes the thread exits or hangs.
  */
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -13,7 +13,7 @@ import type { ReaderAnswer, ReaderRequest, ReaderThread } from "../storage/engin
 import type { ReaderWorks } from "../storage/engine/reader-work.ts";
 
 export interface SimReaderOptions {
-  /** One request in so many ends the thread, and as many make it hang. Default 60; 0: it is never lost. */
+  /** One in this many requests ends the thread, and as many make it hang. Default 60; 0: it is never lost. */
   readonly lostOneIn?: number;
 }
 
@@ -105,7 +105,7 @@ class SimReader implements ReaderThread {
   }
 }
 
-/** Takes the memory away from the sender, as between real threads. */
+/** Detaches the memory from the sender, like a transfer between real threads. */
 function moved(bytes: Uint8Array): Uint8Array {
   const { byteOffset, length } = bytes; // zero after the transfer
   return new Uint8Array((bytes.buffer as ArrayBuffer).transfer(), byteOffset, length);

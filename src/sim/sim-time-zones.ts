@@ -1,11 +1,11 @@
-/** The TimeZones port of the simulator: UTC, and zones of three kinds by the rules of today. */
+/** The TimeZones port of the simulator: UTC, and three kinds of zones with today's rules. */
 import { civilOfDays, daysOfCivil } from "../base/civil-days.ts";
 import type { TimeZones, ZoneOffset } from "../ports/time-zones.ts";
 
 interface Zone {
   readonly standard: ZoneOffset;
   readonly summer?: ZoneOffset;
-  /** Begin and end of summer time in a year, in seconds since 2000-01-01 UTC. */
+  /** The start and end of daylight saving time in a year, in seconds since 2000-01-01 UTC. */
   readonly summerOf?: (year: number) => readonly [from: number, to: number];
 }
 

@@ -71,7 +71,7 @@ export interface SimulationPlan<TNode extends SimNode> {
    */
   readonly tolerates?: (event: ObservedEvent, node: number) => boolean;
   readonly startMayFail?: (error: AlthingError, node: number) => boolean;
-  /** The positions, from 0, of the faults to inject. The others are left out. Default: all. */
+  /** The positions, from 0, of the faults to inject. The others are omitted. Default: all. */
   readonly keepFaults?: readonly number[];
   /** Text that the replay command shows after the seed. */
   readonly replayOptions?: string;
@@ -79,9 +79,9 @@ export interface SimulationPlan<TNode extends SimNode> {
   readonly replay?: (key: ReplayKey) => string;
   /** How many of the newest events the trace keeps. Default 2,000. */
   readonly maxTraceEntries?: number;
-  /** Also traces messages between nodes, calls of clients and their answers. This does not change the run. */
+  /** Also traces messages between nodes, and client calls with their responses. This does not change the run. */
   readonly traceMessages?: boolean;
-  /** Describes a message in the trace; undefined leaves it out. Default: its size. */
+  /** Describes a message in the trace; undefined omits it. Default: its size. */
   readonly describeFrame?: (frame: Uint8Array) => string | undefined;
 }
 
@@ -154,7 +154,7 @@ class Simulation<TNode extends SimNode> {
   readonly #faults: readonly Fault[];
   readonly #control = { stopping: false, progressed: 0, progress: (): void => undefined };
   #clientsLeft = 0;
-  /** The voters when a node last knew them. */
+  /** The last voters that any node reported. */
   #voters: VoterSets = [];
   #writes: readonly number[] = [];
 
@@ -338,7 +338,7 @@ class Simulation<TNode extends SimNode> {
     }
   }
 
-  /** Tells the governor which damaged nodes have been repaired. */
+  /** Reports repaired nodes to the governor. */
   #pollRepairs(): void {
     const { isRepaired } = this.#scenario;
     if (isRepaired === undefined) return;

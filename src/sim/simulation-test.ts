@@ -1,6 +1,6 @@
 /**
  * Turns scenarios into tests, for any runner with `test(name, { timeout }, body)`, such as vitest and node:test. One
- * test runs many seeds. The first failure is shrunk, and its message ends with one command that repeats it.
+ * test runs many seeds. The first failure is shrunk, and its message ends with one command that reproduces it.
  */
 import { assert } from "../base/assert.ts";
 import { parsePositions, positionsText } from "./faults/fault-positions.ts";
@@ -31,7 +31,7 @@ export interface SimulationTestOptions {
   readonly onPass?: (result: SimulationResult) => void;
 }
 
-/** What the adapter needs from the process in which it runs. */
+/** The adapter's interface to the process in which it runs. */
 export interface TestEnvironment {
   /** The seed and the faults of a replay, as text; undefined: run all seeds. */
   readonly replay: { readonly seed: string | undefined; readonly faults: string | undefined };
@@ -48,7 +48,7 @@ type RunSeed = <TNode extends SimNode>(
   options: SimulateOptions,
 ) => Promise<SimulationResult>;
 
-/** Registers a test that runs the seeds one after the other. */
+/** Registers a test that runs the seeds sequentially. */
 export function registerSimulationTest<TNode extends SimNode>(
   parts: { readonly test: RegisterTest; readonly run: RunSeed; readonly environment: () => TestEnvironment },
   name: string,

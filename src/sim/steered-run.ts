@@ -1,12 +1,13 @@
 /**
- * A simulated cluster that somebody steers: it runs up to a chosen moment, shows what is on its way, and takes orders in between. The
- * laboratory (`lab/`) stands on it. Nothing fails unless an order says so: network, disks and clocks are calm.
+ * An interactive simulated cluster: it runs up to a chosen time, shows the packets in flight, and accepts commands
+ * (`Order`) in between. The laboratory (`lab/`) is built on it. Network, disks and clocks have no faults unless a
+ * command injects one.
  *
- * O1. The same plan, seed and orders give the same run, into whatever pieces its time was cut. So there is no way back in time, and none
- *     is needed: another run with the same orders comes to the same earlier moment.
+ * O1. The same plan, seed and commands give the same run, however its time was split into steps. So there is no rewind,
+ *     and none is needed: another run with the same commands reaches the same earlier state.
  *
- * Example. Node 1 leads. The order "stop node 1" comes at 2,400 ms, and node 3 wins an election at 3,120 ms. A new run with this one order
- * has the same election; a new run without it, up to 2,400 ms, is the world before the stop.
+ * Example. Node 1 leads. The command "stop node 1" comes at 2,400 ms, and node 3 wins an election at 3,120 ms. A new
+ * run with this one command has the same election; a new run without it, up to 2,400 ms, is the world before the stop.
  */
 import { assert } from "../base/assert.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
@@ -28,9 +29,9 @@ import { EventKind, type SimHost, World } from "./world.ts";
 
 /** A command to a running cluster. A link comprises both directions between two nodes. */
 export type Order =
-  /** The machine loses its power. It stays off until `start`. */
+  /** The machine loses power. It stays off until `start`. */
   | { readonly type: "stop" | "start"; readonly node: number }
-  /** The process stands still, as after SIGSTOP, until `resume`. */
+  /** The process is suspended, as by SIGSTOP, until `resume`. */
   | { readonly type: "pause" | "resume"; readonly node: number }
   | { readonly type: "cut" | "heal"; readonly a: number; readonly b: number }
   /** Cuts or heals all links of a node. */
@@ -54,15 +55,15 @@ export interface SteeredPlan<TNode extends SimNode> {
   readonly network?: Partial<NetworkOptions>;
   readonly disk?: Partial<DiskOptions>;
   readonly kernels?: Kernels;
-  /** A client that runs from the start: it fills the cluster with data, for example. */
+  /** A client that runs from the start, for example to load data. */
   readonly client?: (client: SimClient<TNode>) => Promise<void>;
-  /** Handles an `ask` command, with a client of its own. */
+  /** Handles an `ask` command, with its own client. */
   readonly ask?: (client: SimClient<TNode>, what: string) => Promise<void>;
-  /** The frames that an order may lose. Default: none. */
+  /** The frames that a command may drop. Default: none. */
   readonly mayLose?: (frame: Uint8Array) => boolean;
   /** Called with the frames of each packet that arrives. */
   readonly delivered?: (frames: readonly Uint8Array[]) => void;
-  /** Called with what nodes report (from 1), and with orders and what follows from them (0). */
+  /** Called with the events of nodes (`node` from 1), and with commands and their effects (`node` 0). */
   readonly observe?: (node: number, event: ObservedEvent, timeMs: number) => void;
 }
 
@@ -74,8 +75,8 @@ export interface NodeState<TNode> {
 }
 
 /**
- * Delays without chance. Those of other simulated runs are drawn with `Math.log`, whose last bit differs between JavaScript engines: then a
- * browser and Node.js would not have the same run.
+ * Fixed delays. Other simulated runs draw theirs with `Math.log`, whose last bit differs between JavaScript engines, so
+ * a browser and Node.js would not have the same run.
  */
 const steadyDisk: DiskOptions = { ...calmDisk, syncLeastMs: 1, syncMeanMs: 0, accessMeanMs: 0 };
 const steadyNetwork: NetworkOptions = { ...calmNetwork, link: { ...defaultLink, delayMeanMs: 0 } };
@@ -97,7 +98,7 @@ export class SteeredRun<TNode extends SimNode> {
   #isRunning = false;
   #isStarted = false;
 
-  /** `orders`: what is done when their time comes, in rising order. */
+  /** `orders`: the scheduled commands, in ascending order of time. */
   constructor(
     plan: SteeredPlan<TNode>,
     {
@@ -164,7 +165,7 @@ export class SteeredRun<TNode extends SimNode> {
     return this.#world.eventCount;
   }
 
-  /** All orders, also those whose time has not come. */
+  /** All commands, including future ones. */
   get orders(): readonly TimedOrder[] {
     return this.#orders;
   }
@@ -189,7 +190,10 @@ export class SteeredRun<TNode extends SimNode> {
     return this.#network.packets();
   }
 
-  /** Gives an order for the next whole millisecond. Orders for later times are dropped: from here on the run is another one. */
+  /**
+   * Schedules a command for the next whole millisecond. Later commands are dropped, because the run diverges from here
+   * on.
+   */
   give(order: Order): TimedOrder {
     const atMs = Math.max(Math.floor(this.#world.nowMs) + 1, this.#orders[this.#done - 1]?.atMs ?? 0);
     while ((this.#orders.at(-1)?.atMs ?? 0) > atMs) this.#orders.pop();
@@ -198,7 +202,10 @@ export class SteeredRun<TNode extends SimNode> {
     return timed;
   }
 
-  /** Runs up to `untilMs`, or until `until` is true after an event. Rejects if a node fails an assertion. One call at a time. */
+  /**
+   * Runs up to `untilMs`, or until `until` is true after an event. Rejects if a node fails an assertion. One call at a
+   * time.
+   */
   async advance(untilMs: number, until?: () => boolean): Promise<void> {
     assert(!this.#isRunning, "a run advances for one caller at a time");
     this.#isRunning = true;
@@ -217,7 +224,7 @@ export class SteeredRun<TNode extends SimNode> {
     }
   }
 
-  /** Not in the constructor: whoever observes the run may want to look at it. */
+  /** Not in the constructor, because an observer may need to access the run. */
   #start(): void {
     this.#isStarted = true;
     this.#cluster.startAll();
@@ -231,7 +238,7 @@ export class SteeredRun<TNode extends SimNode> {
     this.#plan.observe?.(0, { type: "order", order, done, packet }, this.#world.nowMs);
   }
 
-  /** Returns false if there was nothing to do: the node is off already, for example. */
+  /** Returns false if there was nothing to do, for example because the node is already off. */
   #apply(order: Order): boolean {
     const { topology } = this.#network;
     switch (order.type) {
@@ -271,7 +278,7 @@ export class SteeredRun<TNode extends SimNode> {
     }
   }
 
-  /** Both directions. Returns false if the link was so already. */
+  /** Changes both directions. Returns false if the link was already in that state. */
   #turnLink(type: "cut" | "heal", a: number, b: number): boolean {
     const { topology } = this.#network;
     if (topology.isCut(a, b) === (type === "cut")) return false;

@@ -4,14 +4,14 @@
  * Source  the simulation method of FoundationDB (Zhou et al. 2021, section 4) and of TigerBeetle's VOPR.
  *
  * W1. Events run in the order of (time, a tiebreak drawn from the seed, number). Time never goes back.
- * W2. All promise jobs run between two events, so their order depends on the seed too.
+ * W2. All microtasks run between two events, so their order depends on the seed too.
  * W3. Events of a dead process are dropped, and those of a paused process are held (`sim-process.ts`, P1 and P2).
  * W4. An exception in a node's code, an unhandled rejection, or `fail` ends the run. No event runs after it.
  *
- * Why W2 holds: promise jobs form one first-in first-out queue, which the host empties completely before it takes the
- * next macrotask. `SimHost.turns` and `drain` continue in a macrotask, so the queue is empty then, including nested and
- * detached promises of any length. Awaiting the promise of the event would be faster, but would miss detached promises.
- * A `quiet` event runs only the simulator's own code, so it can queue no promise job and needs no drain.
+ * Why W2 holds: microtasks form one FIFO queue, which the host drains completely before it takes the next macrotask.
+ * `SimHost.turns` and `drain` continue in a macrotask, so the queue is empty then, including nested and detached
+ * promise chains of any length. Awaiting the promise of the event would be faster, but would miss detached promises. A
+ * `quiet` event runs only the simulator's own code, so it can queue no microtask and needs no drain.
  */
 import { assert } from "../base/assert.ts";
 import { Heap } from "../base/heap.ts";
@@ -19,7 +19,7 @@ import { Prng } from "../base/prng.ts";
 import { RollingHash } from "./rolling-hash.ts";
 import type { SimProcess } from "./sim-process.ts";
 
-/** What the world needs from the real host. This is the only part of a run that is not simulated. */
+/** The world's interface to the real host. This is the only part of a run that is not simulated. */
 export interface SimHost {
   /** Resolves in a later macrotask. In Node.js: `new Promise((resolve) => setImmediate(resolve))`. */
   drain(): Promise<void>;
@@ -59,7 +59,7 @@ export interface ScheduledEvent {
   /** The process whose code it runs; undefined for the world's own code. */
   readonly process: SimProcess | undefined;
   readonly payload: number;
-  /** True if no node code is called: then no promise jobs need to run. */
+  /** True if no node code is called, so no microtasks need to run. */
   readonly quiet: boolean;
   /** undefined: cancelled. */
   run: (() => void) | undefined;
@@ -170,29 +170,31 @@ export class World {
   }
 
   /**
-   * Runs `run` after the current input and the promise jobs that it queued. If such work calls this again, the new work
-   * belongs to the next turn, a moment later, so that a loop of turns cannot stop time.
+   * Runs `run` after the current input and the microtasks that it queued. If such work calls this again, the new work
+   * belongs to the next event-loop iteration, slightly later, so that an endless chain cannot stop time.
    */
   afterTurn(process: SimProcess, run: () => void): void {
     if (this.#inTurnWork) this.schedule(process, NEXT_TURN_MS, EventKind.turn, 0, run);
     else this.#turn.push({ process, run });
   }
 
-  /** Runs `run` when the promise jobs are done, before the work of `afterTurn`. No time passes. */
+  /** Runs `run` when the microtasks are done, before the work of `afterTurn`. No time passes. */
   afterMicrotasks(process: SimProcess, run: () => void): void {
     this.#afterMicrotasks.push({ process, run });
   }
 
   /**
-   * Calls `pause` after the next input of `process`, before the work that this input leaves for the end of its turn. Real pauses
-   * come there too, and what was true for the input may be over afterwards.
+   * Calls `pause` after the next input of `process`, before the work that this input defers to the end of its
+   * event-loop iteration. Real pauses occur there too, and what was true for the input may no longer be true
+   * afterwards.
    */
   pauseInTurn(process: SimProcess, pause: () => void): void {
     this.#pauses.set(process, pause);
   }
 
   /**
-   * Runs the simulator's own `run` at the very end of the turn, when a real process passes its writes to the kernel.
+   * Runs the simulator's own `run` at the very end of the event-loop iteration, when a real process passes its writes
+   * to the kernel.
    */
   atTurnEnd(run: () => void): void {
     this.#flushes.push(run);
@@ -251,7 +253,7 @@ export class World {
     return end.reason;
   }
 
-  /** Runs events from one point where all promise jobs are done to the next; undefined: there are more events. */
+  /** Runs events from one point where all microtasks are done to the next; undefined: there are more events. */
   #advance(options: RunOptions): StopReason | undefined {
     if (this.#afterMicrotasks.length > 0 && this.#failure === undefined) {
       for (const work of this.#afterMicrotasks.splice(0)) this.#runOrDefer(work);
@@ -276,7 +278,7 @@ export class World {
     }
   }
 
-  /** Runs one event. Returns true if it may have queued promise jobs or turn work. */
+  /** Runs one event. Returns true if it may have queued microtasks or `afterTurn` work. */
   #step(event: ScheduledEvent): boolean {
     const { process, run } = event;
     if (run === undefined) return false;

@@ -43,7 +43,7 @@ const meanings = {
 } as const;
 export type AnomalyName = keyof typeof meanings;
 
-/** All names, the worst first. */
+/** All names, the most severe first. */
 export const anomalyNames: readonly AnomalyName[] = Object.keys(meanings) as AnomalyName[]; // the keys of a constant
 
 const weakestRuledOut: Readonly<Record<AnomalyName, Level>> = {

@@ -6,7 +6,7 @@ export type SetInput =
   | { readonly type: "add"; readonly key: string; readonly element: string }
   | { readonly type: "remove"; readonly key: string; readonly element: string }
   | { readonly type: "has"; readonly key: string; readonly element: string }
-  /** The whole set at once. */
+  /** Reads the whole set atomically. */
   | { readonly type: "members"; readonly key: string };
 
 export type SetOutput =

@@ -66,13 +66,13 @@ export interface CycleFindings {
 export interface CycleOptions {
   /** Searches only for cycles of these names. */
   readonly wants: (name: AnomalyName) => boolean;
-  /** The highest number of edges to visit for one name. */
+  /** The maximum number of edges to visit for one name. */
   readonly maxWork: number;
-  /** The highest number of cycles to return for one name. Each is the shortest one found in its component. */
+  /** The maximum number of cycles to return for one name. Each is the shortest one found in its component. */
   readonly examplesMax: number;
 }
 
-/** After so many cycles in one component, the shortest of them is short enough. */
+/** The search of a component stops after this many cycles, and takes the shortest of them. */
 const CYCLES_TRIED_MAX = 64;
 
 export function findCycles(graph: DependencyGraph, options: CycleOptions): CycleFindings {
@@ -98,7 +98,7 @@ export function findCycles(graph: DependencyGraph, options: CycleOptions): Cycle
   return { found, unsearched };
 }
 
-/** What a walk has contained so far, as bits. */
+/** The state of a walk so far, as bit flags. */
 const LAST_WAS_RW = 1;
 const SAW_RW = 2;
 const SAW_SPECIAL = 4;
@@ -108,7 +108,7 @@ class CycleSearch {
   readonly #graph: DependencyGraph;
   readonly #options: CycleOptions;
   readonly #componentOf: Int32Array;
-  /** For each node and walk state: the search that reached it, the place it came from, and the kind of the edge. */
+  /** For each node and walk state: the search that reached it, its predecessor, and the kind of the edge. */
   readonly #round: Int32Array;
   readonly #cameFrom: Int32Array;
   readonly #cameBy: Uint8Array;
@@ -169,7 +169,7 @@ class CycleSearch {
   }
 
   /**
-   * The shortest way back from `to` to `from` that completes a cycle of the query, if it is shorter than `lengthMax`.
+   * The shortest path from `to` back to `from` that completes a cycle of the query, if it is shorter than `lengthMax`.
    */
   #close(query: Query, from: number, to: number, lengthMax: number): Cycle | undefined {
     const { offsets, targets, masks } = this.#graph;

@@ -1,5 +1,5 @@
 /**
- * The graph that says which transaction must come before which. It uses flat arrays, because it can have a hundred
+ * The dependency graph: which transaction must precede which. It uses flat arrays, because it can have a hundred
  * thousand nodes and a million edges.
  * Source  Adya 1999, section 3.1 (ww, wr and rw dependencies); Tarjan 1972 (strongly connected components), without
  *         recursion.
@@ -13,7 +13,7 @@ export const PROCESS = 8;
 export const REALTIME = 16;
 export type EdgeKind = typeof WW | typeof WR | typeof RW | typeof PROCESS | typeof REALTIME;
 
-/** A growing list of integers. */
+/** A growable list of integers. */
 class IntList {
   #values = new Int32Array(1024);
   #length = 0;
@@ -110,7 +110,7 @@ function mergeParallel(
   return { nodes, offsets, targets: targets.subarray(0, length), masks: masks.subarray(0, length) };
 }
 
-/** Compressed rows: the edges of node n are those from `offsets[n]` up to `offsets[n + 1]`. */
+/** Compressed sparse rows: the edges of node n are those from `offsets[n]` up to `offsets[n + 1]`. */
 export interface DependencyGraph {
   readonly nodes: number;
   readonly offsets: Int32Array;

@@ -1,13 +1,14 @@
 /**
- * What clients saw: one operation for each call, with the order of all calls and answers. The simulator runs one event
- * at a time, so a simple counter gives their exact order. Elsewhere it may be a clock that all clients share.
+ * The history that clients observed: one operation per call, with the order of all calls and responses. The simulator
+ * runs one event at a time, so a simple counter gives their exact order. Elsewhere it may be a clock that all clients
+ * share.
  */
 import { assert } from "../../base/assert.ts";
 
 export interface Operation<Input, Output> {
   readonly client: number;
   readonly input: Input;
-  /** Increases over all calls and answers of a history. */
+  /** Increases over all calls and responses of a history. */
   readonly call: number;
   /** Infinity: it is unknown whether and when the operation took effect. */
   readonly end: number;
@@ -34,12 +35,12 @@ export class History<Input, Output> {
     return id;
   }
 
-  /** Records the answer to a call. */
+  /** Records the response to a call. */
   end(id: number, output: Output): void {
     this.#done.push({ ...this.#take(id), end: this.#order++, output });
   }
 
-  /** The call certainly had no effect and never will have one. It is left out of the history. */
+  /** The call certainly had no effect and never will have one. It is omitted from the history. */
   refused(id: number): void {
     this.#take(id);
   }

@@ -34,8 +34,8 @@ export type Verdict<Input, Output> =
       readonly type: "violation";
       readonly partition: string;
       /**
-       * A valid order of everything that took effect before `stuck` was answered.
-       * With that answer no valid order exists.
+       * A valid order of everything that took effect before the response to `stuck`. With that response no valid order
+       * exists.
        */
       readonly order: readonly Operation<Input, Output>[];
       readonly stuck: Operation<Input, Output>;
@@ -54,11 +54,9 @@ export type Verdict<Input, Output> =
     };
 
 export interface CheckOptions {
-  /** The limit on calls of `step` for all partitions together. Default 20 million, about ten seconds. */
+  /** The limit on calls of `step` across all partitions. Default 20 million, about ten seconds. */
   readonly maxSteps?: number;
-  /**
-   * Called from time to time; true ends the search. Use it for a time limit, because only the host can measure time.
-   */
+  /** Called periodically; true ends the search. Use it for a time limit, because only the host can measure time. */
   readonly isOver?: () => boolean;
 }
 

@@ -1,11 +1,11 @@
 /**
  * Checks transactions that append to lists and read them. A list shows the order of its appends, so a single long read
- * tells nearly all dependencies between transactions. They need not be guessed.
+ * reveals nearly all dependencies between transactions. They need not be guessed.
  * Source  Kingsbury & Alvaro 2020, "Elle: inferring isolation anomalies from experimental observations", sections 3–6;
  *         Adya 1999, chapter 3.
  *
- * A1. The longest read gives the order of a key's versions. Every other read must be a beginning of it.
- * A2. A transaction with an unknown outcome counts as committed exactly if a committed transaction saw one of its
+ * A1. The longest read gives the order of a key's versions. Every other read must be a prefix of it.
+ * A2. A transaction with an unknown outcome counts as committed if and only if a committed transaction saw one of its
  *     values.
  * A3. A committed append that appears in no read comes after all appends that do. An edge to it may stand for a path of
  *     several overwrites, which gives a cycle the same name.
@@ -48,11 +48,11 @@ class ListAppendCheck {
   readonly #edges = new EdgeList();
   readonly #reads: ExternalRead[] = [];
   readonly #longest = new Map<string, ExternalRead>();
-  /** Reads that are not a beginning of the longest one. */
+  /** Reads that are not a prefix of the longest one. */
   readonly #disagrees = new Set<readonly TxnValue[]>();
-  /** For the longest read of a key: the place of the first value of an aborted transaction. */
+  /** For the longest read of a key: the position of the first value of an aborted transaction. */
   readonly #firstAborted = new Map<string, number>();
-  /** A1, as versions. If a read contains a version twice, only its first place counts. */
+  /** A1, as versions. If a read contains a version twice, only its first position counts. */
   readonly #orders = new Map<string, readonly number[]>();
   /** For each version, the next one in its key's order. */
   readonly #next = new Map<number, number>();
@@ -105,8 +105,8 @@ class ListAppendCheck {
   }
 
   /**
-   * Splits each read into the values of others and the transaction's
-   * own appends, and finds reads that contradict their own transaction.
+   * Splits each read into the values of others and the transaction's own appends, and finds reads that contradict their
+   * own transaction.
    */
   #noteReads(index: number): void {
     const { operations } = this.#transactions[index] as Transaction<AppendOp>; // an index from the caller's own loop
@@ -237,7 +237,9 @@ class ListAppendCheck {
     }
   }
 
-  /** The place of the first value of an aborted transaction in a list. If there is none, a place after its end. */
+  /**
+   * The position of the first value of an aborted transaction in a list. If there is none, a position after its end.
+   */
   #abortedAt(key: string, list: readonly TxnValue[]): number {
     const isDirty = (value: TxnValue): boolean => this.#isAborted(this.#versions.of(key, value));
     if (this.#disagrees.has(list)) return list.findIndex(isDirty);
@@ -356,7 +358,7 @@ function isBeginning(part: readonly TxnValue[], whole: readonly TxnValue[]): boo
   return part.length <= whole.length;
 }
 
-/** A list for a message; a long one is cut at its beginning. */
+/** Formats a list for a message; a long one is truncated at the front. */
 function text(list: readonly TxnValue[]): string {
   return list.length <= 8 ? `[${list.join(", ")}]` : `[… ${list.slice(-8).join(", ")}]`;
 }

@@ -1,15 +1,15 @@
 /**
  * A lock with fencing tokens for the linearizability checker.
- * Source  Gray & Cheriton 1989 (leases expire by themselves); Burrows 2006, "The Chubby lock service", section 2.4
- *         (sequencers: the resource refuses a client with an older one).
+ * Source  Gray & Cheriton 1989 (leases expire automatically); Burrows 2006, "The Chubby lock service", section 2.4
+ *         (sequencers: the resource rejects a client with an older one).
  *
  * F1. Each holder gets a higher token than the one before.
- * F2. Without leases, nobody gets the lock before its holder has released it. With leases (`mayExpire`) the lock can
+ * F2. Without leases, no client gets the lock before its holder has released it. With leases (`mayExpire`) the lock can
  *     pass to another client at any time, and only F1 and F3 protect the resource.
- * F3. The resource behind the lock refuses a token that is older than the newest one it has accepted.
+ * F3. The resource behind the lock rejects a token that is older than the newest one it has accepted.
  *
- * Example: A gets the lock with token 1 and is paused. Its lease expires, and B gets token 2 and writes. A continues
- * and writes with token 1. The resource refuses this write, because it has accepted token 2.
+ * Example: A gets the lock with token 1 and is paused. Its lease expires, and B gets token 2 and writes. A resumes and
+ * writes with token 1. The resource rejects this write, because it has accepted token 2.
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { Model } from "./model.ts";
@@ -31,7 +31,7 @@ export type LockOutput =
 interface LockState {
   /** 0: free. undefined: held with an unknown token, which is above `highest`. */
   readonly holder: number | undefined;
-  /** The highest token that is known to have been given out. */
+  /** The highest token that is known to have been issued. */
   readonly highest: number;
   /** The newest token that the resource has accepted. */
   readonly accepted: number;

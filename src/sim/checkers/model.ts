@@ -1,6 +1,6 @@
 /**
- * What a check needs to know about a sequential object. Only `init`, `step` and `key` define correct behaviour. All
- * other members are optional: they tell the search in `linear/` what it need not try.
+ * The model of a sequential object for the checker. Only `init`, `step` and `key` define correct behaviour. All other
+ * members are optional hints that prune the search in `linear/`.
  */
 
 /** A sequential object. `step` must not change the state that it gets. */
@@ -15,23 +15,21 @@ export interface Model<State, Input, Output> {
   key(state: State): string | number;
   /** The object to which an operation belongs. Each object is checked separately. Default: a single object. */
   partition?(input: Input): string;
-  /**
-   * The values with which an operation is concerned. Together with `forget` this makes unknown outcomes cheap:
-   * see `prepare`.
-   */
+  /** The values that an operation involves. Together with `forget` this makes unknown outcomes cheap: see `prepare`. */
   values?(input: Input, output: Output | undefined): ValuesOf;
-  /** The same input, but writing a value that nobody uses; undefined if the input writes no value. */
+  /** Returns the input with its written value replaced by an unused one; undefined if the input writes no value. */
   forget?(input: Input): Input | undefined;
   /** True if, from this state on, an unknown operation with this input can never change anything. */
   isDead?(state: State, input: Input): boolean;
   /**
-   * True if an operation with this output never changes the object in any state. At most it tells more about the state.
+   * True if an operation with this output never changes the object in any state. At most it reveals more about the
+   * state.
    */
   isRead?(input: Input, output: Output): boolean;
   /**
-   * For objects whose answers contain a revision that rises with every change. The operation certainly took effect
-   * before the revision rose above `atMost`. With `raises`, it took effect when the revision was `atMost`, or became
-   * it.
+   * For objects whose responses contain a revision that increases with every change. The operation certainly took
+   * effect before the revision exceeded `atMost`. With `raises`, it took effect when the revision was `atMost`, or
+   * became it.
    */
   revision?(input: Input, output: Output): RevisionOf | undefined;
   /** The single value that the object holds, out of those in `values`; undefined if there is none. */

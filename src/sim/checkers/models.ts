@@ -3,7 +3,7 @@
  */
 import type { Model } from "./model.ts";
 
-/** Replaces every value that no operation saw or names. */
+/** Replaces every value that no operation saw or refers to. */
 const NOBODYS = "\u0000nobody's";
 
 /** Represents a missing value where it can be read and written like a value. */
@@ -64,9 +64,9 @@ export const registerModel: Model<RegisterState, RegisterInput, RegisterOutput> 
 };
 
 /**
- * One key of an etcd-like store. Every change gets a revision of the whole store, so each key sees rising revisions.
- * `cas` is the transaction "if mod_revision = expected then put else get"; `expected` 0 means that the key does not
- * exist.
+ * One key of an etcd-like store. Every change gets a revision of the whole store, so each key sees increasing
+ * revisions. `cas` is the transaction "if mod_revision = expected then put else get"; `expected` 0 means that the key
+ * does not exist.
  */
 export type KvInput =
   | { readonly type: "get"; readonly key: string }
@@ -83,7 +83,7 @@ export type KvOutput =
   | { readonly type: "delete"; readonly deleted: boolean; readonly revision: number };
 
 /**
- * `modRevision` is undefined if there is no value, and also after a change whose answer was lost. Then it is above
+ * `modRevision` is undefined if there is no value, and also after a change whose response was lost. Then it is above
  * `floor`, the highest known revision of this key, and the next read of the value reveals it.
  */
 interface KvState {
@@ -154,15 +154,14 @@ function stepCas(
   output: { readonly swapped: boolean; readonly revision: number } | undefined,
 ): KvState | undefined {
   if (output === undefined) {
-    // If the key's revision is unknown, it is also unknown whether this swapped. The search can leave the operation
-    // out, which covers the case without an effect. So only the swap is returned, unless it certainly does not match.
-    // leave it out, so only the swap needs to be offered, unless it surely does not match.
+    // If the key's revision is unknown, it is also unknown whether this swapped. The search can omit the operation,
+    // which covers the case without an effect. So only the swap is returned, unless it certainly does not match.
     return couldBe(state, input.expected) ? change(state, input.value, undefined) : state;
   }
   if (output.swapped) {
     return couldBe(state, input.expected) ? change(state, input.value, output.revision) : undefined;
   }
-  // Refused: the revision was a different one. If the revision is unknown, this is possible for every `expected`.
+  // Rejected: the revision was different. If the revision is unknown, this is possible for every `expected`.
   const surelyEqual = currentRevision(state) === input.expected;
   return surelyEqual || output.revision < state.floor ? undefined : state;
 }
@@ -177,7 +176,7 @@ function couldBe(state: KvState, expected: number): boolean {
   return current === undefined ? expected > state.floor : current === expected;
 }
 
-/** True if the key will never have this revision again, because revisions rise. */
+/** True if the key will never have this revision again, because revisions only increase. */
 function hasPassed(state: KvState, revision: number): boolean {
   return state.modRevision === undefined ? revision <= state.floor : revision < state.modRevision;
 }

@@ -1,12 +1,11 @@
 /**
  * Checks transactions that read and write single values, each of which is written only once. Unlike a list, a value
- * does not tell which one was there before. So the order of versions comes only from `sources`, which the caller
- * guarantees.
+ * does not reveal its predecessor. So the version order comes only from `sources`, which the caller guarantees.
  * Source  Kingsbury & Alvaro 2020, section 5 (registers: what can be inferred from which assumption); Adya 1999,
  *         chapter 3.
  *
- * R1. The order of versions is never guessed. Without a source it stays unknown, and an anomaly that depends on it is
- *     not found. If the sources hold, every reported anomaly is real; but there may be more.
+ * R1. The version order is never guessed. Without a source it stays unknown, and an anomaly that depends on it is not
+ *     found. If the sources hold, every reported anomaly is real; but there may be more.
  * R2. An edge may lead to a version that follows, but not directly. It then stands for a path of overwrites, and a
  *     cycle through it has the same name.
  */
@@ -178,10 +177,7 @@ class RwRegisterCheck {
     }
   }
 
-  /**
-   * Goes through one transaction, and collects the order of its
-   * own writes and of the versions that it read before them.
-   */
+  /** Collects the order of one transaction's own writes, and of the versions that it read before them. */
   #noteSpans(index: number): void {
     const transaction = this.#transactions[index];
     const current = new Map<string, { readonly first: number; readonly last: number }>();
@@ -243,7 +239,7 @@ class RwRegisterCheck {
     }
   }
 
-  /** Like `#order`, but a missing value after a value is a cycle by itself. */
+  /** Like `#order`, but a missing value after a value is itself a cycle. */
   #orderOrBreak(before: number, after: number, transaction: number): void {
     if (before === NOTHING || after !== NOTHING) {
       this.#order(before, after);

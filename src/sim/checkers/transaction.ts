@@ -1,14 +1,15 @@
 /**
- * What clients of a transactional store saw: one entry per transaction, with its reads and writes in program order.
+ * The history that clients of a transactional store observed: one entry per transaction, with its reads and writes in
+ * program order.
  *
- * There are two workloads. In both, each value is written to a key at most once, so every value tells who wrote it
+ * There are two workloads. In both, each value is written to a key at most once, so every value identifies its writer
  * (Kingsbury & Alvaro 2020, sections 3 and 5):
  * - list-append: each key holds a list. A write appends a value; a read returns the whole list, and so its history.
  * - rw-register: each key holds one value. A write replaces it.
  */
 import { assert } from "../../base/assert.ts";
 
-/** A number or a short text. Equal values must be `===`. */
+/** A number or a short string. Equal values must be `===`. */
 export type TxnValue = number | string;
 
 export type AppendOp =

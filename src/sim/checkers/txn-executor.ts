@@ -12,9 +12,9 @@ export interface ExecutionOptions {
   readonly seed: number;
   readonly transactions: number;
   readonly clients: number;
-  /** The share of transactions that their client aborts. Default 0. */
+  /** The fraction of transactions that their client aborts. Default 0. */
   readonly abortChance?: number;
-  /** The share of transactions whose answer is lost. Half of them have taken effect. Default 0. */
+  /** The fraction of transactions whose response is lost. Half of them have taken effect. Default 0. */
   readonly unknownChance?: number;
 }
 
@@ -26,7 +26,7 @@ interface Running<Op> {
   readonly done: Op[];
 }
 
-/** Makes a history of list-append transactions. */
+/** Generates a history of list-append transactions. */
 export function executeListAppend(
   store: TxnStore,
   workload: TxnWorkload,
@@ -39,7 +39,7 @@ export function executeListAppend(
   );
 }
 
-/** Makes a history of rw-register transactions. */
+/** Generates a history of rw-register transactions. */
 export function executeRwRegister(
   store: TxnStore,
   workload: TxnWorkload,

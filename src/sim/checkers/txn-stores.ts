@@ -11,8 +11,8 @@
  * E3. snapshot-isolation: a transaction reads from the state at its beginning. If two overlapping transactions write
  *     the same key, one aborts.
  * E4. read-committed: each read returns the latest committed state. A written key is locked until the end, so that
- *     writes of two transactions do not mix. A transaction that meets a lock is aborted.
- * E5. read-uncommitted: writes are visible at once, and are undone if the transaction aborts. Locks are as in E4.
+ *     writes of two transactions do not interleave. A transaction that encounters a lock is aborted.
+ * E5. read-uncommitted: writes are visible immediately, and are undone if the transaction aborts. Locks are as in E4.
  */
 import { assert } from "../../base/assert.ts";
 import { Prng } from "../../base/prng.ts";
@@ -20,8 +20,8 @@ import type { Level } from "./anomalies.ts";
 import type { TxnValue } from "./transaction.ts";
 
 /**
- * The content of a key: a list with appends, or a single value with writes.
- * In both cases all values are kept as a list.
+ * The content of a key: a list with appends, or a single value with writes. In both cases all values are stored as a
+ * list.
  */
 type Contents = readonly TxnValue[];
 
@@ -41,8 +41,8 @@ export interface TxnStore {
 }
 
 /**
- * Makes a store that provides this level. With overlapping clients it also shows that it provides no stronger one. The
- * seed decides how old the states are from which a "serializable" store reads; the other levels use no randomness.
+ * Creates a store that provides this level. With overlapping clients it also shows that it provides no stronger one.
+ * The seed decides how stale the reads of a "serializable" store are; the other levels use no randomness.
  */
 export function createStore(level: Level, seed: number): TxnStore {
   const prng = new Prng(seed);

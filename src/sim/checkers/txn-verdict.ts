@@ -1,5 +1,5 @@
 /**
- * Makes a readable verdict from the edges and the direct findings: the names of the anomalies, the levels that remain
+ * Builds a readable verdict from the edges and the direct findings: the names of the anomalies, the levels that remain
  * possible, and for each anomaly a short example with the reason for every step.
  */
 import { type AnomalyName, anomalyNames, forbids, type Level, meaningOf, strongestLevelLeft } from "./anomalies.ts";
@@ -13,7 +13,7 @@ export interface AnomalyExample {
   readonly transactions: readonly number[];
   /** Empty if the anomaly is not a cycle. */
   readonly cycle: Cycle;
-  /** The explanation for people. */
+  /** The human-readable explanation. */
   readonly text: string;
 }
 
@@ -51,7 +51,7 @@ export type TxnVerdict =
 export interface TxnCheckOptions {
   /** The level that the store promises. Only anomalies that it forbids are searched. Default strict-serializable. */
   readonly level?: Level;
-  /** The highest number of edges to visit for one kind of cycle. Default 30 million, a few seconds. */
+  /** The maximum number of edges to visit for one kind of cycle. Default 30 million, a few seconds. */
   readonly maxWork?: number;
 }
 
@@ -152,7 +152,9 @@ const kindNames = {
   [REALTIME]: "real time",
 } as const;
 
-/** The whole verdict as text: one paragraph per anomaly, the worst first, and the strongest level that remains. */
+/**
+ * The whole verdict as text: one paragraph per anomaly, the most severe first, and the strongest level that remains.
+ */
 export function verdictText(verdict: TxnVerdict): string {
   const { level, transactions, anomalies } = verdict;
   const parts = anomalies.map(({ name, examples }) => {

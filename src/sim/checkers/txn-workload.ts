@@ -15,18 +15,18 @@ export interface WorkloadOptions {
   readonly seed: number;
   /** The number of keys in use at one time. Default 5. */
   readonly keys?: number;
-  /** After so many writes a key is replaced by a new one. Default 32. */
+  /** A key is replaced by a new one after this many writes. Default 32. */
   readonly maxWritesPerKey?: number;
   /** Default 1 to 4. */
   readonly minOperations?: number;
   readonly maxOperations?: number;
-  /** The share of reads among the operations. Default 0.5. */
+  /** The fraction of operations that are reads. Default 0.5. */
   readonly readChance?: number;
   /** The probability that an operation uses the same key as the previous one. Default 0: only by chance. */
   readonly repeatChance?: number;
 }
 
-/** Makes any number of transactions. No value is written twice to one key. */
+/** Generates any number of transactions. No value is written twice to one key. */
 export class TxnWorkload {
   readonly #prng: Prng;
   readonly #options: Required<WorkloadOptions>;

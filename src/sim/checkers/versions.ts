@@ -1,6 +1,6 @@
 /**
- * Gives a number to every value of every key in a history, and records who wrote it. The numbers have no gaps, so
- * arrays can hold facts about versions.
+ * Numbers every value of every key in a history, and records its writer. The numbers are dense, so they can index
+ * arrays.
  */
 import type { TxnValue } from "./transaction.ts";
 

@@ -1,4 +1,4 @@
-/** Draws a violation of linearizability for people: the operations without a valid order, along a time axis. */
+/** Renders a linearizability violation as text: the operations without a valid order, along a time axis. */
 import type { Operation } from "./history.ts";
 
 /** Returns the text of one operation. The default prints its fields. */

@@ -1,10 +1,11 @@
 /**
- * Reduces a violation of linearizability until people can read it: to the earliest moment at which it appears, and to
- * the few operations that have no valid order.
+ * Shrinks a linearizability violation until it is readable: to the earliest moment at which it appears, and to the few
+ * operations that have no valid order.
  *
- * V1. To relax an operation (to forget its answer and its end), or to drop one that changed nothing, only removes
- *     conditions. So if there is still no valid order, there was none before.
- * V2. Therefore the core is a proof by itself: its operations have no valid order, whenever other changes took effect.
+ * V1. Relaxing an operation (forgetting its response and its end), or dropping one that changed nothing, only removes
+ *     constraints. So if there is still no valid order, there was none before.
+ * V2. Therefore the core is a self-contained proof: its operations have no valid order, whenever other changes took
+ *     effect.
  */
 import type { Operation } from "./history.ts";
 
@@ -16,7 +17,7 @@ export interface Probe<Input, Output> {
 }
 
 export interface Violation<Input, Output> {
-  /** A valid order of everything that took effect before `stuck` was answered. */
+  /** A valid order of everything that took effect before the response to `stuck`. */
   readonly order: readonly Operation<Input, Output>[];
   /** With the end of this operation the history has no valid order any more. */
   readonly stuck: Operation<Input, Output>;
@@ -28,11 +29,11 @@ export interface Shrink<Input, Output> {
   readonly operations: readonly Operation<Input, Output>[];
   /** Where the search got stuck. Used if everything else takes too long. */
   readonly found: { readonly order: readonly Operation<Input, Output>[]; readonly stuck: Operation<Input, Output> };
-  /** Operations that are known to have no valid order by themselves. */
+  /** Operations that are known to have no valid order on their own. */
   readonly core: readonly Operation<Input, Output>[] | undefined;
   readonly check: (operations: readonly Operation<Input, Output>[]) => Probe<Input, Output>;
   readonly isRead: (operation: Operation<Input, Output>) => boolean;
-  /** True: stop reducing; the present result is a sufficient proof. */
+  /** True: stop shrinking; the current result is a sufficient proof. */
   readonly isOver: () => boolean;
 }
 
@@ -44,7 +45,7 @@ export function shrinkViolation<Input, Output>(shrink: Shrink<Input, Output>): V
   return { order, stuck, core: smallestCore(shrink, until(shrink.operations, stuck.end), stuck) };
 }
 
-/** What was known at a moment: later calls are removed, and later answers are forgotten. */
+/** The history as known at a moment: later calls are removed, and later responses are forgotten. */
 function until<Input, Output>(
   operations: readonly Operation<Input, Output>[],
   moment: number,
@@ -70,7 +71,7 @@ function shortestPrefix<Input, Output>({
   let low = 0; // all prefixes before it have a valid order
   let high = last; // the prefix that includes it has none
   let order: readonly Operation<Input, Output>[] | undefined;
-  // A core tells its own moment, so the place just before it is tried first.
+  // A core already determines the moment, so the position just before it is tried first.
   let at = core === undefined ? high : high - 1;
   while (low < high && !isOver()) {
     const operation = ends[at];
@@ -91,8 +92,7 @@ function shortestPrefix<Input, Output>({
 }
 
 /**
- * Relaxes large groups of operations, then smaller and smaller
- * ones, as long as no valid order appears (Zeller 2002, ddmin).
+ * Relaxes large groups of operations, then ever smaller ones, as long as no valid order appears (Zeller 2002, ddmin).
  */
 function smallestCore<Input, Output>(
   { check, isRead, isOver }: Shrink<Input, Output>,

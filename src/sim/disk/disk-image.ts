@@ -1,17 +1,18 @@
 /**
- * The content of one simulated file, twice: in the page cache and on disk (the platter). Both share their pages. A page
- * is copied at the first write after a sync, so an unchanged file needs its memory once, and a hole needs none.
+ * The content of one simulated file in two places: the page cache and the disk (the platter). They share pages,
+ * copy-on-write: a page is copied at the first write after a sync. So an unchanged file needs its memory once, and a
+ * hole needs none.
  *
  * D1. Data and length move from the cache to the platter only through `beginSync` … `completeSync`.
  * D2. A crash can only change pages that were written since the last sync. There each sector is decided independently:
  *     it is kept, lost, torn between old and new, or (rarely) garbage. Garbage is only in the bytes that were being
- *     written, because we assume disks that do not damage the bytes next to a write (SQLite's "powersafe overwrite").
+ *     written, because we assume disks that do not corrupt the bytes next to a write (SQLite's "powersafe overwrite").
  * D3. After a failed sync the pages count as clean although they never reached the platter. So the next sync succeeds,
  *     and the data are still not on disk (Rebello et al. 2020).
  *
- * Example of D3: a process writes "new" over "old", and its sync fails. It syncs again, and this succeeds. Reads return
- * "new". Then the power fails, and the file contains "old" again. The process must therefore stop after the first
- * error.
+ * Example of D3: a process writes "new" over "old", and its sync fails. It retries the sync, which succeeds. Reads
+ * return "new". Then the power fails, and the file contains "old" again. The process must therefore stop after the
+ * first error.
  */
 import type { Prng } from "../../base/prng.ts";
 
@@ -22,8 +23,8 @@ const SPARE_PAGES_MAX = 8;
 type Page = Uint8Array | undefined;
 
 /**
- * What a crash does to sectors that were written but not synced: the chance of each damage.
- * Otherwise the sector is kept.
+ * The probability of each kind of damage that a crash does to a written but unsynced sector. Otherwise the sector is
+ * kept.
  */
 export interface CrashDamage {
   /** 512 or 4,096: the size that the disk writes atomically, if it does. */
@@ -142,8 +143,8 @@ export class DiskImage {
   }
 
   /**
-   * Completes a sync, and with it all earlier ones of this file, because
-   * a sync waits for pages that an earlier one is still writing.
+   * Completes a sync, and with it all earlier ones of this file, because a sync waits for pages that an earlier one is
+   * still writing.
    */
   completeSync(sync: PendingSync): void {
     if (!this.#captures.has(sync.capture)) return; // a later sync has completed it, or the machine has crashed
@@ -214,7 +215,7 @@ export class DiskImage {
     this.#reload();
   }
 
-  /** The process died but the machine runs on, so the page cache stays. Running syncs never complete. */
+  /** The process died but the machine keeps running, so the page cache survives. Syncs in progress never complete. */
   processDied(): void {
     for (const capture of this.#captures) for (const index of capture.pages.keys()) this.#dirty.add(index);
     this.#captures.clear();
@@ -222,8 +223,8 @@ export class DiskImage {
   }
 
   /**
-   * Flips one bit on the platter.
-   * It becomes visible when the cache is dropped, or at once in pages that are not cached.
+   * Flips one bit on the platter. It becomes visible when the cache is dropped, or immediately in pages that are not
+   * cached.
    */
   flipBit(offset: number, bit: number): void {
     const index = Math.floor(offset / PAGE_BYTES);

@@ -1,11 +1,11 @@
 /**
- * The file names on one simulated disk, twice: as processes see them, and as they are on disk. A created, renamed or
- * removed name becomes durable with `syncDirectory` of its folder. After a crash, some of the other changes survive
- * too.
+ * The file names on one simulated disk in two versions: as processes see them, and as they are on disk. A created,
+ * renamed or removed name becomes durable with `syncDirectory` of its directory. After a crash, some of the other
+ * changes survive too.
  *
  * M1. A rename is atomic: after a crash the target is the old file or the new one, but never missing.
- * M2. Changes of one name become durable in their order.
- * M3. A disk with a journal (ext4, XFS) keeps a prefix of all changes. POSIX promises less: in `scattered` mode each
+ * M2. Changes of one name become durable in order.
+ * M3. A journaling file system (ext4, XFS) keeps a prefix of all changes. POSIX promises less: in `scattered` mode each
  *     change survives independently.
  */
 import { assert } from "../../base/assert.ts";
@@ -34,7 +34,7 @@ export class DiskNames<File> {
     for (const [path, entry] of this.#seen) if (entry.type === "file") yield [path, entry.file];
   }
 
-  /** The names directly in a folder, sorted. */
+  /** The names directly in a directory, sorted. */
   list(folder: string): readonly string[] {
     const prefix = folder === "" ? "" : `${folder}/`;
     const out: string[] = [];
@@ -48,7 +48,7 @@ export class DiskNames<File> {
     this.#change({ folders: [parentOf(path)], removes: undefined, puts: { path, entry: { type: "file", file } } });
   }
 
-  /** Makes a folder and its parents. */
+  /** Creates a directory and its parents. */
   makeFolder(folder: string): void {
     if (folder === "" || this.get(folder)?.type === "folder") return;
     assert(this.get(folder) === undefined, "a folder's name is taken by a file", { folder });
@@ -72,8 +72,8 @@ export class DiskNames<File> {
   }
 
   syncDirectory(folder: string): void {
-    // M2: a change also makes earlier changes of its names durable. After a rename between folders these may be in
-    // another folder.
+    // M2: a change also makes earlier changes of its names durable. After a rename between directories these may be in
+    // another directory.
     const names = new Set<string>();
     for (const change of this.#pending) {
       if (change.folders.includes(folder)) for (const name of namesOf(change)) names.add(name);
@@ -105,7 +105,7 @@ export class DiskNames<File> {
     for (const [path, entry] of this.#durable) this.#seen.set(path, entry);
   }
 
-  /** A folder and everything in it are lost, also on disk. Called while the machine is down. */
+  /** Loses a directory and everything in it, also on disk. Called while the machine is down. */
   lose(folder: string): void {
     assert(this.#pending.length === 0, "a machine that is down has no pending changes", { folder });
     for (const names of [this.#seen, this.#durable]) {
@@ -127,7 +127,7 @@ export class DiskNames<File> {
     this.#pending.push(change);
   }
 
-  /** If a folder was lost, its files are lost too. */
+  /** If a directory was lost, its files are lost too. */
   #dropUnreachable(): void {
     for (const path of [...this.#durable.keys()].sort()) {
       const parent = parentOf(path);
@@ -148,13 +148,13 @@ function namesOf<File>(change: Change<File>): readonly string[] {
   return out;
 }
 
-/** The parent folder of a path; "" is the data directory itself. */
+/** The parent directory of a path; "" is the data directory itself. */
 export function parentOf(path: string): string {
   const slash = path.lastIndexOf("/");
   return slash < 0 ? "" : path.slice(0, slash);
 }
 
-/** One spelling for each path: no leading, trailing or double slash, no dots. */
+/** Normalizes a path: no leading, trailing or double slash, no dots. */
 export function normalPath(path: string): string {
   const parts = path.split("/").filter((part) => part !== "" && part !== ".");
   assert(!parts.includes(".."), "paths stay inside the data directory", { path });

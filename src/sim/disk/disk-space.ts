@@ -1,6 +1,6 @@
 /**
- * The free space of one simulated disk. A file takes space as long as it has a name or an open handle: the space of a
- * removed file that a process still reads comes back when the process closes it, as on Linux.
+ * The free space of one simulated disk. A file takes space as long as it has a name or an open handle: the space of an
+ * unlinked file that a process still reads is freed when the process closes it, as on Linux.
  */
 import { type DiskImage, PAGE_BYTES } from "./disk-image.ts";
 import type { DiskNames } from "./disk-names.ts";
@@ -11,9 +11,9 @@ export class DiskSpace {
   #capacityPages: number;
   /** Open handles of each file. */
   readonly #handles = new Map<DiskImage, number>();
-  /** Open files that have no name any more. */
+  /** Open files that were unlinked. */
   readonly #unnamed = new Set<DiskImage>();
-  /** At least as many pages as are used. Counting them exactly is slow, and needed only when the disk is nearly full. */
+  /** An upper bound on the used pages. Counting them exactly is slow, and needed only when the disk is nearly full. */
   #usedPagesBound = Number.POSITIVE_INFINITY;
 
   constructor(names: DiskNames<DiskImage>, capacityBytes: number) {
@@ -26,13 +26,13 @@ export class DiskSpace {
     return Math.max(0, this.#capacityPages - this.#usedPages()) * PAGE_BYTES;
   }
 
-  /** Leaves `bytes` of free space; undefined gives the whole capacity back. */
+  /** Leaves `bytes` of free space; undefined restores the full capacity. */
   limitFree(bytes: number | undefined): void {
     this.#usedPagesBound = Number.POSITIVE_INFINITY;
     this.#capacityPages = bytes === undefined ? this.#wholePages : this.#usedPages() + Math.floor(bytes / PAGE_BYTES);
   }
 
-  /** Takes `pages` more pages; false if there is no room for them. */
+  /** Allocates `pages` more pages; false if there is not enough free space. */
   take(pages: number): boolean {
     if (!this.hasRoom(pages)) return false;
     this.#usedPagesBound += pages;

@@ -2,18 +2,18 @@
  * One simulated disk. It belongs to a machine and survives its processes. Each process gets its own Disk port. Its
  * operations complete as events of that process, in an order drawn from the seed.
  *
- * K1. A write or read takes effect when it completes, so two concurrent ones have no order, as in a thread pool. A sync
+ * K1. A write or read takes effect when it completes, so two concurrent ones are unordered, as in a thread pool. A sync
  *     covers what had completed when the sync began.
- * K2. Operations of a dead process neither take effect nor complete. But after a crash, part of a running write may be
- *     in the page cache.
+ * K2. Operations of a dead process neither take effect nor complete. But after a crash, part of an in-flight write may
+ *     be in the page cache.
  * K3. A failed sync rejects with DISK_FAILED and leaves clean pages behind (`disk-image.ts`, D3). A process that
  *     continues loses data at the next crash.
  * K4. A change is a write, a sync, a change of a file's size, or a new, renamed, removed or synced name. A process can
  *     be killed at each change, before or after it takes effect. In both cases the process never learns that it
  *     completed.
- * K5. Rot changes old data: unless the options say otherwise, it spares the newest data that a sync made durable below
- *     the given folder. If the last bytes of a log are damaged and nothing after them proves that they were durable, no
- *     log can tell this from a torn write (R3 of `recovered-log.ts`).
+ * K5. Bit rot changes old data: unless the options say otherwise, it spares the newest data that a sync made durable
+ *     below the given directory. If the last bytes of a log are corrupt and nothing after them proves that they were
+ *     durable, no log can distinguish this from a torn write (R3 of `recovered-log.ts`).
  */
 import { assert } from "../../base/assert.ts";
 import { Deferred } from "../../base/deferred.ts";
@@ -37,7 +37,7 @@ export interface DiskOptions {
   readonly damage: CrashDamage;
   /** After a crash each change of a name survives independently, not as a prefix of all changes. */
   readonly scatteredNames: boolean;
-  /** Rot may also hit the newest synced data: see K5. */
+  /** Bit rot may also hit the newest synced data: see K5. */
   readonly rotsNewest: boolean;
 }
 
@@ -93,7 +93,7 @@ export class SimDisk {
 
   // ── For the fault injector ──
 
-  /** How many errors this disk was made to return so far. */
+  /** The number of errors injected into this disk so far. */
   get faultCount(): number {
     return this.#faults;
   }
@@ -119,7 +119,7 @@ export class SimDisk {
     return this.#names.get(normalPath(folder))?.type === "folder";
   }
 
-  /** Deletes a folder and everything in it. Called after `powerLost`, while the machine is down. */
+  /** Deletes a directory and everything in it. Called after `powerLost`, while the machine is down. */
   loseFolder(folder: string): void {
     this.#names.lose(normalPath(folder));
   }
@@ -139,12 +139,12 @@ export class SimDisk {
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, untilMs);
   }
 
-  /** Leaves `bytes` of free space; undefined gives the whole capacity back. */
+  /** Leaves `bytes` of free space; undefined restores the full capacity. */
   limitFree(bytes: number | undefined): void {
     this.#space.limitFree(bytes);
   }
 
-  /** Ends slowness, stalls, full disks and planned errors. */
+  /** Ends slowdowns, stalls, full disks and planned errors. */
   calm(): void {
     this.#slowFactor = 1;
     this.#stalledUntilMs = 0;
@@ -154,9 +154,8 @@ export class SimDisk {
   }
 
   /**
-   * Flips a bit of durable data that are not zero, in a file whose path begins with `prefix`. Returns the place, or
-   * undefined if there are no such data. If the file is cached, the flip becomes visible only after a reboot
-   * (`powerLost`).
+   * Flips a bit of non-zero durable data, in a file whose path begins with `prefix`. Returns the location, or undefined
+   * if there are no such data. If the file is cached, the flip becomes visible only after a reboot (`powerLost`).
    */
   rot(prefix: string, prng: Prng): { readonly path: string; readonly offset: number } | undefined {
     const files = [...this.#names.files()].filter(([path, file]) => path.startsWith(prefix) && file.durableLength > 0);
@@ -230,7 +229,7 @@ export class SimDisk {
     return this.#later(process, this.#accessMs(), payload, action, false);
   }
 
-  /** The same for an action that changes the disk (K4). */
+  /** Like `#do`, for an action that changes the disk (K4). */
   #change<T>(process: SimProcess, payload: number, action: () => T): Promise<T> {
     return this.#later(process, this.#accessMs(), payload, action, true);
   }
@@ -436,7 +435,7 @@ export class SimDisk {
     };
   }
 
-  /** K2: a write that was running when the process ended may be partly done. */
+  /** K2: a write that was in flight when the process ended may be partly done. */
   #landWrites(): void {
     for (const { image, buffers, offset } of this.#writes) {
       const bytes = buffers.reduce((sum, buffer) => sum + buffer.length, 0);

@@ -1,7 +1,7 @@
 /**
- * Injects a schedule of faults into a running world, each at its time, and ends those that last. A fault is skipped if
- * the governor does not allow it, or if it makes no sense at that moment, like the crash of a node that is down. The
- * trace records this.
+ * Injects a schedule of faults into a running world, each at its time, and ends those that have a duration. A fault is
+ * skipped if the governor does not allow it, or if it does not apply at that moment, like the crash of a node that is
+ * down. The trace records this.
  */
 import type { Prng } from "../../base/prng.ts";
 import type { KillMode, Machine } from "../machine.ts";
@@ -17,9 +17,9 @@ export interface InjectorParts {
   readonly governor: Governor;
   readonly prng: Prng;
   machine(node: number): Machine;
-  /** Ends the node's life and restarts it after `downMs`; `whileDown` is called in between. */
+  /** Kills the node's process and restarts it after `downMs`; `whileDown` is called in between. */
   crash(node: number, mode: KillMode, downMs: number, why: string, whileDown?: () => void): void;
-  /** Sets how long a node stays down when it next stops by itself. */
+  /** Sets how long a node stays down when it next stops on its own. */
   downAfterStop(node: number, downMs: number): void;
   tell(event: { readonly type: string; readonly [field: string]: unknown }): void;
 }
@@ -42,7 +42,7 @@ export class FaultInjector {
     for (const fault of faults) if (isFromBirth(fault)) this.#inject(fault);
   }
 
-  /** Starts no further fault, and ends all that last. Nodes that are down restart by themselves. */
+  /** Starts no further fault, and ends all active ones. Nodes that are down restart automatically. */
   stop(): void {
     this.#stopped = true;
   }
@@ -146,7 +146,8 @@ export class FaultInjector {
         this.#parts.tell({ type: "fault-ended", fault: "pause", node });
       });
     };
-    // Half of the pauses hit the process in the middle of its work. A draw here would change what all later faults draw.
+    // Half of the pauses hit the process in the middle of its work. A random draw here would shift the draws of all
+    // later faults.
     if (Math.floor(forMs) % 2 === 0) pause();
     else this.#parts.world.pauseInTurn(process, pause);
     return true;
@@ -173,7 +174,7 @@ export class FaultInjector {
   }
 }
 
-/** True for kill points that count a node's changes from its first life on. */
+/** True for kill points that count a node's changes from its first start. */
 function isFromBirth(fault: Fault): boolean {
   return fault.type === "kill-at-write" && fault.atMs === 0;
 }

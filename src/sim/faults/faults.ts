@@ -27,9 +27,10 @@ export const faultKinds = [
 /** These kinds are drawn only if a plan names them. */
 export const furtherFaultKinds = ["lost-folder", "kill-at-write"] as const;
 /**
- * These too. After them two nodes often lead at once, and the old leader does not know of the new one.
+ * These kinds are also drawn only if a plan names them. They often leave two leaders at the same time, the old one
+ * unaware of the new one.
  *
- *   severance    a partition whose connections also break: the nodes do not wait for a timeout to notice it
+ *   severance    a partition whose connections also break: the nodes detect it without a timeout
  *   short-pause  a pause of one to two election timeouts: the others have just elected a new leader
  */
 export const deposingFaultKinds = ["severance", "short-pause"] as const;
@@ -46,13 +47,13 @@ export type PartitionShape = "isolate" | "halves" | "one-way" | "bridge" | "link
 export type Fault = { readonly atMs: number } & (
   | { readonly type: "crash"; readonly node: number; readonly mode: KillMode; readonly downMs: number }
   | { readonly type: "pause"; readonly node: number; readonly forMs: number }
-  /** `cuts` have a direction: nothing passes from `from` to `to`. */
+  /** `cuts` are directed: nothing passes from `from` to `to`. */
   | {
       readonly type: "partition";
       readonly shape: PartitionShape;
       readonly cuts: readonly (readonly [from: number, to: number])[];
       readonly forMs: number;
-      /** True: the connections that are cut break at once. Default: they only carry nothing. */
+      /** True: the connections that are cut break immediately. Default: they only stall. */
       readonly breaks?: boolean;
     }
   | { readonly type: "clog"; readonly from: number; readonly to: number; readonly forMs: number }
@@ -67,12 +68,12 @@ export type Fault = { readonly atMs: number } & (
   | { readonly type: "rot"; readonly node: number; readonly prefix: string; readonly downMs: number }
   /** The node returns with an empty disk. */
   | { readonly type: "wipe"; readonly node: number; readonly downMs: number }
-  /** One folder of the node's disk is lost; the others remain. */
+  /** One directory of the node's disk is lost; the others remain. */
   | { readonly type: "lost-folder"; readonly node: number; readonly folder: string; readonly downMs: number }
   /**
    * The node is killed at a change of its disk: a write, a sync, or a new, renamed or removed name. `write` counts the
-   * changes from the fault's time on, starting with 1. `before`: the change is running, and may be partly done.
-   * `after`: it is done, but the process never learns this. With `atMs` 0 the count starts with the node's first life,
+   * changes from the fault's time on, starting with 1. `before`: the change is in flight, and may be partly done.
+   * `after`: it is done, but the process never learns this. With `atMs` 0 the count begins at the node's first start,
    * before the cluster is ready.
    */
   | {
@@ -84,8 +85,9 @@ export type Fault = { readonly atMs: number } & (
       readonly downMs: number;
     }
   /**
-   * The node is killed when it has sent something: `send` counts from the fault's time on, starting with 1. What it sends in one turn over one
-   * connection counts once, and arrives. Never drawn: for schedules that go through all steps of a protocol.
+   * The node is killed after a send: `send` counts from the fault's time on, starting with 1. Everything that it sends
+   * over one connection in one event-loop iteration counts once, and is delivered. Never drawn at random: it is for
+   * schedules that cover every step of a protocol.
    */
   | {
       readonly type: "kill-at-send";
@@ -105,7 +107,7 @@ export interface FaultPlan {
   readonly electionMs: number;
   /** `rot` hits only files whose path begins with this. */
   readonly rotPrefix: string;
-  /** The folders that `lost-folder` may remove. If there are none, none is lost. */
+  /** The directories that `lost-folder` may remove. If there are none, none is lost. */
   readonly folders: readonly string[];
   /** The kinds that may be drawn. Each seed uses a subset of them, unless `swarm` is false. */
   readonly kinds: readonly FaultKind[];

@@ -1,13 +1,13 @@
 /**
  * Limits the faults of a run to those that the cluster promises to survive, so that every violation is a real bug.
  *
- * G1. At any time, fewer voters than a quorum have damaged or lost durable data that is not repaired yet. Nodes without
- *     a vote do not count.
- *     Example: of five nodes two are learners. The three voters need two undamaged disks, so only one may be damaged.
- * G2. All other faults (crashes, pauses, partitions, even of all nodes at once) may stop progress, but must not break
- *     safety. The governor does not limit them.
+ * G1. At any time, fewer voters than a quorum have corrupt or lost durable data that is not repaired yet. Non-voters do
+ *     not count.
+ *     Example: of five nodes two are learners. The three voters need two intact disks, so only one may be damaged.
+ * G2. All other faults (crashes, pauses, partitions, even of all nodes at the same time) may stop progress, but must
+ *     not break safety. The governor does not limit them.
  *
- * A node counts as damaged until `repaired` is called, because the governor cannot look into the node.
+ * A node counts as damaged until `repaired` is called, because the governor cannot inspect the node.
  */
 import { assert } from "../../base/assert.ts";
 
@@ -19,7 +19,7 @@ export class Governor {
   readonly #currentVoters: () => VoterSets;
   readonly #damaged = new Set<number>();
 
-  /** `currentVoters` returns the present voters, if they may be fewer than all nodes. */
+  /** `currentVoters` returns the current voters, if they may be fewer than all nodes. */
   constructor(nodes: number, currentVoters: () => VoterSets = () => []) {
     this.#damageMax = (nodes - 1) >> 1;
     this.#currentVoters = currentVoters;

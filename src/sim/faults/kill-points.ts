@@ -1,6 +1,6 @@
 /**
- * Kills a node at each change of its disk, in one run after the other. Random times rarely hit these points. A first
- * run counts the changes; each further run is equal to it up to the kill.
+ * Kills a node at each change of its disk, one run per change. Random timing rarely hits these points. A first run
+ * counts the changes; each further run is identical to it up to the kill.
  */
 
 import { runScenario, type SimulateOptions, type SimulationScenario } from "../scenario-run.ts";
@@ -15,7 +15,7 @@ export interface KillPointOptions extends Pick<SimulateOptions, "seed" | "replay
   /** The first change to kill at, counted from 1, and the step to the next one. Default 1 and 1: all changes. */
   readonly from?: number;
   readonly step?: number;
-  /** The highest number of runs. Default: one for each change. */
+  /** The maximum number of runs. Default: one for each change. */
   readonly maxRuns?: number;
   /** How long the node stays down, in virtual milliseconds. Default 200. */
   readonly downMs?: number;

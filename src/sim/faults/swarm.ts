@@ -1,6 +1,6 @@
 /**
- * The environment of a run, drawn from its seed: every seed has another network, other disks and other clocks. What one
- * seed leaves out, another one contains (Groce et al. 2012, "Swarm testing").
+ * The environment of a run, drawn from its seed: every seed has a different network, disks and clocks. What one seed
+ * omits, another one includes (Groce et al. 2012, "Swarm testing").
  */
 import type { Prng } from "../../base/prng.ts";
 import { isConnectionFrame } from "../../group/peers/frames.ts";

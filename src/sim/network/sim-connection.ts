@@ -1,10 +1,10 @@
 /**
- * One end of a simulated TCP connection that carries frames. Each end keeps the frames that are travelling *to* it, in
+ * One end of a simulated TCP connection that carries frames. Each end queues the frames that are in flight *to* it, in
  * order. While a link is cut they wait there, as with TCP's retransmissions, until the link heals or the connection is
  * reset.
  *
- * N1. In stream mode the received frames are a prefix of the sent ones: nothing is missing, repeated or changed.
- * N2. `onClose` is called exactly once for every end that a living process got, and no frame comes after it.
+ * N1. In stream mode the received frames are a prefix of the sent ones: nothing is lost, duplicated or changed.
+ * N2. `onClose` is called exactly once for every end that a live process got, and no frame comes after it.
  * N3. A dead process receives and sends nothing.
  */
 import type { Connection, SummedFrame } from "../../ports/network.ts";
@@ -12,7 +12,7 @@ import { hashBytes } from "../rolling-hash.ts";
 import type { SimProcess } from "../sim-process.ts";
 import { EventKind, type World } from "../world.ts";
 
-/** The network around a connection: how long things take, and what fails. */
+/** The network around a connection: its latencies and faults. */
 export interface Fabric {
   readonly world: World;
   /** True if no bytes can pass from one node to the other at this moment. */
@@ -27,7 +27,7 @@ export interface Fabric {
   /** The first frames in each direction, the handshake, are always delivered in order. */
   readonly reliableFrames: number;
   below(bound: number): number;
-  /** Called when a node has sent something in this turn. */
+  /** Called when a node has sent something in this event-loop iteration. */
   sent(process: SimProcess): void;
   nextPacket(): number;
   /** Called when an end has written to a peer that no longer exists. */
@@ -58,7 +58,7 @@ export interface Packet {
   readonly frames: readonly Uint8Array[];
   readonly sentMs: number;
   readonly arrivesMs: number;
-  /** True if it stands before a cut link. */
+  /** True if it is blocked by a cut link. */
   readonly isWaiting: boolean;
 }
 
@@ -69,10 +69,10 @@ export class SimConnection implements Connection {
   readonly #fabric: Fabric;
   #peer: SimConnection | undefined;
   #state: State = "open";
-  /** Frames sent in this turn that the kernel does not have yet. */
+  /** Frames sent in this event-loop iteration that the kernel does not have yet. */
   #unsent: SummedFrame[] = [];
   #unsentBytes = 0;
-  /** Frames that are travelling to this end. */
+  /** Frames in flight to this end. */
   readonly #incoming: Item[] = [];
   #incomingBytes = 0;
   /** True if the first item of `#incoming` waits for a cut link. */
@@ -94,7 +94,7 @@ export class SimConnection implements Connection {
     this.process = process;
   }
 
-  /** Makes the two ends of a connection. */
+  /** Creates the two ends of a connection. */
   static pair(fabric: Fabric, a: SimProcess, b: SimProcess): readonly [SimConnection, SimConnection] {
     const left = new SimConnection(fabric, a);
     const right = new SimConnection(fabric, b);
@@ -117,7 +117,7 @@ export class SimConnection implements Connection {
     return this.#peer?.process.alive === false;
   }
 
-  /** What is travelling to this end, in order. */
+  /** The packets in flight to this end, in order. */
   packets(): readonly Packet[] {
     const [from, to] = [this.peerNode, this.process.node];
     return this.#incoming.flatMap((item) => {
@@ -127,7 +127,7 @@ export class SimConnection implements Connection {
     });
   }
 
-  /** Loses the frames of a packet that `mayLose` allows. Returns false if there are none here. */
+  /** Drops the frames of a packet that `mayLose` allows. Returns false if there are none at this end. */
   lose(number: number, mayLose: (frame: Uint8Array) => boolean): boolean {
     const item = this.#incoming.find((one) => one.type === "frames" && one.number === number);
     if (item?.type !== "frames" || !item.frames.some(mayLose)) return false;
@@ -200,7 +200,7 @@ export class SimConnection implements Connection {
     this.#fabric.closed(this);
   }
 
-  /** Ends the connection abruptly at this end; frames on the way to it are lost. */
+  /** Ends the connection abruptly at this end; frames in flight to it are lost. */
   break(reason: string, delayMs = 0): void {
     if (this.#state === "closed") return;
     const { world } = this.#fabric;
@@ -219,7 +219,7 @@ export class SimConnection implements Connection {
     peer?.break(reason, this.#fabric.below(1000) / 1000);
   }
 
-  /** The link to this end works again, so waiting frames are sent again. */
+  /** The link to this end has healed, so waiting frames are retransmitted. */
   resumeStalled(): void {
     if (!this.#stalled) return;
     this.#stalled = false;
@@ -227,7 +227,7 @@ export class SimConnection implements Connection {
     for (let i = 0; i < count; i++) this.#scheduleArrival(this.#incoming[i]);
   }
 
-  /** Passes the frames of this turn to the kernel, which copies them. */
+  /** Passes the frames of this event-loop iteration to the kernel, which copies them. */
   #flush(): void {
     if (this.#unsent.length === 0) return;
     const unsent = this.#unsent;
@@ -335,7 +335,7 @@ export class SimConnection implements Connection {
     if (!this.#isLending) return this.#frameHandler(frame);
     const lent = frame.slice(); // a trace may keep the frame
     this.#frameHandler(lent);
-    lent.fill(0xdd); // so that whoever has kept it is found out
+    lent.fill(0xdd); // exposes code that has retained the frame
   }
 
   #handKept(): void {

@@ -1,10 +1,10 @@
 /**
  * The simulated network: listeners, dialling, and broken connections. Machines survive their processes. When a process
  * is killed, its kernel closes its sockets. A machine that loses power sends nothing: its peers have half-open
- * connections until they write and the machine, up again, answers with a reset.
+ * connections until they write and the machine, up again, responds with a reset.
  *
- * By default frames travel as a stream. Datagram mode also drops, repeats and reorders single frames. The port itself
- * promises that this never happens, but the contract of the consensus engines does not rely on it
+ * By default frames travel as a stream. Datagram mode also drops, duplicates and reorders single frames. The port
+ * itself promises that this never happens, but the contract of the consensus engines does not rely on it
  * (`consensus/contract/core.ts`, duty 3), and this mode tests that. It never affects the first frames of a connection,
  * its handshake.
  */
@@ -73,7 +73,7 @@ export class SimNetwork {
   /** The node that used an address last. A dial to a dead node needs it to know which machine to reach. */
   readonly #owners = new Map<string, number>();
   readonly #ends = new Set<SimConnection>();
-  /** The machines with power; their kernels answer. */
+  /** The machines with power; their kernels respond. */
   readonly #up = new Set<number>();
   /** Ends that wrote to a dead peer and wait for a reset. */
   readonly #orphans = new Set<SimConnection>();
@@ -96,7 +96,7 @@ export class SimNetwork {
     this.#killPoints.clear();
   }
 
-  /** Kills a node when it has sent something so many times. */
+  /** Kills a node after the given number of sends. */
   killAt(node: number, point: { readonly sendsLeft: number; readonly kill: () => void }): void {
     this.#killPoints.set(node, { ...point });
   }
@@ -105,7 +105,8 @@ export class SimNetwork {
     const point = this.#killPoints.get(process.node);
     if (point === undefined || --point.sendsLeft > 0) return;
     this.#killPoints.delete(process.node);
-    this.#world.schedule(undefined, 0, EventKind.fault, 0, point.kill); // not within the turn that sends
+    // Not within the event-loop iteration that sends
+    this.#world.schedule(undefined, 0, EventKind.fault, 0, point.kill);
   }
 
   /** Calls back with each arrived frame before it is handled. Only one listener, for traces. */
@@ -113,15 +114,15 @@ export class SimNetwork {
     this.#fabric.delivered = listener;
   }
 
-  /** Everything that is on its way between two machines, by the time of sending. */
+  /** All packets in flight between machines, by the time of sending. */
   packets(): readonly Packet[] {
     const all = [...this.#ends].flatMap((end) => end.packets());
     return all.filter(({ from, to }) => from !== to).sort((a, b) => a.number - b.number);
   }
 
   /**
-   * Loses a packet that is on its way, as datagram mode does: only the frames that `mayLose` allows. Returns false if there are none,
-   * because it has arrived, for example.
+   * Drops an in-flight packet, as datagram mode does: only the frames that `mayLose` allows. Returns false if there are
+   * none, for example because it has arrived.
    */
   losePacket(number: number, mayLose: (frame: Uint8Array) => boolean): boolean {
     return [...this.#ends].some((end) => end.lose(number, mayLose));
@@ -135,7 +136,7 @@ export class SimNetwork {
     };
   }
 
-  /** A machine has power again: it answers data for connections that died with it. */
+  /** A machine has power again: it responds to data for connections that died with it. */
   powerOn(node: number): void {
     this.#up.add(node);
     for (const end of [...this.#orphans]) if (end.peerNode === node) this.#answerOrphan(end);
@@ -314,7 +315,7 @@ export class SimNetwork {
   #answerOrphan(end: SimConnection): void {
     const here = end.process.node;
     const there = end.peerNode;
-    if (this.topology.isCut(here, there) || this.topology.isCut(there, here)) return; // tried again when the link heals
+    if (this.topology.isCut(here, there) || this.topology.isCut(there, here)) return; // retried when the link heals
     this.#orphans.delete(end);
     const { nowMs } = this.#world;
     end.break(

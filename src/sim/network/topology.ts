@@ -9,13 +9,13 @@ import { exponential } from "../world.ts";
 
 export interface LinkOptions {
   /**
-   * The delay of a frame is this minimum, plus an exponential
-   * draw with this mean, plus its bytes divided by the bandwidth.
+   * The delay of a frame is this minimum, plus an exponential draw with this mean, plus its size divided by the
+   * bandwidth.
    */
   readonly delayLeastMs: number;
   readonly delayMeanMs: number;
   readonly bytesPerMs: number;
-  /** The chance that a segment is lost. TCP sends it again, which appears as a delay. */
+  /** The probability that a segment is lost. TCP retransmits it, which appears as a delay. */
   readonly lossChance: number;
   /** Linux's shortest retransmission timeout (RFC 6298 with TCP_RTO_MIN = 200 ms). */
   readonly retransmitMs: number;
@@ -35,7 +35,7 @@ const NODES_MAX = 0x1_0000;
 interface Link {
   cuts: number;
   clogUntilMs: number;
-  /** When the last byte so far will have left. */
+  /** The time at which the last queued byte will have been sent. */
   freeAtMs: number;
 }
 
@@ -85,7 +85,7 @@ export class Topology {
     }
   }
 
-  /** How many milliseconds `bytes` need if they are sent now. */
+  /** The latency in milliseconds of `bytes` that are sent now. */
   delayMs(from: number, to: number, bytes: number, nowMs: number): number {
     if (from === to) return LOOPBACK_DELAY_MS;
     const options = this.#options;

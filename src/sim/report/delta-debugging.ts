@@ -7,7 +7,7 @@ import { assert } from "../../base/assert.ts";
 
 export interface Minimum<T> {
   readonly items: readonly T[];
-  /** True: without any single one of the items there is no failure. False: the budget ended before this was known. */
+  /** True: without any single one of the items there is no failure. False: the budget ran out before this was known. */
   readonly isMinimal: boolean;
 }
 

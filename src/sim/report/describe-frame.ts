@@ -1,4 +1,4 @@
-/** Describes messages between the nodes of a group in a few words, for traces and diagrams. Leaves heartbeats out. */
+/** Describes messages between the nodes of a group in a few words, for traces and diagrams. Omits heartbeats. */
 import { BytesError } from "../../base/bytes.ts";
 import type { NodeConfig } from "../../config/node-config.ts";
 import type { LogRecord } from "../../consensus/contract/record.ts";
@@ -18,7 +18,7 @@ const describers: Readonly<Record<NodeConfig["consensus"], (frame: Uint8Array) =
 
 /**
  * Returns a function that describes frames between nodes with this consensus engine. It returns undefined for
- * heartbeats and their answers, which would fill every trace. For a message of another engine it gives only the size.
+ * heartbeats and their responses, which would fill every trace. For a message of another engine it gives only the size.
  */
 export function frameDescriber(engine: NodeConfig["consensus"]): (bytes: Uint8Array) => string | undefined {
   const consensus = describers[engine];

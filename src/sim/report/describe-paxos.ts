@@ -1,12 +1,12 @@
 /**
- * Describes messages between Paxos nodes (Lamport 2001, section 2.2) in a few words, for traces and diagrams. Leaves
- * out heartbeats and their answers, which would fill every trace.
+ * Describes messages between Paxos nodes (Lamport 2001, section 2.2) in a few words, for traces and diagrams. Omits
+ * heartbeats and their responses, which would fill every trace.
  */
 import { ballotText } from "../../consensus/paxos/ballot.ts";
 import { decodePaxosMessage, type PaxosAccept, type PaxosAccepted } from "../../consensus/paxos/messages.ts";
 import { ValueTag } from "../../consensus/paxos/value.ts";
 
-/** undefined for heartbeats and their answers. Throws `BytesError` if the frame is not one of Paxos. */
+/** undefined for heartbeats and their responses. Throws `BytesError` if the frame is not a Paxos frame. */
 export function describePaxosFrame(frame: Uint8Array): string | undefined {
   const message = decodePaxosMessage(frame);
   switch (message.type) {
@@ -63,7 +63,7 @@ function rangesText(ranges: PaxosAccepted["ranges"] | readonly (readonly [number
   return ranges.map(([first, last]) => (first === last ? `${first}` : `${first}–${last}`)).join(", ");
 }
 
-/** Slots in rising order, with neighbours joined into ranges; "nothing" if there are none. */
+/** Formats slots in ascending order, with adjacent ones merged into ranges; "nothing" if there are none. */
 function slotsText(slots: readonly number[]): string {
   const ranges: [number, number][] = [];
   for (const slot of slots) {

@@ -9,7 +9,7 @@ import type { Trace, TraceEntry } from "./trace.ts";
 export interface DiagramOptions {
   /** Default "mermaid". */
   readonly format?: "mermaid" | "text";
-  /** The highest number of events, counted from the end. Default 200. */
+  /** The maximum number of events, counted from the end. Default 200. */
   readonly maxEvents?: number;
   /** Shows only this span, in virtual milliseconds. */
   readonly fromMs?: number;

@@ -1,15 +1,15 @@
 /**
- * Reduces the faults of a failing run to the few that cause the failure. It runs the same seed again and again, with
- * parts of the fault schedule left out.
+ * Reduces the faults of a failing run to the few that cause the failure. It reruns the same seed with parts of the
+ * fault schedule omitted.
  *
- * Z1. Only the same failure counts. If a smaller schedule fails in another way, that is another bug.
- * Z2. The returned faults were tried: a run with exactly these faults failed.
+ * Z1. Only the same failure counts. If a smaller schedule fails differently, that is another bug.
+ * Z2. The returned faults were verified: a run with exactly these faults failed.
  */
 import { minimise } from "./delta-debugging.ts";
 import type { SimulationFailure } from "./trace.ts";
 
 export interface ShrinkBudget {
-  /** The highest number of runs. Default 200. */
+  /** The maximum number of runs. Default 200. */
   readonly maxRuns?: number;
   /** The limit in real milliseconds, if the host has a clock. The current run is always finished. Default 20,000. */
   readonly maxDurationMs?: number;
@@ -32,7 +32,7 @@ const RUNS_MAX = 200;
 const REAL_MS_MAX = 20_000;
 
 /**
- * Shrinks a failure. `run` repeats the seed with only the faults at the given positions, and resolves with the failure,
+ * Shrinks a failure. `run` reruns the seed with only the faults at the given positions, and resolves with the failure,
  * or undefined if there is none. `schedule` contains the positions of the original run.
  */
 export async function shrinkFailure(

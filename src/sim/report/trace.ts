@@ -32,7 +32,7 @@ export class Trace {
     this.#counts.set(event.type, (this.#counts.get(event.type) ?? 0) + 1);
   }
 
-  /** The number of recorded events, including those no longer kept. */
+  /** The number of recorded events, including those no longer retained. */
   get total(): number {
     return this.#total;
   }
@@ -86,7 +86,7 @@ export interface FailedRun extends ReplayKey {
   readonly events: number;
   /** The fault schedule of the run, drawn or given. */
   readonly faults: readonly Fault[];
-  /** Returns the command that repeats the run. */
+  /** Returns the command that replays the run. */
   readonly replay: (key: ReplayKey) => string;
   readonly cause?: unknown;
 }
@@ -94,7 +94,7 @@ export interface FailedRun extends ReplayKey {
 const LAST_EVENTS = 40;
 const FAULTS_SHOWN = 12;
 
-/** A simulated run that failed, with everything that is needed to repeat it. */
+/** A failed simulation run, with everything that is needed to reproduce it. */
 export class SimulationFailure extends Error {
   readonly seed: number;
   readonly timeMs: number;
@@ -104,9 +104,9 @@ export class SimulationFailure extends Error {
   readonly faults: readonly Fault[];
   /** The positions of `faults` in the schedule that the seed draws; undefined: they are the whole schedule. */
   readonly keepFaults: readonly number[] | undefined;
-  /** The command that repeats the run. */
+  /** The command that replays the run. */
   readonly replay: string;
-  /** Text for people: how the failure was found, and its faults if they are few. */
+  /** Human-readable notes: how the failure was found, and its faults if they are few. */
   readonly notes: readonly string[];
   readonly #what: string;
   readonly #run: FailedRun;

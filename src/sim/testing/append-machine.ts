@@ -1,6 +1,6 @@
 /**
  * A small state machine that makes every mistake visible: lists of numbers by key. If a write is lost, a number is
- * missing; if it is executed twice, a number is repeated; if writes are reordered, the lists differ.
+ * missing; if it is executed twice, a number is duplicated; if writes are reordered, the lists differ.
  */
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { Codec, MachineSnapshot, StateMachine } from "../../group/state-machine.ts";

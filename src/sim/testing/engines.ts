@@ -1,6 +1,6 @@
 /**
- * On which consensus engines the layers above consensus are simulated. The layers are the same on both, and both engines run under all faults in
- * the tests of groups, so `npm test` takes one; `ALTHING_LONG=1` takes both.
+ * The consensus engines on which the layers above consensus are simulated. The layers are the same on both, and the
+ * group tests run both engines under all faults. So `npm test` uses one, and `ALTHING_LONG=1` uses both.
  */
 import { type ConsensusEngine, consensusEngines } from "../../config/node-config.ts";
 

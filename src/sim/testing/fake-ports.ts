@@ -1,6 +1,6 @@
 /**
- * Minimal ports for unit tests of single parts: a disk of byte arrays that can be full or broken, and a network that
- * delivers at once. The clock is `manual-clock.ts`. Complete nodes are tested in the simulator instead.
+ * Minimal ports for unit tests of single components: a disk of byte arrays that can be full or broken, and a network
+ * that delivers immediately. The clock is `manual-clock.ts`. Complete nodes are tested in the simulator instead.
  */
 import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
@@ -42,7 +42,7 @@ export class FakeDisk implements Disk {
   readonly files = new Map<string, Uint8Array>();
   /** How many bytes can still be written before DISK_FULL. */
   roomBytes = Number.POSITIVE_INFINITY;
-  /** The next sync or read of a path that contains this text fails. */
+  /** The next sync or read of a path that contains this string fails. */
   failsAt: string | undefined;
   /** Syncs wait for this promise. */
   syncGate: Promise<void> | undefined;
@@ -143,7 +143,8 @@ export class FakeDisk implements Disk {
 }
 
 /**
- * One end of a connection. Frames reach the other end at once. While the connection is held, they wait for `release`.
+ * One end of a connection. Frames reach the other end immediately. While the connection is held, they wait for
+ * `release`.
  */
 export class FakeConnection implements Connection {
   receivedBytes = 0;

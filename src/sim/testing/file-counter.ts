@@ -7,7 +7,7 @@ import type { SimNode } from "../sim-cluster.ts";
 import type { SimulationPlan } from "../simulate.ts";
 import type { SimHost } from "../world.ts";
 
-/** What the program forgets. Each of these bugs appears only after a kill at one certain write. */
+/** The step that the program omits. Each of these bugs appears only after a kill at one specific write. */
 export type Forgets = "nothing" | "syncDirectory" | "sync";
 
 export class FileCounter implements SimNode {
@@ -38,7 +38,7 @@ export class FileCounter implements SimNode {
     return new FileCounter(disk, forgets, Number(new TextDecoder().decode(bytes)));
   }
 
-  /** Steps run one after the other, even if a caller has given up waiting. */
+  /** Steps run sequentially, even if a caller has stopped waiting. */
   increment(): Promise<number> {
     const step = this.#last.then(() => this.#increment());
     this.#last = step.catch(() => undefined);

@@ -28,7 +28,7 @@ export interface GroupNode {
 }
 
 const GROUP = groupId(7);
-/** Faults that damage durable data. */
+/** Faults that corrupt or lose durable data. */
 const spoilers = ["fault-rot", "fault-lost-folder"] as const;
 /** The time limit after the faults until every node has had a command acknowledged. */
 const SERVES_WITHIN_MS = 20_000;
@@ -36,7 +36,7 @@ const LONG_TIMEOUT_MS = 10_000;
 /** The duration of each step in which a restored state is written. The group continues between the steps. */
 const RESTORED_PART_MS = 0.5;
 
-/** What a run changes in the configuration of its nodes. */
+/** A run's overrides of the node configuration. */
 export interface Settings {
   readonly consensus?: NodeConfig["consensus"];
   readonly quorums?: QuorumSpec;
@@ -118,7 +118,7 @@ export interface GroupScenarioOptions {
   readonly durationMs?: number;
   readonly clients?: number;
   readonly pauseMs?: number;
-  /** How long a client waits for an answer. Default 5 s. */
+  /** The client's timeout for a response. Default 5 s. */
   readonly timeoutMs?: number;
   /** The number of clients that wait longer than any fault lasts. Default: none. */
   readonly longTimeoutClients?: number;
@@ -131,7 +131,7 @@ export interface GroupScenarioOptions {
   readonly keys?: number;
   /** Extra bytes in each command. */
   readonly paddingBytes?: number;
-  /** One more client, which does what an operator does: it changes members and transfers the leadership. */
+  /** An additional client that acts as an operator: it changes members and transfers the leadership. */
   readonly operator?: (client: SimClient<GroupNode>) => Promise<void>;
   /** The nodes that must serve and be equal in the end. Default: all. */
   readonly serving?: readonly number[];

@@ -1,4 +1,6 @@
-/** The clock of unit tests: it stands still until the test moves it. Whole nodes run on the simulator's clock instead. */
+/**
+ * The clock of unit tests: it advances only when the test moves it. Whole nodes run on the simulator's clock instead.
+ */
 import { SLICE_UNITS } from "../../base/slices.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 
@@ -8,17 +10,17 @@ interface Entry {
 }
 
 export class ManualClock implements Clock {
-  /** Tests that want to see cuts make it small, before anything uses the clock. */
+  /** Tests that exercise slicing set it low, before anything uses the clock. */
   sliceUnits = SLICE_UNITS;
   #nowMs = 1_000;
   /** Wall time minus monotonic time. A test changes it to make the wall clock jump. */
   wallOffsetMs = 1_700_000_000_000;
   /**
-   * How long the process is suspended at the end of each turn: what `afterTurn` runs sees a later time than the turn did.
-   * A real process can be stopped there for minutes.
+   * How long the process is suspended at the end of each event-loop iteration: `afterTurn` callbacks see a later time
+   * than the iteration did. A real process can be stopped there for minutes.
    */
   turnPauseMs = 0;
-  /** Waits for a real server, if the test has one. Time stands still meanwhile. */
+  /** Waits for a real server, if the test has one. Time does not advance meanwhile. */
   outside: () => Promise<void> = () => Promise.resolve();
   /** In the order in which they were set. */
   readonly #timers = new Set<Entry>();
@@ -84,5 +86,5 @@ export class ManualClock implements Clock {
   }
 }
 
-/** Resolves when every promise has settled that waits for neither a timer nor real input and output. */
+/** Resolves when every promise has settled that waits for neither a timer nor real I/O. */
 export const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

@@ -1,4 +1,4 @@
-/** Finds violations for an object with a single value that need no search. */
+/** Finds violations of a single-valued object that need no search. */
 import type { Operation } from "../history.ts";
 import type { Model } from "../model.ts";
 import { findZoneConflict, type Touch } from "../zones.ts";

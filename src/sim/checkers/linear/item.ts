@@ -19,8 +19,8 @@ export interface Item<Input, Output> {
  * Removes unknowns before the search:
  * - If only one operation writes a value, and a completed operation saw this value, then the write took effect before
  *   the other operation ended. So the write gets that end, and is no longer unknown.
- * - If no other operation saw or names the value that an operation writes, the value does not matter. `forget` replaces
- *   all such values by the same one, so that operations with equal inputs become interchangeable.
+ * - If no other operation saw or refers to the value that an operation writes, the value does not matter. `forget`
+ *   replaces all such values with the same one, so that operations with equal inputs become interchangeable.
  */
 export function prepare<State, Input, Output>(
   model: Model<State, Input, Output>,

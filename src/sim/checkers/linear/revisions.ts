@@ -1,17 +1,17 @@
 /**
- * Rule L5 of the search:
- * no operation may raise the revision above that of a completed operation which is not ordered yet.
+ * Rule L5 of the search: no operation may raise the revision above that of a completed operation which is not ordered
+ * yet.
  */
 import type { RevisionOf } from "../model.ts";
 
 /** The completed operations sorted by the highest revision at which each can have taken effect. */
 export class Revisions {
   readonly #of: readonly (RevisionOf | undefined)[];
-  /** The operations that have a revision, sorted by it, and the place of each in this order. */
+  /** The operations that have a revision, sorted by it, and the position of each in this order. */
   readonly #order: readonly number[];
   readonly #placeOf: Int32Array;
   readonly #isTaken: Uint8Array;
-  /** All operations before this place are ordered already. */
+  /** All operations before this position are already ordered. */
   #low = 0;
 
   constructor(of: readonly (RevisionOf | undefined)[]) {

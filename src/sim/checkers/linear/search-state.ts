@@ -45,8 +45,8 @@ interface DoneCopy {
 }
 
 /**
- * How many unknown operations of each class were used:
- * class, count, class, count …, sorted by class, without zero counts.
+ * How many unknown operations of each class were used: class, count, class, count …, sorted by class, without zero
+ * counts.
  */
 export type UsedUp = readonly number[];
 
@@ -54,7 +54,7 @@ export const NONE_USED: UsedUp = [];
 
 interface SeenPlace extends DoneCopy {
   readonly state: string | number;
-  /** Several combinations, none of which is at least as good as another. */
+  /** Several combinations, none of which dominates another. */
   used: UsedUp[];
 }
 
@@ -71,7 +71,7 @@ export class VisitedStates {
     return this.#size;
   }
 
-  /** Returns false if the search has visited this state, or one that was at least as good. */
+  /** Returns false if the search has visited this state, or one that dominates it. */
   add(done: DoneCopy, used: UsedUp, state: string | number): boolean {
     const bucket = this.#buckets.get(done.hash);
     const place = bucket?.find((p) => p.state === state && sameSet(p, done));

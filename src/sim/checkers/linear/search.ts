@@ -1,19 +1,19 @@
 /**
- * Searches an order of a partition's operations that respects real time and that the model accepts.
+ * Searches for an order of a partition's operations that respects real time and that the model accepts.
  * Source  Wing & Gong 1993; Lowe 2017, section 4.
  *
- * These rules keep the search short. None of them excludes an order that is needed:
+ * These rules prune the search. None of them excludes an order that is needed:
  * L1. If an operation fits now and never changes the object, take it now. In every valid order it could be moved
- *     forward to this place.
+ *     forward to this position.
  * L2. Do not overwrite a value that a completed operation must still see, unless another operation can write it again.
- * L3. If several completed operations are equal, take the one that ends first, because equal operations can be
- *     exchanged. Writes whose values nobody saw or names forget their values, and so become equal.
+ * L3. If several completed operations are equal, take the one that ends first, because equal operations are
+ *     interchangeable. Writes whose values no operation saw or refers to forget their values, and so become equal.
  * L4. Use an unknown operation only where it makes another step possible.
- * L5. If answers contain revisions, do not raise the revision above one that a remaining operation needs.
+ * L5. If responses contain revisions, do not raise the revision above one that a remaining operation needs.
  * L6. Do not search a state twice, nor a state that has used more unknown operations than an equal one before.
  *
- * Example of L2: the register holds "a", and client 3's completed read of "a" is not ordered yet. Nobody else writes
- * "a". A write of "b" must not come next, because the read would then have no place.
+ * Example of L2: the register holds "a", and client 3's completed read of "a" is not ordered yet. No other operation
+ * writes "a". A write of "b" must not come next, because the read would then fit nowhere.
  */
 import { assert } from "../../../base/assert.ts";
 import type { Operation } from "../history.ts";
@@ -25,7 +25,7 @@ import { DoneSet, NONE_USED, type UsedUp, VisitedStates } from "./search-state.t
 import { Values } from "./values.ts";
 
 const ASK_EVERY = 16_384;
-/** The most pairs of set and state to remember per partition. They take some hundred megabytes. */
+/** The maximum number of cached pairs of set and state per partition. They take some hundred megabytes. */
 const SEEN_MAX = 2_000_000;
 
 export interface Budget {
@@ -80,16 +80,15 @@ export class Search<State, Input, Output> {
   readonly #head: Entry;
   /**
    * Unknown operations with equal inputs, sorted by their calls. They are interchangeable, and the one with the
-   * earliest call fits wherever another one does. So they are used in this order, and a count tells which ones are
-   * used.
+   * earliest call fits wherever another one does. So they are used in this order, and a count identifies the used ones.
    */
   readonly #classes: readonly (readonly number[])[];
   /** The classes by the value that they need; under undefined, those that need none. */
   readonly #classesByNeed: ReadonlyMap<string | undefined, readonly number[]>;
   readonly #used: Uint32Array;
   /**
-   * The classes that are in use, in the order of their first use.
-   * The search leaves its levels in reverse order, so this is a stack.
+   * The classes that are in use, in the order of their first use. The search backtracks in reverse order, so this is a
+   * stack.
    */
   readonly #usedClasses: number[] = [];
   /** For each completed operation: the class of equal operations to which it belongs (L3). */
@@ -182,8 +181,8 @@ export class Search<State, Input, Output> {
   }
 
   /**
-   * Pairs of class and count.
-   * Leaves out classes that can change nothing any more, because it does not matter whether they were used.
+   * Pairs of class and count. Omits classes that can no longer change anything, because it does not matter whether they
+   * were used.
    */
   #usedThatCounts(state: State): UsedUp {
     if (this.#usedClasses.length === 0) return NONE_USED;
@@ -281,7 +280,7 @@ export class Search<State, Input, Output> {
    * An unknown operation is needed only if it makes a later step possible (L4). The pair of an unknown operation and
    * the next step is skipped in two cases: the next step gives the same state without the unknown operation, or the two
    * give the same state in the other order. That other order is searched elsewhere. Without this rule, every unknown
-   * write that nobody read would double the search.
+   * write that was never read would double the search.
    */
   #isRedundant(frame: Frame<State>, move: Move<State>): boolean {
     const key = this.#model.key(move.state);

@@ -1,6 +1,6 @@
 /**
  * Histories of a correct object with overlapping clients: each call begins before its effect and ends after it. Some
- * answers are lost, and some are false if requested. The same random generator gives the same history.
+ * responses are lost, and some are falsified on request. The same random generator gives the same history.
  */
 import type { Prng } from "../../../base/prng.ts";
 import type { Operation } from "../history.ts";
@@ -9,7 +9,8 @@ import type { KvInput, KvOutput, RegisterInput, RegisterOutput } from "../models
 const INFINITY = Number.POSITIVE_INFINITY;
 
 /**
- * A history of a real store with one key and overlapping calls. Some ends are unknown, and some answers are falsified.
+ * A history of a real store with one key and overlapping calls. Some ends are unknown, and some responses are
+ * falsified.
  */
 export function kvHistory(
   prng: Prng,

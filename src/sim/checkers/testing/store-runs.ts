@@ -1,6 +1,6 @@
 /**
- * Histories of a small store with a certain isolation level.
- * Some transactions are aborted by the client, and some answers are lost.
+ * Histories of a small store with a given isolation level. Some transactions are aborted by the client, and some
+ * responses are lost.
  */
 import type { Level } from "../anomalies.ts";
 import type { AppendOp, RegisterOp, Transaction } from "../transaction.ts";

@@ -1,5 +1,5 @@
 /**
- * A short notation for histories of transactions, for tests. One text per transaction, with keys of one letter: `ax1`
+ * A short notation for histories of transactions, for tests. One string per transaction, with one-letter keys: `ax1`
  * appends 1 to x, `wx1` writes it, `rx1.2` reads [1, 2] (or `rx1` reads 1 in a register), `rx` finds nothing. `!` at
  * the start aborts the transaction, `?` makes its outcome unknown. Each transaction has its own client, and all run
  * concurrently unless `when` says otherwise.
