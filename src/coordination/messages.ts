@@ -4,7 +4,7 @@
  * Source  the protocol of etcd 3.4 (rpc.proto, kv.proto, v3lock.proto, v3election.proto).
  * Fields that are not in etcd have numbers from 1000 on, so etcd's clients ignore them.
  * Revisions, counts and TTLs are numbers (`int53`). The ids of leases and members use all 64 bits, so they are bigints.
- * The types are inferred from the codecs. For that, this folder compiles without `isolatedDeclarations`.
+ * The types are inferred from the codecs. For that, this directory compiles without `isolatedDeclarations`.
  */
 import {
   enumeration,

@@ -129,7 +129,7 @@ export class TimestampRequests implements Timestamps {
       for (const caller of this.#waiting) {
         if (count + caller.count > TIMESTAMPS_TAKEN_MAX) break;
         taken++;
-        if (caller.isSettled) continue; // aborted or timed out
+        if (caller.isSettled) continue; // aborted
         callers.push(caller);
         count += caller.count;
       }
