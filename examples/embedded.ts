@@ -1,4 +1,4 @@
-// A node inside your program: durable, and open to every etcd client.
+// A durable node embedded in your application. Any etcd client can connect to it.
 // Run it:  npx node examples/embedded.ts
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ const dir = await mkdtemp(join(tmpdir(), "embedded-"));
   console.log(`etcdctl --endpoints=${node.address} get greeting`);
 }
 {
-  await using node = await start({ dir }); // the same files, later
+  await using node = await start({ dir }); // reopens the data directory
   console.log("after a restart:", await node.kv.get("greeting"));
 }
 await rm(dir, { recursive: true });

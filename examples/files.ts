@@ -1,4 +1,4 @@
-// Files: buckets with files of any size, stored on the disks of the cluster.
+// Object storage: buckets of files of any size, stored on the cluster's disks.
 // Run it:  npx node examples/files.ts
 import { openAsBlob } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -13,13 +13,13 @@ const dir = await mkdtemp(join(tmpdir(), "files-"));
   const { files } = node;
   await files.createBucket("notes");
   await files.write("notes/2024/hello.txt", "hello", { contentType: "text/plain" });
-  await files.write("notes/2024/files.ts", await openAsBlob(fileURLToPath(import.meta.url))); // streamed, whatever its size
+  await files.write("notes/2024/files.ts", await openAsBlob(fileURLToPath(import.meta.url))); // streamed
   console.log(await files.text("notes/2024/hello.txt"));
 
-  await Promise.all(["one", "two", "three"].map((line) => files.append("notes/log", `${line}\n`))); // each is there once
+  await Promise.all(["one", "two", "three"].map((line) => files.append("notes/log", `${line}\n`))); // exactly once
   console.log("lines in the log:", (await files.text("notes/log")).trimEnd().split("\n").length);
 
-  await files.rename("notes/2024/", "notes/old/"); // a folder with everything in it, at once
+  await files.rename("notes/2024/", "notes/old/"); // renames the whole folder atomically
   for await (const entry of files.list("notes/", { delimiter: "/" })) console.log(entry.type, entry.path);
 
   let bytes = 0;

@@ -1,4 +1,4 @@
-// Finds the lines that match a pattern, with their files. There is no reduce: what map emits is the result.
+// Finds the lines that match a pattern, with their file names. The job is map-only: the map output is the result.
 // Run it:  npx althing job run examples/grep.ts --input docs --output /tmp/found --param pattern=quorum
 import { job, lines } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
 

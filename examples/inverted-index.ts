@@ -1,4 +1,4 @@
-// For each word, the files that contain it.
+// Builds an inverted index: for each word, the files that contain it.
 // Run it:  npx althing job run examples/inverted-index.ts --input docs --output /tmp/index
 import { job, lines, str, words } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
 

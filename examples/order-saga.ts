@@ -1,8 +1,8 @@
-// An order over three services, which survives the death of the process that executes it.
+// An order saga across three services that survives a crash of its worker process.
 //
-//   npx node examples/order-saga.ts            stock, bank and shipping do their work
-//   npx node examples/order-saga.ts --crash    the process is killed after the bank has charged, before the bank's answer arrives
-//   npx node examples/order-saga.ts --refuse   shipping says no: the charge is refunded, and the chair goes back
+//   npx node examples/order-saga.ts            stock, bank and shipping all succeed
+//   npx node examples/order-saga.ts --crash    the worker is killed after the charge, before the bank's response
+//   npx node examples/order-saga.ts --refuse   shipping rejects the order: the charge and reservation are compensated
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -17,7 +17,7 @@ import { openEngine, saga } from "../src/saga.ts"; // "althing/saga"
 interface Order {
   readonly item: string;
   readonly cents: number;
-  /** Where the three services listen. */
+  /** Base URLs of the three services. */
   readonly stock: string;
   readonly bank: string;
   readonly shipping: string;
@@ -28,17 +28,17 @@ const order = saga("order", async (ctx, { item, cents, stock, bank, shipping }: 
   const receipt = await ctx.http<string>("charge", `${bank}/charge/${cents}`, {
     compensate: `${bank}/refund/${cents}`,
   });
-  await ctx.http("ship", `${shipping}/send/${item}`); // it may answer 409: the business says no
+  await ctx.http("ship", `${shipping}/send/${item}`); // a 409 response aborts the saga
   return receipt;
 });
 
-/** A process that executes orders until it is killed. */
+/** Runs a worker that executes orders until it is killed. */
 async function work(cluster: string): Promise<void> {
   const http = { allowPrivate: true }; // the services are on this machine
   await openEngine(await connect(cluster), { sagas: [order], http });
 }
 
-/** Starts a cluster of one node, the services and a worker, and orders a chair. */
+/** Starts a single-node cluster, the services and a worker, and orders a chair. */
 async function main(flags: ReadonlySet<string>): Promise<void> {
   const dir = await mkdtemp(join(tmpdir(), "order-saga-"));
   const node = await start({ dir });
@@ -47,7 +47,7 @@ async function main(flags: ReadonlySet<string>): Promise<void> {
   const done: string[] = [];
   const servers: Server[] = [];
   const serve = async (name: string): Promise<string> => {
-    const receipts = new Map<string, string>(); // by idempotency key: who asks again gets the first answer, and nothing is done
+    const receipts = new Map<string, string>(); // by idempotency key: a retry only gets the first response
     const server = createServer((request, response) => {
       const what = `${name}${request.url}`;
       const key = String(request.headers["idempotency-key"]);
@@ -62,7 +62,7 @@ async function main(flags: ReadonlySet<string>): Promise<void> {
       console.log(`${what}${isNew ? "" : " (asked again, done before)"}`);
       if (flags.has("--crash") && isNew && name === "bank") {
         console.log(`process ${worker.pid} is killed`);
-        worker.kill("SIGKILL"); // it never gets the answer
+        worker.kill("SIGKILL"); // it never receives the response
         worker = newWorker(node.address);
       } else response.end(receipt);
     }).listen(0, "127.0.0.1");
@@ -72,7 +72,7 @@ async function main(flags: ReadonlySet<string>): Promise<void> {
   };
   const services = { stock: await serve("stock"), bank: await serve("bank"), shipping: await serve("shipping") };
 
-  const engine = await openEngine(node); // it starts orders and leaves the work to others
+  const engine = await openEngine(node); // only starts runs; the worker executes them
   const run = await engine.start(order, { item: "chair", cents: 9_900, ...services });
   const end = await run.result().catch((error: unknown) => (error instanceof Error ? error.message : String(error)));
   console.log(`the end: ${end}`);

@@ -1,6 +1,7 @@
-// PageRank (Brin & Page 1998) over lines like `from to`: a chain of jobs, each of which reads what the one before has written.
+// PageRank (Brin & Page 1998) over lines like `from to`: a chain of jobs, each reading the previous job's output.
 // Run it:  npx althing job run examples/page-rank.ts --input links.txt --output /tmp/ranks
-import { f64, job, json, jsonl, jsonlOutput, lines, str, text } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
+// In your project: "althing/mapreduce"
+import { f64, job, json, jsonl, jsonlOutput, lines, str, text } from "../src/mapreduce.ts";
 
 interface Page {
   readonly key: string;
@@ -17,7 +18,7 @@ const graph = job({
   map(line, emit) {
     const [from = "", to = ""] = line.split(" ");
     emit(from, to);
-    emit(to, null); // a page without links is a page too
+    emit(to, null); // includes pages without outgoing links
   },
   reduce: (page, links, emit) => emit(page, { rank: 1, links: [...links].filter((link) => link !== null) }),
   output: jsonlOutput(),

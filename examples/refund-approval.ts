@@ -1,8 +1,8 @@
-// A refund that a person has to approve, within ten seconds here and within two days in life.
+// A refund that requires human approval. The timeout is ten seconds here; in production it might be two days.
 //
-//   npx node examples/refund-approval.ts         asks you
-//   npx node examples/refund-approval.ts --yes   somebody says yes
-//   npx node examples/refund-approval.ts --late  nobody answers: the money that was set aside goes back
+//   npx node examples/refund-approval.ts         prompts you
+//   npx node examples/refund-approval.ts --yes   approves the refund
+//   npx node examples/refund-approval.ts --late  the approval times out, and the reserved money is released
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -31,12 +31,13 @@ if (flags.has("--yes")) await run.approve("manager", { by: "Ann" });
 else if (!flags.has("--late")) {
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
   const late = new AbortController();
-  void run.result().catch(() => late.abort()); // nobody has answered, and the saga has ended
+  void run.result().catch(() => late.abort()); // the approval timed out, and the saga has ended
   const question = "refund 4900 cents? (yes or no, you have ten seconds) ";
   const answer = await terminal.question(question, { signal: late.signal }).catch(() => undefined);
   terminal.close();
   if (answer === undefined) console.log("too late");
-  else await (answer.startsWith("y") ? run.approve("manager") : run.reject("manager")).catch(() => undefined); // it may have ended just now
+  // Ignores the error if the run has just ended.
+  else await (answer.startsWith("y") ? run.approve("manager") : run.reject("manager")).catch(() => undefined);
 }
 
 const end = await run.result().catch((error: unknown) => (error instanceof Error ? error.message : String(error)));

@@ -1,11 +1,12 @@
-// A replicated state machine of your own, on three nodes in this process.
+// A custom replicated state machine on three nodes in this process.
 // Run it:  npx node examples/replicated-counter.ts
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ByteReader, ByteWriter, replicate, type StateMachine } from "../src/raft.ts"; // in your project: "althing/raft"
+// In your project: "althing/raft"
+import { ByteReader, ByteWriter, replicate, type StateMachine } from "../src/raft.ts";
 
-/** Adds numbers up. Every replica applies the same commands in the same order. */
+/** Sums numbers. Every replica applies the same commands in the same order. */
 class Counter implements StateMachine<number, undefined, number> {
   #total = 0;
   readonly results = {

@@ -1,5 +1,5 @@
-// Cuts a log with lines like `ann 1700000000 /home` into visits: a user who was away for half an hour begins a new one.
-// The key has the time as well, so each user's pages come in their order, and no user has to fit into memory.
+// Splits a log with lines like `ann 1700000000 /home` into sessions. Half an hour of inactivity starts a new one.
+// The key includes the time, so each user's pages arrive in order and need not fit in memory.
 // Run it:  npx althing job run examples/sessions.ts --input access.log --output /tmp/sessions
 import { job, lines, str, tuple, u32 } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
 

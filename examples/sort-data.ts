@@ -1,4 +1,4 @@
-// Makes the input of sort-records.ts, and checks its output without sorting again, as `gensort` and `valsort` of the Sort Benchmark do.
+// Generates the input of sort-records.ts and validates its output, like the Sort Benchmark's `gensort` and `valsort`.
 // Run it:  node examples/sort-data.ts generate /tmp/records.bin 100
 //          npx althing job run examples/sort-records.ts --input /tmp/records.bin --output /tmp/sorted --partitions 4
 //          node examples/sort-data.ts validate /tmp/records.bin /tmp/sorted
@@ -9,7 +9,7 @@ import { Prng } from "../src/base/prng.ts";
 const RECORD_BYTES = 100;
 const PAGE_RECORDS = 40_000;
 
-/** Records of 100 bytes, each a line: ten random characters, and others that do not matter. The same seed gives the same file. */
+/** Writes 100-byte records, one per line: ten random characters, then padding. The seed determines the file. */
 export function writeRecords(file: { readonly path: string; readonly megabytes: number; readonly seed: number }): void {
   const fd = openSync(file.path, "w");
   const random = new Prng(file.seed);
@@ -29,12 +29,12 @@ export function writeRecords(file: { readonly path: string; readonly megabytes: 
 
 export interface RecordSum {
   readonly count: number;
-  /** Of all keys, in any order. */
+  /** An order-independent checksum of all keys. */
   readonly sum: bigint;
   readonly isSorted: boolean;
 }
 
-/** Reads the files one after the other. */
+/** Reads the files sequentially, as one stream of records. */
 export async function sumOfRecords(paths: readonly string[]): Promise<RecordSum> {
   let count = 0;
   let sum = 0n;
@@ -47,7 +47,7 @@ export async function sumOfRecords(paths: readonly string[]): Promise<RecordSum>
       let at = 0;
       let [highs, lows] = [0, 0];
       for (; at + RECORD_BYTES <= page.length; at += RECORD_BYTES) {
-        // Ten bytes as two numbers of 40 bits: their sums over a page are exact.
+        // Reads the ten bytes as two 40-bit numbers, whose sums over a page are exact.
         const high = page.readUIntBE(at, 5);
         const low = page.readUIntBE(at + 5, 5);
         if (high < highBefore || (high === highBefore && low < lowBefore)) isSorted = false;
@@ -64,7 +64,7 @@ export async function sumOfRecords(paths: readonly string[]): Promise<RecordSum>
   return { count, sum, isSorted };
 }
 
-/** Fails unless the files of the folder, one after the other, are in order and have as many keys as the input, with the same sum. */
+/** Throws unless the directory's files, concatenated, are sorted and match the input's key count and checksum. */
 export async function checkSorted(input: RecordSum, folder: string): Promise<void> {
   const parts = readdirSync(folder).sort();
   const { count, sum, isSorted } = await sumOfRecords(parts.map((name) => join(folder, name)));

@@ -1,7 +1,8 @@
-// Sorts records of 100 bytes by their first ten, as the Sort Benchmark does. The output files are in order one after the other.
+// Sorts 100-byte records by their first ten bytes, as in the Sort Benchmark. The concatenated output is sorted.
 // Run it:  npx althing job run examples/sort-records.ts --input records.bin --output /tmp/sorted --partitions 4
-// sort-data.ts makes such records, and checks the output.
-import { binaryOutput, byteRecords, identityReduce, job, slice } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
+// sort-data.ts generates such records and validates the output.
+// In your project: "althing/mapreduce"
+import { binaryOutput, byteRecords, identityReduce, job, slice } from "../src/mapreduce.ts";
 
 export default job({
   name: "sort",

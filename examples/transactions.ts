@@ -1,4 +1,4 @@
-// Transactions: all of a function's reads and writes happen at once, or none of them.
+// Transactions: a function's reads and writes take effect atomically.
 // Run it:  npx node examples/transactions.ts
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -25,7 +25,7 @@ const dir = await mkdtemp(join(tmpdir(), "transactions-"));
       tx.put(["account", to], right + amount);
     });
 
-  await Promise.all(Array.from({ length: 10 }, () => transfer("ann", "ben", 7))); // ten at once: none is lost
+  await Promise.all(Array.from({ length: 10 }, () => transfer("ann", "ben", 7))); // concurrent; no lost updates
   await transfer("ann", "ben", 50).catch((error: Error) => console.log("refused:", error.message));
   for await (const [key, value] of accounts.scan({ prefix: ["account"] })) console.log(key[1], "has", value);
 }

@@ -1,7 +1,8 @@
-// A trip whose car is not to be had, so hotel and flight are given back. It is slow enough to kill a node meanwhile, or this process.
+// A trip whose car booking fails, so the saga compensates the hotel and flight steps.
+// It runs slowly enough for you to kill a node or this process in the meantime.
 //
-//   npm start                                                        in another terminal; press k there while the trip is booked
-//   npx althing saga run examples/trip-saga.ts --id rome   after Ctrl-C, the same command goes on where it was
+//   npm start                                              in another terminal; press k there during the booking
+//   npx althing saga run examples/trip-saga.ts --id rome   after Ctrl-C, the same command resumes the run
 //   npx althing saga show rome
 import { SagaAbort, saga } from "../src/saga.ts"; // in your project: "althing/saga"
 

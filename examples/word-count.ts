@@ -1,4 +1,4 @@
-// Counts the words of a text of any size.
+// Counts the words in input of any size.
 // Run it:  npx althing job run examples/word-count.ts --input README.md --output /tmp/words
 import { job, lines, sum, words } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
 

@@ -1,4 +1,4 @@
-/** The last step of `npm run build`: makes the bundle of the `althing` command. */
+/** The last step of `npm run build`: bundles the `althing` command. */
 import { makeBundle } from "./lib/bundle.ts";
 
 await makeBundle();

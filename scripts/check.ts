@@ -5,9 +5,9 @@
  *     npm test             `quick`    build, format and the quick tier of `test/tiers.ts`; needs only Node.js and npm
  *     npm run test:full    `full`     lint, mutants and all other tests; needs Debian packages
  *
- * Further arguments select steps, as in `npm run test:full -- unit sim`. Two steps run at a time, except those with real
- * processes. A step prints its output only if it fails. The last line is `N passed, N failed`: it counts tests, and a
- * step that fails in another way counts as one.
+ * Further arguments select steps, as in `npm run test:full -- unit sim`. Two steps run at a time, except those with
+ * real processes. A step prints its output only if it fails. The last line is `N passed, N failed`: it counts tests,
+ * and a step that fails in another way counts as one.
  */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
@@ -22,7 +22,7 @@ import { readTestReport } from "./lib/test-report.ts";
 const NODE_MAJOR_MIN = 24;
 const PARALLEL_MAX = 2;
 const PROGRESS_MS = 10_000;
-/** These limits only end a step that hangs. */
+/** These timeouts only stop a step that hangs. */
 const TOOL_LIMIT_MS = 1_200_000;
 const TESTS_LIMIT_MS = (process.env["ALTHING_LONG"] === "1" ? 6 : 1) * 3_600_000;
 
@@ -30,7 +30,7 @@ function tool(name: string, command: Step["command"], after: readonly string[] =
   return { name, command, after, limitMs: TOOL_LIMIT_MS, report: undefined };
 }
 
-/** A run of vitest that writes its report into the directory `reports`. */
+/** Creates a vitest step that writes its report to the directory `reports`. */
 function vitest(reports: string, name: string, args: readonly string[]): Step {
   const report = join(reports, `${name}.json`);
   const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
@@ -46,7 +46,7 @@ function tests(reports: string, tier: Tier, project: Project): Step {
   };
   const env = { ALTHING_TIER: tier };
   if (project !== "e2e") return { ...step, env, after: project === "repository" ? ["build"] : [] };
-  // Real nodes take a peer that gets no CPU time for a dead one, and report that to their clients.
+  // A real node treats a CPU-starved peer as failed, and reports that to its clients.
   return { ...step, env: { ...env, ALTHING_TEST_BUNDLE: "1" }, after: ["build"], isAlone: true };
 }
 
@@ -64,7 +64,7 @@ function changedSteps(reports: string): readonly Step[] {
   ];
 }
 
-/** The steps of each command in the order of their start. Long steps come early, so that both lanes end together. */
+/** The steps of each command, in start order. Long steps come early, so that both lanes finish together. */
 const plans: Readonly<Record<string, (reports: string) => readonly Step[]>> = {
   changed: changedSteps,
   quick: (reports) => [
@@ -155,7 +155,7 @@ export function settle(step: Step, result: StepResult, tally: Tally): boolean {
   const skipped = counts === undefined || counts.skipped === 0 ? "" : `, ${counts.skipped} switched off (a failure)`;
   say(`${passed ? "✓" : "✗"} ${step.name} ${(result.elapsedMs / 1000).toFixed(1)} s${summary}${skipped}`);
   if (!passed) say(`${result.output.trimEnd()}${hollow ? "\nNo test was run" : ""}\n`);
-  // Tests that need root or a device say so where they cannot run.
+  // Tests that need root or a device print a notice if they cannot run.
   else for (const [line] of result.output.matchAll(/^NOT RUN: .*/gm)) say(`  ${line}`);
   return passed;
 }

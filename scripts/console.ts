@@ -1,4 +1,4 @@
-/** `npm run console`: builds the console that every node serves. `npm ci` does it, too. */
+/** `npm run console`: builds the console that every node serves. `npm ci` also runs it. */
 import { buildConsole } from "./lib/console.ts";
 
 await buildConsole();

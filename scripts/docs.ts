@@ -47,7 +47,9 @@ function stagePages(): void {
   stage("sidebar.json", JSON.stringify(sidebarOf(readFileSync(join(staging, "pages/index.md"), "utf8"))));
 }
 
-/** Writes one page per entry point of the package. TypeDoc cannot run on TypeScript 7, so it reads the `.d.ts` files. */
+/**
+ * Writes one page per entry point of the package. TypeDoc cannot run on TypeScript 7, so it reads the `.d.ts` files.
+ */
 function stageApiReference(): void {
   const manifest = JSON.parse(read("package.json")) as { exports: Record<string, { types?: string }> }; // our own file
   const entryPoints = Object.entries(manifest.exports).flatMap(([subpath, { types }], index) => {

@@ -1,16 +1,19 @@
 /**
- * `npm run mutants`: the mutation gate. It makes every deliberate bug of `test/mutants`, one at a time, and checks that
- * simulated runs find it. Progress goes to stderr, a table to stdout. The exit code is 1 if a mutant survives, and 2
- * for a wrong option.
+ * `npm run mutants`: the mutation gate. It applies each deliberate bug in `test/mutants`, one at a time, and checks
+ * that simulated runs detect it. Progress goes to stderr, a table to stdout. The exit code is 1 if a mutant survives,
+ * and 2 for an invalid option.
  *
- *   --only NAME      one mutant, or several with commas    --workers N   concurrent processes, default 2
- *   --sample N       N of them, drawn by --seed S          --budget S    processor seconds per mutant, default 60
- *   --engine NAME    raft, paxos, host, wal, oracle, txn,   --json        results as JSON lines instead of the table
- *                    node, saga, unit
- *   --list           names and what they break             --write       updates docs/internals/mutants.md
- *   --unlisted       those that are not on that page yet
- *   --ledger FILE    records each result there, and reuses results of the same code, so that a run can be interrupted.
- *                    Results of other code decide which run to try first
+ *   --only NAME      mutants to run, comma-separated
+ *   --sample N       a random sample of N mutants, selected by --seed S
+ *   --engine NAME    raft, paxos, host, wal, oracle, txn, node, saga or unit
+ *   --unlisted       only mutants that are not yet in docs/internals/mutants.md
+ *   --list           prints the names and what each mutant breaks
+ *   --workers N      concurrent processes, default 2
+ *   --budget S       CPU seconds per mutant, default 60
+ *   --json           prints JSON lines instead of the table
+ *   --write          updates docs/internals/mutants.md
+ *   --ledger FILE    records each result, and reuses results for the same code, so that a run can be resumed.
+ *                    Results for other code determine which run to try first
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

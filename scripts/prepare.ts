@@ -1,4 +1,4 @@
-/** What a fresh clone needs beside its sources, made at the same time: the console, and a copy of an empty PostgreSQL. `npm ci` does it. */
+/** Builds the console and the empty PostgreSQL image concurrently, as a fresh clone requires. `npm ci` runs it. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
@@ -13,6 +13,6 @@ async function run(name: string): Promise<boolean> {
   return child.exitCode === 0;
 }
 
-// Without the copy only the first question about the schema takes longer, so an installation does not fail for it.
+// Without the image, only the first catalog query is slower, so that failure does not fail the installation.
 const [hasConsole] = await Promise.all([run("console.ts"), run("postgres-copy.ts")]);
 if (!hasConsole) process.exitCode = 1;

@@ -1,10 +1,16 @@
-/** Writes the names and numbers of PostgreSQL 15's own objects into `src/sql/catalog/builtin-list.ts`: `node scripts/record-builtin-names.ts`. */
+/**
+ * Writes the names and OIDs of PostgreSQL 15's built-in objects to `src/sql/catalog/builtin-list.ts`.
+ * Usage: `node scripts/record-builtin-names.ts`.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
 import { sharedPostgres } from "../src/host/postgres/testing/postgres-server.ts";
 
-/** Number, name, and what else a list has. Objects from 10,000 on get their numbers from `initdb`, so these may differ between builds. */
+/**
+ * Each query returns the OID, the name and any further columns. `initdb` assigns OIDs from 10,000 up, so those may
+ * differ between builds.
+ */
 const queries = {
   functions: `select oid, proname, array_to_string(proargtypes, ' ') from pg_proc where pronamespace = 11`,
   operators: "select oid, oprname, oprleft || ' ' || oprright from pg_operator",
@@ -42,5 +48,5 @@ if (import.meta.main) {
   const header =
     "/** Written by scripts/record-builtin-names.ts from the catalog of PostgreSQL 15. `builtin-names.ts` reads it. */\n";
   writeFileSync(join(import.meta.dirname, "../src/sql/catalog/builtin-list.ts"), header + lists.join("\n"));
-  process.exit(0); // the server ends with this process
+  process.exit(0); // the server exits with this process
 }

@@ -1,6 +1,6 @@
 /**
- * Writes PostgreSQL's answers into the scripts of `test/sql/isolation/`: `node scripts/record-isolation.ts [name …]`. Write new scenarios there without
- * answers, run this, and read what has come out.
+ * Records PostgreSQL's responses in the scripts of `test/sql/isolation/`. Add new scenarios without responses, run
+ * `node scripts/record-isolation.ts [name …]`, and review the result.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -43,7 +43,7 @@ class RecordedSession implements ScriptedSession {
   }
 }
 
-/** One for each scenario and level. */
+/** One server per scenario and isolation level. */
 class RecordedServer implements ScriptedServer {
   readonly #url: string;
   readonly #sessions: RecordedSession[] = [];
@@ -63,7 +63,10 @@ class RecordedServer implements ScriptedServer {
     return session;
   }
 
-  /** A statement waits if two looks behind each other say so: the first may have come between a release and its effect. */
+  /**
+   * A statement counts as blocked after two consecutive polls: the first may fall between a lock release and its
+   * effect.
+   */
   async settle(running: readonly Running[]): Promise<void> {
     for (let quiet = 0; quiet < 2; ) {
       await new Promise((resolve) => setTimeout(resolve, ROUND_MS));
@@ -104,5 +107,5 @@ if (import.meta.main) {
     writeFileSync(path, textOfScenarios(scenarios));
   }
   await watcher.end();
-  process.exit(0); // the server ends with this process
+  process.exit(0); // the server exits with this process
 }

@@ -1,6 +1,6 @@
 /**
- * Writes PostgreSQL's results into the files of `test/sql/`: `node scripts/record-sql-corpus.ts [name …]`. Write new queries there without results, run
- * this, and read what has come out.
+ * Records PostgreSQL's results in the files of `test/sql/`. Add new queries without results, run `node
+ * scripts/record-sql-corpus.ts [name …]`, and review the result.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -49,5 +49,5 @@ if (import.meta.main) {
     writeFileSync(path, await record(client, readFileSync(path, "utf8")));
   }
   await client.end();
-  process.exit(0); // the server ends with this process
+  process.exit(0); // the server exits with this process
 }

@@ -1,6 +1,6 @@
 /**
- * `npm run release`: builds the tarball of a release and verifies it. It publishes nothing; the last line is the command
- * that does.
+ * `npm run release`: builds the tarball of a release and verifies it. It publishes nothing; the last line is the
+ * command that does.
  *
  * It requires a clean work tree and a changelog section for the version, runs publint on the tarball, and runs the
  * tests that install the package into an empty project and execute the code of the README and the guides.

@@ -1,14 +1,15 @@
 /**
- * A lock as a replicated state machine. Leases end: a holder that is slow or dead does not block the others for ever. Every
- * grant has a fencing token, a number that rises; whoever is asked to do work for a holder can tell an old one by it.
+ * A lock as a replicated state machine. Leases expire, so a slow or crashed holder does not block other clients
+ * forever. Every grant has an increasing fencing token, which lets a service detect requests from a former holder.
  * Source: Burrows 2006, "The Chubby lock service", section 2.4 (sequencers).
  */
-import { ByteReader, ByteWriter, type MachineSnapshot, type StateMachine } from "../../src/sim.ts"; // in your project: "althing/sim"
+// In your project: "althing/sim"
+import { ByteReader, ByteWriter, type MachineSnapshot, type StateMachine } from "../../src/sim.ts";
 
 export type LockResult = { readonly granted: true; readonly token: number } | { readonly granted: false };
 
 export interface LockState {
-  /** 0: nobody holds the lock. */
+  /** 0 if the lock is free. */
   readonly holder: number;
   readonly token: number;
 }
@@ -16,7 +17,7 @@ export interface LockState {
 const ACQUIRE = 1;
 const RELEASE = 2;
 
-/** `nowMs` is the caller's clock: a machine has none, because all replicas must come to the same result. */
+/** `nowMs` is the caller's time. A state machine must be deterministic, so it cannot read a clock. */
 export function acquireCommand(client: number, nowMs: number, leaseMs: number): Uint8Array {
   return new ByteWriter().u8(ACQUIRE).varint(client).f64(nowMs).f64(leaseMs).finish();
 }

@@ -1,10 +1,11 @@
 /**
- * Workers that take turns under the lock: each adds one to a number in a storage service, by reading it and writing it
- * back. The lock is right, and yet the number can come out wrong: a worker whose lease has ended may not know it. Its calls
- * wait for a node that is paused, or its own answer is late, and it writes over what the next holder wrote. With `fencing`
- * the storage refuses a token that is older than one it has seen.
+ * Workers increment a counter in a storage service with a read-modify-write under the lock. The lock is correct, but
+ * updates can still be lost, because a worker may not know that its lease has expired. If its requests wait for a
+ * paused node, or a response is delayed, it overwrites the next holder's write. With `fencing`, the storage rejects any
+ * token older than the newest it has seen.
  */
-import { type GroupSimNode, replicatedGroup, type SimClient, type SimulationPlan } from "../../src/sim.ts"; // "althing/sim"
+// "althing/sim"
+import { type GroupSimNode, replicatedGroup, type SimClient, type SimulationPlan } from "../../src/sim.ts";
 import { acquireCommand, LockMachine, type LockResult, type LockState, releaseCommand } from "./lock-machine.ts";
 
 export type LockNode = GroupSimNode<LockResult, undefined, LockState>;
@@ -12,7 +13,7 @@ export type LockNode = GroupSimNode<LockResult, undefined, LockState>;
 const LEASE_MS = 1_000;
 const WORKERS = 3;
 
-/** The storage that the lock protects: it lives outside of the cluster, as in real life, and never fails. */
+/** The storage that the lock protects. It is external to the cluster, as in production, and never fails. */
 class Storage {
   #value = 0;
   #newestToken = 0;
@@ -26,7 +27,7 @@ class Storage {
     return this.#value;
   }
 
-  /** False if the token is refused: a later holder has been here. */
+  /** Returns undefined if the token is rejected because a later holder has accessed the storage. */
   read(token: number): number | undefined {
     return this.#admits(token) ? this.#value : undefined;
   }
@@ -44,7 +45,7 @@ class Storage {
   }
 }
 
-/** The scenario with the planted bug (`fencing: false`), or without it. */
+/** Builds the scenario. `fencing: false` enables the deliberate bug. */
 export function lockScenario({ fencing }: { readonly fencing: boolean }): (seed: number) => SimulationPlan<LockNode> {
   return () => {
     const storage = new Storage(fencing);
@@ -69,7 +70,7 @@ export function lockScenario({ fencing }: { readonly fencing: boolean }): (seed:
   };
 }
 
-/** One turn: lock, read, work, write, unlock. True if the storage took the write. */
+/** One increment: lock, read, work, write, unlock. Returns true if the storage accepted the write. */
 async function addOne(worker: SimClient<LockNode>, storage: Storage): Promise<boolean> {
   const acquire = acquireCommand(worker.number, worker.nowMs, LEASE_MS);
   const lock = await worker.call(worker.anyNode(), ({ group }) => group.propose(acquire), { what: "acquire" });
@@ -79,7 +80,7 @@ async function addOne(worker: SimClient<LockNode>, storage: Storage): Promise<bo
   worker.progress();
   const before = storage.read(result.token);
   if (before === undefined) return false;
-  await worker.sleep(worker.random.below(100)); // the work
+  await worker.sleep(worker.random.below(100)); // simulates work
   const written = storage.write(result.token, before + 1);
   const release = releaseCommand(worker.number, result.token);
   await worker.call(worker.anyNode(), ({ group }) => group.propose(release), { what: "release" });

@@ -1,5 +1,5 @@
-// The same scenario under node:test. Run it:  npx node --test examples/lock-service/lock.node-test.ts
-// With LOCK_WITHOUT_FENCING=1 it has the bug, and fails.
+// The lock scenario under node:test. Run it:  npx node --test examples/lock-service/lock.node-test.ts
+// LOCK_WITHOUT_FENCING=1 enables the bug, and the test fails.
 import test from "node:test";
 import { simulationTests } from "../../src/sim.ts"; // in your project: "althing/sim"
 import { lockScenario } from "./lock-scenario.ts";

@@ -1,4 +1,4 @@
-/** A log that is the same on every node, replicated by Multi-Paxos: append a line, read them all. */
+/** An append-only log of lines, replicated with Multi-Paxos. */
 import {
   ByteReader,
   ByteWriter,
@@ -11,7 +11,7 @@ import {
   utf8,
 } from "../../src/paxos.ts"; // in your project: "althing/paxos"
 
-/** Every replica applies the same lines in the same order; the result of an append is the line's number, from 1. */
+/** Every replica applies the same lines in the same order. An append returns the line number, starting at 1. */
 export class Log implements StateMachine<number, undefined, readonly string[]> {
   #lines: string[] = [];
 
@@ -50,14 +50,14 @@ export function startLog(id: number, dir: string, peers: readonly PeerOptions[])
   return replicate({ id, dir, peers, machine: new Log() });
 }
 
-/** Resolves with the line's number once it is on a majority of disks. */
+/** Resolves with the line number once the line is durable on a majority of nodes. */
 export async function append(node: LogNode, line: string): Promise<number> {
   const outcome = await node.group.propose(utf8(line));
-  if (outcome.type !== "committed") throw new Error(`Cannot append: ${outcome.type}`); // "unknown": it may be there
+  if (outcome.type !== "committed") throw new Error(`Cannot append: ${outcome.type}`); // "unknown": may be committed
   return outcome.result;
 }
 
-/** Sees every line whose append had resolved before. */
+/** Returns every line whose append resolved before this call. */
 export function read(node: LogNode): Promise<readonly string[]> {
   return node.group.read(undefined, { level: "linearizable" });
 }

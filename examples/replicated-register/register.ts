@@ -1,14 +1,15 @@
 /**
- * A register that is written once, with the bare rules of Paxos: three acceptors, a proposer, a learner. Each message here is
- * a call that may be lost; in a program of yours it goes over a network, and what an acceptor has promised and accepted is
- * durable before its answer leaves.
+ * A write-once register with single-decree Paxos: three acceptors, a proposer and a learner. Each message here is a
+ * function call that may be dropped. In a real system, messages cross a network, and an acceptor must persist its
+ * promises and accepted values before it responds.
  */
-import { Acceptor, ballot, Learner, nodeId, Proposer, quorumsOf } from "../../src/paxos.ts"; // in your project: "althing/paxos"
+// In your project: "althing/paxos"
+import { Acceptor, ballot, Learner, nodeId, Proposer, quorumsOf } from "../../src/paxos.ts";
 
 const NODES = [1, 2, 3] as const;
 const { isPhase1, isPhase2 } = quorumsOf(NODES);
 
-/** Whether a message between a proposer and an acceptor arrives. */
+/** Returns whether a message between the proposer and an acceptor is delivered. */
 export type Link = (node: number) => boolean;
 
 export class Register {
@@ -20,7 +21,7 @@ export class Register {
     return this.#learner.chosen?.value;
   }
 
-  /** One attempt: the value that this proposer asked the acceptors to take, or undefined if too few promised. */
+  /** Runs one ballot. Returns the value proposed to the acceptors, or undefined if no quorum promised. */
   write(value: string, attempt: { readonly number: number; readonly by: number }, arrives: Link): string | undefined {
     const mine = ballot(attempt.number, attempt.by);
     const proposer = new Proposer(mine, value, isPhase1);

@@ -85,7 +85,7 @@ class Members {
 
   #visit(path: string, type: Type | undefined): void {
     if (type === undefined) return;
-    // The table of errors has its own page, with the texts.
+    // The error table has its own page, which includes the messages.
     if (type.isStringLiteralType() && !path.startsWith("errors.")) return this.#add(path, `"${type.value}"`);
     const named = [type.getAliasSymbol(), type.getSymbol()].find((one) => isOurs(one) && hasTypeName(one));
     const owner = named?.name ?? path;

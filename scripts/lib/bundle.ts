@@ -1,11 +1,11 @@
 /**
- * Bundles the program into a few files, which `npm pack` puts beside the modules. A process that loads 600 modules needs
- * twice the CPU time until it is ready. The `althing` command starts from the bundle. Programs import the modules
- * in `dist/`, and get their node from the bundle.
+ * Bundles the program into a few files, which `npm pack` ships alongside the modules. Loading 600 separate modules
+ * doubles the CPU time at startup. The `althing` command starts from the bundle. Applications import the modules in
+ * `dist/`, and load their node from the bundle.
  *
- * A thread or a child process loads one file, which has only what it uses. The command has one file with what all commands
- * need, one with what the node shares with its clients, and one with the rest of the node. The modules of other commands stay
- * in small files, because each command needs only a few of them.
+ * A thread or child process loads one file that contains only the code it uses. The command has three main chunks: code
+ * that all commands need, code that the node shares with its clients, and the rest of the node. The modules of other
+ * commands stay in small chunks, because each command needs only a few of them.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
@@ -16,8 +16,8 @@ import { root } from "./repository.ts";
 export const bundleFolder = "dist/bundle";
 
 /**
- * Files that are started by their name: the command, its threads and its child processes. `siblingModule` looks for them
- * beside the file that starts them, so the bundle keeps their names.
+ * Entry points that are started by file name: the command, its threads and its child processes. `siblingModule`
+ * resolves them relative to the file that starts them, so the bundle preserves their names.
  */
 export const bundleEntries: Readonly<Record<string, string>> = {
   main: "src/cli/main.ts",
@@ -36,8 +36,8 @@ export const bundleEntries: Readonly<Record<string, string>> = {
 };
 
 /**
- * Packages that are in the bundle, with those that they need, because finding and loading their files takes a tenth of a node's start.
- * `package.json` names their exact versions, so npm would not update them anyway.
+ * Packages that are bundled, including their dependencies, because resolving and loading their files takes a tenth of a
+ * node's startup time. `package.json` pins their versions, so npm would not update them anyway.
  */
 const bundledPackages = [
   "commander",
@@ -51,8 +51,8 @@ const bundledPackages = [
 ];
 
 /**
- * A program has no compile cache, so it parses the node at each start. Short names of variables and of private members save a fifth
- * of that. Stack traces keep their lines, and the names of functions, classes and public methods.
+ * An application has no compile cache, so it parses the node at every start. Mangling variables and private members
+ * saves a fifth of that time. Stack traces keep their lines and the names of functions, classes and public methods.
  */
 const shortLocalNames = {
   compress: false,
@@ -60,7 +60,7 @@ const shortLocalNames = {
   codegen: { removeWhitespace: false },
 };
 
-/** Replaces the folder. */
+/** Builds the bundle, replacing its directory. */
 export async function makeBundle(): Promise<void> {
   rmSync(join(root, bundleFolder), { recursive: true, force: true });
   const packages = new Set<string>();
@@ -88,7 +88,7 @@ export async function makeBundle(): Promise<void> {
         target: "node22",
         outDir: bundleFolder,
         emptyOutDir: false,
-        minify: false, // stack traces stay readable, and the compile cache makes up for the size
+        minify: false, // keeps stack traces readable; the compile cache offsets the size
         rolldownOptions: {
           makeAbsoluteExternalsRelative: false,
           input: { [name]: join(root, path) },
@@ -107,7 +107,7 @@ export async function makeBundle(): Promise<void> {
   writeLicenses(bundleFolder, packages);
 }
 
-/** For people who pass the files on. */
+/** Writes the licenses of the bundled packages, for redistribution. */
 export function writeLicenses(folder: string, packages: ReadonlySet<string>): void {
   const licenses = [...packages].sort().map((name) => `${name}\n\n${licenseOf(name)}`);
   writeFileSync(join(root, folder, "licenses.txt"), licenses.join("\n\n\n"));
@@ -136,7 +136,8 @@ function licenseOf(name: string): string {
 }
 
 /**
- * An `import` of one of Node's modules also reads all of its exports, and with them loads modules that nobody needs. `process.getBuiltinModule` does not. Rolldown writes these imports one to a line, before all other code.
+ * An `import` of a Node.js built-in reads all of its exports, which loads unneeded modules. `process.getBuiltinModule`
+ * does not. Rolldown emits these imports one per line, before all other code.
  */
 const builtinsWithoutImport: Plugin = {
   name: "builtins-without-import",
@@ -159,7 +160,7 @@ const builtinsWithoutImport: Plugin = {
 function publicModulesOutside(entries: readonly string[]): Plugin {
   const loaded = new Set(entries.map((file) => join(root, file)));
   for (const file of loaded) {
-    // tsc writes each import on one line, and leaves out those of types.
+    // tsc emits each import on one line, and omits type imports.
     for (const [, path = ""] of readFileSync(file, "utf8").matchAll(/^(?:import|export) [^"\n]*"(\.[^"]+)";$/gm)) {
       loaded.add(join(dirname(file), path));
     }
@@ -180,11 +181,11 @@ function publicModulesOutside(entries: readonly string[]): Plugin {
 
 const plainMembers: Plugin = {
   name: "plain-members",
-  enforce: "post", // the types are gone by then
+  enforce: "post", // runs after types are stripped
   transform: (code, id) => (id.startsWith(join(root, "src")) && /#\w/.test(code) ? withPlainMembers(code) : null),
 };
 
-/** V8 keeps a file with a single other character as UTF-16, which takes twice the memory. */
+/** V8 stores a file with even one non-ASCII character as UTF-16, which doubles its memory. */
 const onlyAscii: Plugin = {
   name: "only-ascii",
   generateBundle: (_, files) => {
@@ -201,10 +202,10 @@ const onlyAscii: Plugin = {
 type Groups = NonNullable<Exclude<Rolldown.OutputOptions["codeSplitting"], boolean | undefined>["groups"]>;
 type ModuleGraph = (id: string) => Rolldown.ModuleInfo | null;
 
-/** One file with all that a start needs. SQL is loaded later. */
+/** One chunk with everything needed at startup. SQL is loaded lazily. */
 const localNodeGroups: Groups = [{ name: "local-start", tags: ["$initial"] }];
 
-/** A module goes to the first group that names it. Those without a group are divided by who imports them. */
+/** A module goes to the first group that includes it. The remaining modules are chunked by their importers. */
 function commandGroups(): Groups {
   let modules: ReturnType<typeof modulesOfGroups> | undefined;
   return (["program", "shared", "node"] as const).map((name, i) => ({
@@ -225,13 +226,14 @@ function modulesOfGroups(info: ModuleGraph): Readonly<Record<"program" | "shared
   const shared = new Set<string>();
   for (const command of commands) {
     const used = importsOf([command], info);
-    if (command === nodeCommand || [...used].some((id) => id.startsWith(join(root, "src/node/")))) continue; // as `sim` does
+    // E.g. `sim`
+    if (command === nodeCommand || [...used].some((id) => id.startsWith(join(root, "src/node/")))) continue;
     for (const id of used) if (node.has(id)) shared.add(id);
   }
   return { program, shared, node };
 }
 
-/** The modules with all that they import statically. */
+/** Returns the modules and their transitive static imports. */
 function importsOf(modules: readonly string[], info: ModuleGraph): Set<string> {
   const found = new Set(modules);
   for (const id of found) for (const imported of info(id)?.importedIds ?? []) found.add(imported);

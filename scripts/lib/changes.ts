@@ -1,4 +1,4 @@
-/** The files that `npm run check` looks at, and the tests closest to them. */
+/** Selects the files that `npm run check` checks, and the tests closest to them. */
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join, posix } from "node:path";

@@ -1,6 +1,6 @@
 /**
- * Builds `console/` and the laboratory into files that a node sends as they are: with a hash in their names, and packed once. A browser that cannot unpack gzip gets them
- * unpacked by the node, so there is only one copy of each.
+ * Builds `console/` and the laboratory into static files with hashed names, compressed at build time. The node
+ * decompresses them for browsers that do not accept gzip, so there is only one copy of each.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -12,7 +12,7 @@ import { root } from "./repository.ts";
 
 export const consoleFolder = "dist/console";
 
-/** Replaces the folder, in one step: a running node may read it. */
+/** Replaces the output directory in one step, because a running node may be reading it. */
 export async function buildConsole(): Promise<void> {
   const folder = join(root, consoleFolder);
   const fresh = `${folder}.new`;
@@ -30,7 +30,7 @@ export async function buildConsole(): Promise<void> {
       emptyOutDir: true,
       target: "es2022",
       assetsDir: ".",
-      assetsInlineLimit: 0, // the policy of the page allows no images in its text
+      assetsInlineLimit: 0, // the content security policy forbids inline images
       modulePreload: { polyfill: false },
       reportCompressedSize: false,
     },

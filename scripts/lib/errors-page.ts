@@ -9,7 +9,7 @@ const meaning = {
   never: "The same request will fail again. Fix the cause first.",
 } as const;
 
-/** The text of the page, with a line feed at its end. */
+/** Returns the page's Markdown, with a trailing newline. */
 export function errorsPage(): string {
   const lines = [
     "# Error codes",

@@ -1,21 +1,18 @@
 /**
- * The reference page of invariants, collected from the headers of the modules that keep them. Each invariant comes with
- * the tests that would notice a violation. The headers are the source of the texts; the list of tests is here.
+ * The reference page of invariants, collected from the headers of the modules that maintain them. Each invariant lists
+ * the tests that would detect a violation. The descriptions come from the headers; the list of tests is here.
  */
 import { posix } from "node:path";
 
 export const invariantsPagePath = "docs/internals/invariants.md";
 
 export interface Invariant {
-  /** `R3`; unique in its module. */
+  /** A label such as `R3`, unique within its module. */
   readonly number: string;
   readonly text: string;
 }
 
-/**
- * The parts of the product in the order of the page, by the beginning of their folders.
- * A longer path must come before a shorter one.
- */
+/** The page's chapters in order, by directory prefix. A longer prefix must precede a shorter one. */
 const chapters: readonly (readonly [folder: string, title: string])[] = [
   ["consensus/raft", "Raft"],
   ["consensus/paxos", "Paxos"],
@@ -53,8 +50,8 @@ const simulated = "test/sim/group-faults.test.ts";
 const seeds = "test/sim/group-seeds.test.ts";
 
 /**
- * The tests that check an invariant (`group/replica.ts A1`), a module, or a folder. The most specific entry counts. A
- * module without an entry is checked by the test next to it.
+ * The tests that check an invariant (`group/replica.ts A1`), a module or a directory. The most specific entry applies.
+ * A module without an entry is checked by the test next to it.
  */
 export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "consensus/raft": [safety, "test/paper/raft.test.ts", "test/scenario/scenario.test.ts", seeds],
@@ -290,7 +287,7 @@ export function invariantsOf(text: string): readonly Invariant[] {
   return found;
 }
 
-/** Modules with invariants, by path without `src/`. `tree` maps paths from the root to texts. */
+/** Modules with invariants, by path without `src/`. `tree` maps root-relative paths to file contents. */
 export function modulesWithInvariants(tree: ReadonlyMap<string, string>): ReadonlyMap<string, readonly Invariant[]> {
   const found = new Map<string, readonly Invariant[]>();
   for (const [path, text] of [...tree].sort(([a], [b]) => (a < b ? -1 : 1))) {
@@ -316,7 +313,7 @@ export function testsOf(module: string, number: string, tree: ReadonlyMap<string
   return [...found];
 }
 
-/** The text of the page, with a line feed at its end. */
+/** Returns the page's Markdown, with a trailing newline. */
 export function invariantsPage(tree: ReadonlyMap<string, string>): string {
   const modules = modulesWithInvariants(tree);
   const lines = [

@@ -1,4 +1,4 @@
-/** The WebAssembly of jobs as a module that can be imported, so that no program has to find a file. */
+/** Generates an importable module with the WebAssembly code for jobs, so that no file lookup is needed at run time. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { compile } from "watr";

@@ -1,10 +1,11 @@
 /**
- * Turns private members (`this.#count`) into ordinary ones (`this.$count`) in the bundle of the `althing` command. See ADR 48.
+ * Turns private members (`this.#count`) into ordinary ones (`this.$count`) in the bundle of the `althing` command. See
+ * ADR 48.
  *
- * V8 treats a private name as a computed key. Only its last compiler makes that as cheap as a plain name, and most code of a node
- * never gets there, or late. The sources keep `#`, so the compiler still checks who may use a member.
+ * V8 treats a private name as a computed key. Only its top-tier compiler makes that as cheap as a plain name, and most
+ * of a node's code reaches that tier late or never. The sources keep `#`, so TypeScript still checks access.
  *
- * A class that extends another puts its own name in front (`$Leader$count`), because its base may have a `#count` too.
+ * A subclass prefixes its own name (`$Leader$count`), because its base class may also have a `#count`.
  */
 import { parseSync } from "vite";
 
@@ -15,12 +16,13 @@ interface SyntaxNode {
   readonly [part: string]: unknown;
 }
 
-/** For each private name that can be used at a place: what it becomes. */
+/** Maps each private name in scope to its replacement. */
 type Names = ReadonlyMap<string, string>;
 
 /**
- * `code` is a module in JavaScript. Its lines stay where they are.
- * @throws Error for a syntax error, and for what would mean something else afterwards: `#name in object`, and a class without a name that extends another.
+ * `code` is a JavaScript module. Line numbers are preserved.
+ * @throws Error for a syntax error, and for code whose meaning would change: `#name in object`, and an anonymous
+ * subclass.
  */
 export function withPlainMembers(code: string): string {
   const found: { readonly start: number; readonly end: number; readonly name: string }[] = [];

@@ -1,6 +1,7 @@
 /**
- * Makes the copy of an empty PostgreSQL with which the schema mirror begins (`src/host/schema-mirror-main.ts`). PostgreSQL as WebAssembly takes five times as
- * long to make its own catalog, and the first `\d` of a user would wait for it.
+ * Creates the image of an empty PostgreSQL from which the schema mirror starts (`src/host/schema-mirror-main.ts`).
+ * PostgreSQL on WebAssembly takes five times as long to initialize its own catalog, which would delay a user's first
+ * `\d`.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +10,7 @@ import { root } from "./repository.ts";
 
 const folder = join(root, "dist");
 
-/** `postgres-0.5.17.tar.zst`: another version of the package may not read it. */
+/** Returns a name such as `postgres-0.5.17.tar.zst`. Other versions of the package may be unable to read the image. */
 export function nameOfCopy(): string {
   const { optionalDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
     readonly optionalDependencies: Readonly<Record<string, string>>;
@@ -17,7 +18,7 @@ export function nameOfCopy(): string {
   return `postgres-${optionalDependencies["@electric-sql/pglite"]}.tar.zst`;
 }
 
-/** Does nothing if there is one already, or where the optional package is not installed. */
+/** Does nothing if the image exists, or if the optional package is not installed. */
 export async function makePostgresCopy(): Promise<void> {
   const path = join(folder, nameOfCopy());
   if (existsSync(path)) return;

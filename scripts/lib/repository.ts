@@ -1,9 +1,9 @@
-/** The place of the repository, and its files. */
+/** Locates the repository and lists its files. */
 import { readdirSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The repository's root folder, as an absolute path. */
+/** The absolute path of the repository's root directory. */
 export const root = join(dirname(fileURLToPath(import.meta.url)), "..", "..");
 
 const passedOver = new Set(["node_modules", "dist", ".git", ".althing", "tmp", "results"]);

@@ -5,7 +5,7 @@ import { conditionKeys, conditionOperators } from "../../src/access/policy/polic
 
 export const s3PagePath = "docs/reference/s3.md";
 
-/** The text of the page, with a line feed at its end. */
+/** Returns the page's Markdown, with a trailing newline. */
 export function s3Page(): string {
   const later = [...new Set(Object.values(laterFeatures))].sort();
   const lines = [

@@ -5,7 +5,7 @@ import { type SqlFeature, sqlFeatures, testedFeatures } from "../../test/sql/fea
 
 export const sqlPagePath = "docs/reference/sql.md";
 
-/** The text of the page, with a line feed at its end. */
+/** Returns the page's Markdown, with a trailing newline. */
 export function sqlPage(): string {
   const lines = [
     "# SQL compatibility",
@@ -31,7 +31,7 @@ export function sqlPage(): string {
   return `${[...lines, ...functionLines()].join("\n")}\n`;
 }
 
-/** From the tables that the binder reads. */
+/** Lists the functions from the binder's tables. */
 function functionLines(): readonly string[] {
   const named = (...types: readonly string[]): readonly string[] =>
     allFunctions.flatMap(({ name, type }) => (types.includes(type) && /^\w/.test(name) ? name : []));

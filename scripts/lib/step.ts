@@ -1,6 +1,6 @@
 /**
- * One step of the check: a command in its own process group, with its output kept and its time limited. When it ends or
- * reaches its limit, the whole group is killed, so none of its processes remains.
+ * One step of the check: a command in its own process group, with captured output and a timeout. When it exits or times
+ * out, the whole group is killed, so no processes are left behind.
  */
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
@@ -9,21 +9,21 @@ import { root } from "./repository.ts";
 export interface Step {
   readonly name: string;
   readonly command: readonly [program: string, ...args: string[]];
-  /** The names of steps that must have passed before. */
+  /** The names of steps that must pass first. */
   readonly after: readonly string[];
   readonly limitMs: number;
   /** Added to the environment. */
   readonly env?: Readonly<Record<string, string>>;
   /** The number of test files, for the progress line. */
   readonly fileCount?: number;
-  /** No other step runs beside it. */
+  /** No other step runs concurrently with this one. */
   readonly isAlone?: boolean;
   /** The file to which a test runner writes its counts; undefined for a step without tests. */
   readonly report: string | undefined;
 }
 
 export interface StepResult {
-  /** `late`: killed at its time limit. */
+  /** `late`: killed at its timeout. */
   readonly ending: "passed" | "failed" | "late";
   readonly output: string;
   readonly elapsedMs: number;
@@ -52,7 +52,7 @@ export async function runStep(step: Step, onLine: (line: string) => void = () =>
     child.on("exit", (code, signal) => resolve(code ?? signal ?? "no status"));
   });
   clearTimeout(timer);
-  killGroup(child.pid); // ends leftover processes, which may keep the pipes open
+  killGroup(child.pid); // kills leftover processes, which may keep the pipes open
   await closed;
   running.delete(child.pid ?? 0);
   const notes = late ? `\nKilled after ${step.limitMs / 1000} s` : typeof status === "string" ? `\n${status}` : "";
@@ -75,6 +75,6 @@ function killGroup(pid: number | undefined): void {
   try {
     process.kill(-pid, "SIGKILL");
   } catch {
-    // The group has ended already.
+    // The process group has already exited.
   }
 }

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 export interface TestCounts {
   readonly passed: number;
   readonly failed: number;
-  /** Tests that did not run, because they are switched off or not written yet. The check counts them as failed. */
+  /** Skipped and todo tests. The check counts them as failed. */
   readonly skipped: number;
 }
 

@@ -1,7 +1,6 @@
 /**
- * Lint rules that the linter does not have, for mistakes that are easy to make in this repository. The linter loads
- * this file itself (see `.oxlintrc.json`, `jsPlugins`), which needs the only default export outside of configuration
- * files.
+ * Custom lint rules for mistakes that are easy to make in this repository. The linter loads this file as a plugin (see
+ * `jsPlugins` in `.oxlintrc.json`), which requires the only default export outside of configuration files.
  */
 
 /** The part of ESTree (github.com/estree/estree) that these rules use. */
@@ -56,8 +55,7 @@ function isSynchronousBlock(callback: Node): boolean {
 }
 
 /**
- * Only the published entries at the root of `src/` may re-export.
- * All other modules import from the file that owns the thing.
+ * Only the published entry points at the root of `src/` may re-export. All other modules import from the defining file.
  */
 const noReexport: Rule = {
   meta: { type: "problem" },
