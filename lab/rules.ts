@@ -221,7 +221,7 @@ export const rules = {
   "lost-task": {
     summary: "When a worker's lease expires, another worker removes it, and its tasks are reassigned.",
     file: "src/mapreduce/cluster/job-worker.ts",
-    find: " * A process of a node that runs tasks",
+    find: " * A process on a node that runs tasks",
     lines: 2,
   },
 } as const satisfies Readonly<Record<string, Rule>>;

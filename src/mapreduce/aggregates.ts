@@ -1,9 +1,9 @@
 /**
- * Ready-made reductions. Each is an ordinary function of values, `sum()([1, 2])`, and also says how partial results are joined, so that the engine
- * combines values where they arise and sends one for each key and task.
+ * Built-in aggregates. Each is an ordinary function of values, `sum()([1, 2])`, and also defines how partial results
+ * merge, so that the engine combines values in the map task and sends one per key and task.
  *
- * A1. `finish(merge(start(a), start(b)))` is what the function returns for [a, b], however the values are cut into parts, if the parts are joined
- *     in order. Sums of fractions are rounded, so their last digits depend on the cut.
+ * A1. `finish(merge(start(a), start(b)))` equals the function's result for [a, b], however the values are split, if the
+ *     parts are merged in order. Floating-point sums are rounded, so their last digits depend on the split.
  */
 import { utf8 } from "../base/bytes.ts";
 import { bytes, type Codec, f64, json, losslessJson, wrongType } from "./codecs.ts";
@@ -15,7 +15,7 @@ export interface Aggregate<V, R> {
   readonly state: Codec<unknown>;
   /** The state is a number: the engine keeps it in a column instead of bytes. */
   readonly isNumber: boolean;
-  /** States are values, and `start` returns what it gets. So the aggregate can be a job's `combine`. */
+  /** States are values and `start` is the identity, so the aggregate can be a job's `combine`. */
   readonly isValue: boolean;
   start(value: V): unknown;
   merge(a: unknown, b: unknown): unknown;
@@ -42,7 +42,8 @@ function aggregate<V, S, R>({ isNumber = false, isValue = false, ...parts }: Par
     if (state === undefined) throw new RangeError(`Cannot compute ${parts.tag}: there are no values`);
     return parts.finish(state.of);
   };
-  return Object.assign(call, { ...parts, isNumber, isValue }) as Aggregate<V, R>; // states go round as unknown values
+  // The engine passes states as unknown values
+  return Object.assign(call, { ...parts, isNumber, isValue }) as Aggregate<V, R>;
 }
 
 const same = <T>(value: T): T => value;
@@ -117,7 +118,7 @@ export function collect<V>(): Aggregate<V, readonly V[]> {
     state: json(),
     start: (value) => [value],
     merge: (a, b) => {
-      const all = a as V[]; // our own, from `start`, `merge` or the codec: adding to it keeps a long list linear
+      const all = a as V[]; // we own it (from `start`, `merge` or the codec): appending in place takes linear time
       for (const value of b) all.push(value);
       return all;
     },
@@ -125,15 +126,15 @@ export function collect<V>(): Aggregate<V, readonly V[]> {
   });
 }
 
-/** So many hashes are kept as they are, and the number is exact. */
+/** Up to this many hashes are stored individually, and the count is exact. */
 const HASHES_MAX = 512;
 const REGISTER_BITS = 12;
 const REGISTERS = 1 << REGISTER_BITS;
 
-/** Few hashes as a list, or the registers. */
+/** A short list of hashes, or the registers. */
 type Sketch = readonly number[] | Uint8Array;
 
-/** A list as eight bytes a hash. Registers are longer than any list. */
+/** A list takes eight bytes per hash. The registers are longer than any list. */
 const sketchCodec: Codec<Sketch> = {
   write(out, sketch, isLast) {
     const raw = sketch instanceof Uint8Array ? sketch : new Uint8Array(Float64Array.from(sketch).buffer);
@@ -146,7 +147,7 @@ const sketchCodec: Codec<Sketch> = {
 };
 
 /**
- * How many different values there are: exact up to 512, then with a typical error of 1.6 %.
+ * The number of distinct values: exact up to 512, then with a typical error of 1.6 %.
  * Source  Flajolet, Fusy, Gandouet & Meunier 2007 (HyperLogLog), with 4,096 registers.
  */
 export function distinct(): Aggregate<unknown, number> {
@@ -159,14 +160,14 @@ export function distinct(): Aggregate<unknown, number> {
         const all = [...new Set([...a, ...b])];
         return all.length <= HASHES_MAX ? all : noted(new Uint8Array(REGISTERS + 1), all);
       }
-      // Registers are our own, from `merge` or the codec, so they can be changed in place.
+      // We own the registers (from `merge` or the codec), so they can be updated in place.
       return a instanceof Uint8Array ? noted(a, b) : noted(b as Uint8Array, a);
     },
     finish: (sketch) => (sketch instanceof Uint8Array ? estimate(sketch) : sketch.length),
   });
 }
 
-/** The byte behind the registers makes their length differ from that of any list. */
+/** An extra byte after the registers makes their length differ from that of any list. */
 function noted(registers: Uint8Array, sketch: Sketch): Uint8Array {
   if (sketch instanceof Uint8Array) {
     for (let i = 0; i < REGISTERS; i++) registers[i] = Math.max(registers[i] ?? 0, sketch[i] ?? 0);

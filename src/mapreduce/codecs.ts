@@ -1,9 +1,9 @@
 /**
- * How the keys and values of a job become bytes. Keys are compared as bytes, so their codecs keep the order: no function of a user runs inside
- * the sort.
+ * Codecs that encode the keys and values of a job as bytes. Keys are compared bytewise, so key codecs preserve order,
+ * and no user function runs inside the sort.
  *
- * C1. The bytes of two keys compare as the keys do: numbers by value, text by code points, tuples element by element.
- * C2. A key has one encoding, so that equal keys are equal bytes.
+ * C1. Encoded keys compare as the keys do: numbers by value, strings by code points, tuples element by element.
+ * C2. A key has exactly one encoding, so equal keys have equal bytes.
  *
  * Example: `tuple(str, desc(u32))` sorts ["ann", 9], ["ann", 7], ["bob", 8].
  */
@@ -12,7 +12,7 @@ import { AlthingError } from "../base/errors.ts";
 import { type Arena, Cursor } from "./engine/arena.ts";
 
 export interface Codec<T> {
-  /** Appends the value. `isLast`: nothing follows it, so it needs no mark at its end. */
+  /** Appends the value. `isLast`: nothing follows it, so it needs no terminator. */
   write(out: Arena, value: T, isLast: boolean): void;
   read(input: Cursor, isLast: boolean): T;
 }
@@ -27,7 +27,10 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const strict = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true });
 
-/** Bytes with something behind them: a zero byte becomes 00 01, and 00 00 ends them. Nothing else is as short and keeps the order. */
+/**
+ * Escaping for bytes that are followed by another field: a zero byte becomes 00 01, and 00 00 terminates. No other
+ * encoding is as short and preserves order.
+ */
 const ZERO = 0x01;
 const END = 0x00;
 
@@ -113,7 +116,8 @@ export const f64: KeyCodec<number> = {
     const at = out.length;
     float[0] = value + 0; // −0 + 0 is 0
     const sign = floatBytes[isLittle ? 7 : 0] as number;
-    // A positive number gets a 1 as its sign, and of a negative one all bits are turned: then larger numbers are larger bytes.
+    // Set the sign bit of a positive number, and invert all bits of a negative one. Byte order then equals numeric
+    // order.
     const turn = value < 0 ? 0xff : 0;
     for (let i = 0; i < 8; i++) out.bytes[at + i] = (floatBytes[isLittle ? 7 - i : i] as number) ^ turn;
     if (Number.isNaN(value)) out.bytes.fill(0xff, at, at + 8);
@@ -132,7 +136,7 @@ export const f64: KeyCodec<number> = {
 
 /** JSON values, which may also contain NaN, Infinity and Uint8Array. Not for keys: its bytes have no useful order. */
 export function json<T = unknown>(): Codec<T> {
-  return jsonCodec as Codec<T>; // the caller says what it puts in, and gets that
+  return jsonCodec as Codec<T>; // `T` is an unchecked assertion by the caller
 }
 
 /** What `JSON.stringify` writes for a non-finite number, a Map, Set or Promise, a Uint8Array and a Buffer. */
@@ -231,7 +235,7 @@ export function desc<T>(codec: KeyCodec<T>): KeyCodec<T> {
     isOrdered: true,
     write(out, value) {
       const from = out.length;
-      codec.write(out, value, false); // with its end, or "ab" would come before "a" neither way
+      codec.write(out, value, false); // with its terminator, or "ab" would not sort before "a"
       for (let i = from; i < out.length; i++) out.bytes[i] = (out.bytes[i] as number) ^ 0xff;
     },
     read(input) {
@@ -243,7 +247,7 @@ export function desc<T>(codec: KeyCodec<T>): KeyCodec<T> {
   };
 }
 
-/** The offset behind the first `count` elements of a tuple that begins at `at`. */
+/** The offset after the first `count` elements of a tuple that starts at `at`. */
 export function prefixEnd(codec: KeyCodec<unknown>, count: number, cursor: Cursor): number {
   const elements = codec.elements ?? [];
   for (let i = 0; i < count; i++) elements[i]?.read(cursor, i === elements.length - 1);
@@ -271,7 +275,7 @@ function putText(out: Arena, text: string): void {
   out.length += encoder.encodeInto(text, out.bytes.subarray(at)).written;
 }
 
-/** Short plain text without the decoder, whose call costs more than ten characters. */
+/** Decodes short ASCII strings without the decoder, whose call overhead exceeds the cost of ten characters. */
 function textOf(all: Uint8Array, from: number, to: number): string {
   if (to - from <= 12) {
     let text = "";
@@ -308,7 +312,7 @@ function advance(input: Cursor, size: number): number {
   return at;
 }
 
-/** Turns what was written from `from` on into a field that something can follow. */
+/** Escapes and terminates the bytes written since `from`, so that another field can follow. */
 function delimit(out: Arena, from: number): void {
   const to = out.length;
   let zeros = 0;

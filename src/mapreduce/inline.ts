@@ -1,6 +1,6 @@
 /**
- * Runs a job inside the program, in memory and in one go: for tests of a user's functions, where a debugger sees them. It uses the engine of the real
- * thing, with sorting, spilling and merging.
+ * Runs a job in the calling process, synchronously and in memory, so that users can test and debug their functions. It
+ * uses the production engine, with sorting, spilling and merging.
  */
 import { CRC32_POLYNOMIAL, crc32With } from "../base/crc.ts";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
@@ -61,7 +61,8 @@ export function runInline<R, K, V>(job: Job<R, K, V>, options: InlineOptions<R>)
       job.output.write(text, key, value);
     },
   };
-  const run = new InlineRun({ ...job, output } as unknown as AnyJob, options); // the engine passes records on as unknown
+  // The engine passes records on as unknown
+  const run = new InlineRun({ ...job, output } as unknown as AnyJob, options);
   const counters = run.run(options.inputs ?? [options.input ?? []]);
   const outputs = Object.fromEntries([...run.outputs].map(([name, written]) => [name, textIn(written)]));
   return { records, text: textIn(text), outputs, counters, badRecords: run.badRecords };
@@ -110,7 +111,7 @@ class InlineRun {
     if (typeof partition === "function") return userPartitioner(partitions, partition, groupBy);
     const sample = new KeySample(plan);
     this.#map(sample.destination, inputs);
-    this.badRecords.length = 0; // they come again
+    this.badRecords.length = 0; // the real pass reports them again
     this.outputs.clear();
     return rangePartitioner(sample.bounds(partitions));
   }

@@ -1,7 +1,8 @@
 /**
- * Where jobs read and write files: this machine, a cluster, or any S3. Types, and the rule which path is where.
+ * The storage interface through which jobs read and write files: local, in a cluster, or in any S3. It has the types
+ * and the path rules.
  *
- * S1. A published folder appears at once, and only if nothing was there.
+ * S1. A folder is published atomically, and only if nothing exists at its path.
  */
 
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
@@ -20,33 +21,38 @@ export interface BlockPlace {
   readonly nodes: readonly number[];
 }
 
-/** Runs `work` in a transaction of the keyspace, and again if nobody can tell whether it was committed. */
+/** Runs `work` in a keyspace transaction, and retries if the commit outcome is unknown. */
 export type Transact = <T>(work: (tx: DatabaseTransaction<string>) => Promise<T>) => Promise<T>;
 
 export interface JobStorage {
   /**
-   * The files that a path means: one file, all files below a folder, or those that match a pattern with `*`. In the order of their names. Files and
-   * folders whose names begin with `_` or `.` belong to programs, and are left out unless the path names them. Rows come from the same snapshot as
-   * `like`, which this storage has listed before.
+   * Lists the files that a path refers to, in name order: one file, all files below a folder, or those that match a
+   * pattern with `*`. Files and folders whose names start with `_` or `.` are internal, and are omitted unless the path
+   * names them. Rows come from the same snapshot as `like`, which this storage has listed before.
    */
   list(path: string, like?: StoredFile): Promise<readonly StoredFile[]>;
-  /** The bytes from `from` on. A piece is valid until the next one. Fails with JOB_FAILED if the file has changed. */
+  /**
+   * Reads from offset `from`. Each chunk is valid until the next one. Fails with JOB_FAILED if the file has changed.
+   */
   read(file: StoredFile, from: number): AsyncIterable<Uint8Array>;
-  /** Some bytes of a file that a task has written, and nobody changes. Fails with NOT_FOUND. */
+  /** Reads a byte range of an immutable file that a task has written. Fails with NOT_FOUND. */
   readPart(path: string, from: number, to: number): AsyncIterable<Uint8Array>;
-  /** Keeps what `list` has found readable until `end`. To be called soon after it. Absent: it stays anyway, or its readers notice that it has changed. */
+  /**
+   * Keeps what `list` found readable until `end`. Call it soon after `list`. Absent if the data stays anyway, or its
+   * readers detect changes.
+   */
   hold?(file: StoredFile): Holding;
-  /** Which nodes of the cluster have which bytes. Absent: nobody knows, or it is the same for all. */
+  /** Returns which cluster nodes store which bytes. Absent if that is unknown, or the same for all nodes. */
   locate?(file: StoredFile): Promise<readonly BlockPlace[]>;
-  /** Whether there is a file, or a folder with something in it. */
+  /** Whether a file or a non-empty folder exists. */
   exists(path: string): Promise<boolean>;
-  /** Copies or moves a file of this machine to the path, durably. */
+  /** Durably copies or moves a local file to the path. */
   put(localFile: string, path: string): Promise<void>;
   renameFile(from: string, to: string): Promise<void>;
   /** S1. Fails with ALREADY_EXISTS. */
   renameFolder(from: string, to: string): Promise<void>;
   removeFolder(path: string): Promise<void>;
-  /** Absent: it has files, and no rows. */
+  /** Absent if the storage has only files, no rows. */
   readonly transact?: Transact;
   close(): void;
 }
@@ -57,12 +63,12 @@ export interface Place {
   readonly path: string;
 }
 
-/** In front of the name of an SQL table, which is a path of the keyspace. */
+/** The prefix of a keyspace path that names an SQL table. */
 export const TABLE = "table:";
 
 export const isCompressed = (path: string): boolean => /\.(gz|zst)$/.test(path);
 
-/** Such a file can be unpacked from each of its frames on; one of gzip only from its beginning. */
+/** A zstd file can be decompressed from any frame, a gzip file only from its start. */
 export const hasFrames = (path: string): boolean => path.endsWith(".zst");
 
 /** Turns a pattern into a test for whole paths. A star stands for any characters but a slash, two stars for any. */
@@ -73,7 +79,7 @@ export function patternOf(pattern: string): RegExp {
   return new RegExp(`^${parts.join("")}$`, "s");
 }
 
-/** The folder in front of the first star, with its slash; empty if there is none. */
+/** The folder before the first star, with its slash, or "" if there is none. */
 export function fixedPart(pattern: string): string {
   const beforeStar = pattern.slice(0, pattern.indexOf("*"));
   return beforeStar.slice(0, beforeStar.lastIndexOf("/") + 1);

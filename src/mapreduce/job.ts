@@ -95,7 +95,7 @@ export interface Job<R = unknown, K = unknown, V = unknown> extends JobOptions<R
   readonly badRecords: { readonly max: number };
 }
 
-/** For the engine, which passes records, keys and values on without looking into them. */
+/** For the engine, which treats records, keys and values as opaque. */
 export type AnyJob = Job;
 
 export const PARTITIONS_MAX = 10_000;
@@ -151,11 +151,12 @@ export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Jo
     const given: unknown = Reflect.get(options, option);
     if (given !== undefined && typeof given !== "function")
       throw invalid(`\`${option}\` must be a function or an aggregate, such as \`sum()\``);
-    // Nobody would wait for it, so what it emits later would be lost.
+    // The task would not await it, so what it emits later would be lost.
     if (/Async|Generator/.test(Object.prototype.toString.call(given)))
       throw invalid(`\`${option}\` must be a plain function, without \`async\` and \`*\`: it is done when it returns`);
   }
-  const inputs = Array.isArray(input) ? (input as readonly Input<R>[]) : [input as Input<R>]; // isArray does not narrow readonly arrays
+  // isArray does not narrow readonly arrays
+  const inputs = Array.isArray(input) ? (input as readonly Input<R>[]) : [input as Input<R>];
   if (inputs.length === 0) throw invalid("it has no input");
   const output = options.output ?? text();
   for (const one of inputs) checkPart("input", one, "format", 'a format, such as `lines()` or `csv("data.csv")`');
@@ -212,8 +213,8 @@ function checkPart(option: string, part: unknown, member: string, expected: stri
 }
 
 /**
- * A function that returns its result instead of taking `emit`, as reducers do in CouchDB and Spark, would leave an empty
- * output. So would `reduce: sum`. Functions that declare `emit`, their last of `parameters`, are not wrapped.
+ * A function that returns its result instead of taking `emit`, as reducers do in CouchDB and Spark, would leave an
+ * empty output. So would `reduce: sum`. Functions that declare `emit`, their last of `parameters`, are not wrapped.
  */
 function rejectingResult<Args extends readonly unknown[]>(
   option: string,

@@ -11,7 +11,7 @@ export interface OutputFormat {
   /** The extension of the output files. */
   readonly suffix: string;
   write(out: Arena, key: unknown, value: unknown): void;
-  /** Whether `write` only puts bytes of keys and values one after the other. Then the engine may copy them itself. */
+  /** Whether `write` only concatenates the bytes of keys and values. The engine may then copy them directly. */
   readonly isCopy: boolean;
 }
 
@@ -92,7 +92,7 @@ function textOf(field: unknown): string {
   return field === undefined ? "" : jsonText(field);
 }
 
-/** The same as `putLine`, for what most jobs write: without a list, and with no string for bytes. */
+/** A fast path of `putLine` for the most common records. It allocates no array, and no string for bytes. */
 function putCount(out: Arena, key: string | Slice, value: number): void {
   if (key instanceof Slice) out.append(key.bytes, key.from, key.to);
   else putText(out, key);
@@ -118,7 +118,7 @@ function putText(out: Arena, text: string): void {
   out.reserve(length * 3);
   const { bytes } = out;
   let i = 0;
-  // The encoder's call costs more than a short text.
+  // For short strings, the encoder's call overhead dominates.
   if (length <= 32) {
     for (; i < length; i++) {
       const code = text.charCodeAt(i);

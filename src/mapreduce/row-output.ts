@@ -1,15 +1,18 @@
 /**
- * Rows of the transactional keyspace as the output of a job. The last stage writes lines of JSON into files, as for `jsonlOutput()`, and when all of them are
- * there, they become rows.
+ * Writes a job's output as rows of the transactional keyspace. The last stage writes JSON lines to files, as for
+ * `jsonlOutput()`, and when all files are complete they are converted to rows.
  *
- * Y1. No row is written before every record was seen to fit into one. Two with the same key are refused, if they are neighbours or fit into one transaction.
- * Y2. Each transaction reads the job's receipt, a row that says how far it is. So a master can go on where another one has died, and no job writes among
- *     the rows of somebody else.
- * Y3. The rows appear in one transaction. More than fit into one are refused, unless the job has a pointer: a row that gets their prefix with the last of them.
- * Y4. A job that fails removes the rows that it has written, or says that it could not.
+ * Y1. No row is written until every record is known to fit in one. Duplicate keys are rejected if they are adjacent or
+ *     fit in one transaction.
+ * Y2. Each transaction reads the job's receipt, a row that records its progress. So a master can resume where another
+ *     one died, and no job writes among rows that are not its own.
+ * Y3. The rows appear in one transaction. Larger outputs are rejected, unless the job has a pointer: a row that is set
+ *     to their prefix together with the last of them.
+ * Y4. A failed job removes the rows that it has written, or reports that it could not.
  *
- * Example for Y2: the answer to the last transaction is lost, and so are the answers to all that repeat it. The job gives up and wants to remove its rows. The
- * receipt says that readers may have seen all of them, so they stay and the job is done.
+ * Example for Y2: the response to the last transaction is lost, and so are the responses to all its retries. The job
+ * gives up and tries to remove its rows. The receipt shows that readers may have seen all of them, so they stay and the
+ * job is done.
  */
 import { fromUtf8 } from "../base/bytes.ts";
 import { AlthingError, messageOf } from "../base/errors.ts";
@@ -22,7 +25,7 @@ import type { JobStorage, Transact } from "./job-storage.ts";
 
 export interface RowTarget {
   readonly job: string;
-  /** Both as people write keys. */
+  /** Both in the key syntax that users write. */
   readonly prefix: string;
   readonly pointer: string | undefined;
 }
@@ -39,21 +42,22 @@ interface BatchSize {
 
 /** Y3. Below the limits of a transaction, which also count the receipt and what it has read. */
 const WHOLE: BatchSize = { rows: 49_000, bytes: 12 * 1024 * 1024 };
-/** If there are several transactions anyway, short ones hold up nobody. */
+/** If several transactions are needed anyway, short ones avoid blocking others. */
 const PART: BatchSize = { rows: 500, bytes: 1024 * 1024 };
 
-/** What a receipt says. */
+/** The states of a receipt. */
 const WRITING = "writing";
 const DONE = "done";
 const REMOVED = "removed";
 
-/** The beginning of keys, as people write it: `["user"]`. Fails with REQUEST_INVALID. */
+/** Parses a key prefix in user syntax: `["user"]`. Fails with REQUEST_INVALID. */
 export function keyPrefix(text: string): Exclude<Key, string | Uint8Array> {
   try {
     const prefix: unknown = JSON.parse(text === "" ? "[]" : text);
-    if (Array.isArray(prefix)) return prefix as Exclude<Key, string | Uint8Array>; // whoever uses it refuses what cannot be in a key
+    // Invalid key parts are rejected when it is used
+    if (Array.isArray(prefix)) return prefix as Exclude<Key, string | Uint8Array>;
   } catch {
-    // said below
+    // reported below
   }
   throw new AlthingError(
     "REQUEST_INVALID",
@@ -69,7 +73,7 @@ export function checkPointer(pointer: string, prefix: string): void {
     throw new AlthingError("REQUEST_INVALID", `Cannot use the pointer ${pointer}: name a row outside of ${prefix}`);
 }
 
-/** Makes rows out of all files in the folder. May be repeated. If it fails, the caller repeats it or calls `withdrawRows`. */
+/** Converts all files in the folder to rows. Safe to retry. If it fails, the caller retries or calls `withdrawRows`. */
 export async function storeRows(
   storage: JobStorage,
   folder: string,
@@ -80,14 +84,14 @@ export async function storeRows(
   let isWhole = true;
   for await (const { isLast } of batchesIn(storage, folder, prefix, WHOLE)) {
     if (!isLast && pointer === undefined) throw tooMany(prefix);
-    isWhole &&= isLast; // Y1: it goes on to the end
+    isWhole &&= isLast; // Y1: keep checking to the end
   }
   for await (const batch of batchesIn(storage, folder, prefix, isWhole ? WHOLE : PART)) {
     if (await transact((tx) => putBatch(tx, target, batch))) return;
   }
 }
 
-/** Y2. Resolves with whether all rows are there now. */
+/** Y2. Resolves with whether all rows are now written. */
 async function putBatch(tx: DatabaseTransaction<string>, target: RowTarget, batch: Batch): Promise<boolean> {
   const { job, prefix, pointer } = target;
   const receipt = await tx.get(receiptOf(job));
@@ -99,12 +103,16 @@ async function putBatch(tx: DatabaseTransaction<string>, target: RowTarget, batc
     );
   const plain = tx.withValues(jsonValues, "programs");
   for (const [key, value] of batch.rows) plain.put(key, value);
-  if (batch.isLast && pointer !== undefined) plain.put(keyPrefix(pointer), keyPrefix(prefix) as JsonCompatible); // it was JSON
+  // It was JSON
+  if (batch.isLast && pointer !== undefined) plain.put(keyPrefix(pointer), keyPrefix(prefix) as JsonCompatible);
   if (batch.isLast || receipt !== WRITING) tx.put(receiptOf(job), batch.isLast ? DONE : WRITING);
   return batch.isLast;
 }
 
-/** Y4. `error`: of `storeRows`. Resolves with why the job has failed, or with undefined if all rows are there after all. */
+/**
+ * Y4. `error` is the error of `storeRows`. Resolves with the reason why the job failed, or with undefined if all rows
+ *     were written after all.
+ */
 export async function withdrawRows(
   error: unknown,
   { job, prefix }: RowTarget,
@@ -130,7 +138,7 @@ export async function withdrawRows(
   }
 }
 
-/** The row of Y2. Whoever ends the job deletes it. */
+/** The receipt row of Y2. It is deleted when the job ends. */
 export const receiptOf = (job: string): Key => jobKey("receipt", job);
 
 async function keysBelow(tx: DatabaseTransaction<string>, prefix: string, limit: number): Promise<readonly Key[]> {
@@ -153,7 +161,7 @@ const twice = (prefix: string, key: string): AlthingError =>
     `Cannot write keyspace:${prefix}: two records have the key ${key}, and a row has one value; emit each key once`,
   );
 
-/** At least one. */
+/** Yields at least one batch. */
 async function* batchesIn(
   storage: JobStorage,
   folder: string,

@@ -1,4 +1,4 @@
-/** A part of a page of bytes, as a record, a key or a value: without a copy and without a string. */
+/** A view of part of a byte page, used as a record, key or value without a copy or a string. */
 import { fromUtf8 } from "../base/bytes.ts";
 import { type KeyCodec, wrongType } from "./codecs.ts";
 import { EDGES } from "./kernel/key-table.ts";
@@ -6,7 +6,9 @@ import { textWords } from "./kernel/text-words.ts";
 
 const powers = Float64Array.from({ length: 17 }, (_, i) => 10 ** i);
 
-/** What is called for words. The engine's `emit` may take all words of `bytes[from, to)` itself, and returns true then. */
+/**
+ * The callback for words. The engine's `emit` may consume all words of `bytes[from, to)` itself, and then returns true.
+ */
 export interface WordAction<V> {
   (word: Slice, value: V): void;
   readonly takeWords?: (bytes: Uint8Array, from: number, to: number, value: V) => boolean;
@@ -47,9 +49,11 @@ export class Slice {
   }
 
   /**
-   * Calls `action` with each word, and with `value`. The word is always the same object: emit it, or turn it into a string.
+   * Calls `action` with each word, and with `value`. The word is always the same object: emit it, or turn it into a
+   * string.
    *
-   * `line.eachWord(emit, 1)` does the same as `line.eachWord((word) => emit(word, 1))`, and is several times as fast: all words go to the engine at once.
+   * `line.eachWord(emit, 1)` does the same as `line.eachWord((word) => emit(word, 1))`, and is several times as fast:
+   * all words go to the engine in one batch.
    */
   eachWord(action: (word: Slice) => void): void;
   eachWord<V>(action: WordAction<V>, value: V): void;
@@ -68,7 +72,7 @@ export class Slice {
         word.to = end;
         action(word, value);
         if (words.turn === turn) continue;
-        from = end; // it has looked for other words, and the edges are theirs
+        from = end; // the action searched another text and overwrote the edges
         break;
       }
     }
@@ -81,7 +85,7 @@ export class Slice {
     let from = this.from;
     for (let left = index; ; left--) {
       let end = from;
-      while (end < to && bytes[end] !== code) end++; // `indexOf` would look through the rest of the page
+      while (end < to && bytes[end] !== code) end++; // `indexOf` would scan the rest of the page
       if (left === 0) return new Slice(bytes, from, end);
       if (end === to) return new Slice(bytes, end, end);
       from = end + 1;
@@ -94,7 +98,8 @@ export class Slice {
     let at = this.from;
     const isNegative = at < to && bytes[at] === 45;
     if (isNegative) at++;
-    // Up to 15 digits are a whole number without loss, and dividing it by a power of ten rounds once, as the parser does (Clinger 1990).
+    // Up to 15 digits form an exact integer, and dividing it by a power of ten rounds once, as the parser does (Clinger
+    // 1990).
     if (at === to || to - at > 16) return Number(this.toString());
     let whole = 0;
     let point = -1;
@@ -120,7 +125,9 @@ export class Slice {
   }
 }
 
-/** For what is emitted and waits: a map may change the object, and emit it again. `eachWord` always gives the same one. */
+/**
+ * Copies an emitted value that is buffered: a map may mutate the object and emit it again, and `eachWord` reuses one.
+ */
 export function copyOf(emitted: unknown): unknown {
   if (emitted instanceof Slice) return emitted.copy();
   if (emitted instanceof Uint8Array) return emitted.slice();

@@ -196,7 +196,7 @@ export const mapreduceMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/mapreduce/row-output.ts",
-        find: "isWhole &&= isLast; // Y1: it goes on to the end",
+        find: "isWhole &&= isLast; // Y1: keep checking to the end",
         replace: "isWhole = isLast;\n    break;",
       },
     ],

@@ -1,8 +1,9 @@
 /**
- * The jobs of a cluster, for those who submit them and look at them. It needs no worker: whoever reaches the database can use it.
+ * Submits and inspects the jobs of a cluster. It needs no worker, only access to the database.
  *
- * K1. A job is there with all that it needs, or not at all. So a submission whose outcome is unknown can be repeated.
- * K2. If a submitter dies before the job is there, a worker removes what it has uploaded. From then on the job cannot be submitted.
+ * K1. A job is created atomically with everything it needs. So a submission with an unknown outcome can be retried.
+ * K2. If a submitter dies before the job is created, a worker removes its upload. The job can then no longer be
+ *     submitted.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { certain } from "../../database/certain.ts";
@@ -33,7 +34,7 @@ interface Upload {
   readonly isAbandoned: boolean;
 }
 
-/** One attempt that is under way. */
+/** A running attempt. */
 export interface TaskView {
   readonly executor: string;
   readonly task: string;
@@ -43,7 +44,7 @@ export interface TaskView {
   readonly records: number;
 }
 
-/** For people. A large cluster runs more at once. */
+/** A display limit. A large cluster runs more tasks concurrently. */
 const TASKS_SHOWN = 500;
 /** Rows that one transaction deletes. */
 const PAGE = 500;
@@ -58,13 +59,13 @@ export class JobBook {
     this.#db = db.withValues(textValues, "own");
   }
 
-  /** K2. To be called before anything is written to the folder. */
+  /** K2. Call before writing anything to the staging folder. */
   async beginUpload({ id, staging, createdMs }: Pick<JobHeader, "id" | "staging" | "createdMs">): Promise<void> {
     const upload: Upload = { staging, createdMs, isAbandoned: false };
     await certain(() => this.#db.put(key("upload", id), pack(upload)));
   }
 
-  /** K2. Its folder is kept as if it began now. Resolves with false if it is too late for that. */
+  /** K2. Retains the folder as if the upload started now. Resolves with false if it is too late. */
   async renewUpload(id: string, nowMs: number): Promise<boolean> {
     return await certain(() =>
       this.#db.transaction(async (tx) => {
@@ -76,7 +77,10 @@ export class JobBook {
     );
   }
 
-  /** K2. Uploads from before this time. They cannot become jobs any more, and the caller removes their folders. Invalid rows are removed. */
+  /**
+   * K2. Returns uploads that started before this time. They can no longer become jobs, and the caller removes their
+   *     folders. Invalid rows are removed.
+   */
   async abandoned(beforeMs: number): Promise<readonly { readonly id: string; readonly staging: string }[]> {
     const rows = await this.#db.snapshot((snapshot) => rowsBelow(snapshot, ["upload"], PAGE));
     const found: { id: string; staging: string }[] = [];
@@ -110,7 +114,9 @@ export class JobBook {
     await certain(() => this.#db.transaction((tx) => tx.delete(key("upload", id))));
   }
 
-  /** K1. `s3`: how the job reaches `s3://`. It is kept apart from what people are shown, and deleted when the job ends. */
+  /**
+   * K1. `s3`: the job's access to `s3://`. It is stored apart from what users can view, and deleted when the job ends.
+   */
   async submit(header: JobHeader, s3?: string): Promise<void> {
     const state: JobState = { status: "running", owner: "", epoch: 0, reason: null, counters: {}, endedMs: null };
     await certain(() =>
@@ -132,7 +138,7 @@ export class JobBook {
     );
   }
 
-  /** Undefined: it reads no `s3://`, or has ended. */
+  /** Undefined if the job reads no `s3://`, or has ended. */
   async s3Of(id: string): Promise<string | undefined> {
     return await this.#db.get(key("s3", id));
   }
@@ -142,7 +148,7 @@ export class JobBook {
     return await this.#db.snapshot((snapshot) => viewOf(snapshot, id));
   }
 
-  /** The jobs that run, and then the others, the last one first. Those with invalid rows are left out. */
+  /** Lists running jobs, then the others, newest first. Jobs with invalid rows are omitted. */
   async list(limit: number): Promise<readonly JobView[]> {
     return await this.#db.snapshot(async (snapshot) => {
       const open = await rowsBelow(snapshot, ["open"], limit);
@@ -159,7 +165,10 @@ export class JobBook {
     });
   }
 
-  /** Its master ends it soon, unless the output is being published already. Fails with NOT_FOUND, or CONFLICT when it has ended. */
+  /**
+   * Asks the master to end the job, unless the output is already being published. Fails with NOT_FOUND, or CONFLICT if
+   * it has ended.
+   */
   async cancel(id: string): Promise<void> {
     await certain(() =>
       this.#db.transaction(async (tx) => {
@@ -172,15 +181,15 @@ export class JobBook {
     );
   }
 
-  /** What its functions have printed, and why tasks were tried again. */
+  /** Returns the job's log: what its functions printed, and why tasks were retried. */
   async lines(id: string): Promise<readonly string[]> {
     const rows = await this.#db.snapshot((snapshot) => rowsBelow(snapshot, ["line", id]));
     return linesIn(rows);
   }
 
   /**
-   * The same within a limit of rows and characters. Each worker has its own range of rows. Their newest rows are read
-   * in turns, so that one worker does not crowd out the others.
+   * Like `lines`, within limits on rows and characters. Each worker has its own range of rows. Their newest rows are
+   * read round-robin, so that one worker does not crowd out the others.
    */
   async newestLines(
     id: string,
@@ -208,7 +217,7 @@ export class JobBook {
     });
   }
 
-  /** What its processes do at the moment. One whose share is far behind that of the others is a straggler. */
+  /** Returns the running attempts. One whose progress is far behind the others is a straggler. */
   async tasks(id: string): Promise<readonly TaskView[]> {
     return await this.#db.snapshot(async (snapshot) => {
       const [orders, progress] = await Promise.all([

@@ -1,17 +1,18 @@
 /**
- * The master of one job of the cluster: plans its stages, runs them one after the other, and ends it. It may die at any moment, and another node goes on with
- * what it has written down.
+ * The master of one cluster job: plans its stages, runs them in sequence, and ends the job. It may die at any time;
+ * another node then resumes from its log.
  * Leaves  the decisions of a stage to `master/`, rows and fences to `work-board.ts`.
  *
- * M1. A report is forgotten when what follows from it is durable (W3 of `work-board.ts`).
- * M2. The job has ended for others when its output is there and everything else of it is removed.
- * M3. How a stage has ended, and how the writing of rows has, is in the log before anything is removed.
- * M4. The master removes nothing of a single attempt. It may have been replaced without knowing it, and the attempt may be a winner by now. The worker that has
- *     started the attempt does it, if the report was refused.
- * M5. All stages read rows in one snapshot. It is in the plans, so the next master holds the same, and only a master that has seen the last stage end lets it go.
+ * M1. A report is deleted once its consequences are durable (W3 of `work-board.ts`).
+ * M2. The job is visible as ended only when its output exists and all its other data is removed.
+ * M3. The outcome of a stage, or of writing rows, is logged before anything is removed.
+ * M4. The master never removes the files of an individual attempt. It may have been replaced without knowing, and the
+ *     attempt may be a winner by now. The worker that started the attempt removes them, if its report was rejected.
+ * M5. All stages read rows in one snapshot. It is stored in the plans, so the next master holds the same one, and only
+ *     a master that has seen the last stage end releases it.
  *
- * Example for M4: node 1 is the master and sleeps. Node 2 takes over, goes on with attempt 7, and chooses it. Node 1 wakes up, finds that attempt 7 has
- * said nothing for minutes, and would remove the output of a winner.
+ * Example for M4: node 1 is the master and stalls. Node 2 takes over, continues attempt 7, and chooses it as the
+ * winner. Node 1 wakes up, finds that attempt 7 has not reported for minutes, and would remove a winner's output.
  */
 import { assert } from "../../base/assert.ts";
 import { constantDelay } from "../../base/backoff.ts";
@@ -33,28 +34,28 @@ import { type ClaimedJob, type ExecutorRow, isReplaced, type MailRow, type WorkB
 export interface MasterPorts {
   readonly board: WorkBoard;
   readonly clock: Clock;
-  /** `job`: each has its own way to `s3://`. */
+  /** `job`: each job has its own access to `s3://`. */
   readonly storages: { at(type: Place["type"], job?: string): Promise<JobStorage> };
   readonly timings: JobTimings;
-  /** Tasks that all nodes together run at once. */
+  /** The number of concurrent tasks across all nodes. */
   readonly slots: () => number;
-  /** For people who look at the job. */
+  /** Appends a line to the job's log for users. */
   readonly tell: (job: string, line: string) => void;
 }
 
 interface Known {
   readonly node: string;
-  /** What a master before has told it; the first user hears of it. */
+  /** The task that a previous master assigned to it. The first `ExecutorUser` receives it. */
   running: RunningTask | undefined;
-  /** The number of the last progress that was heard. */
+  /** The number of the last progress report received. */
   progress: number;
 }
 
-/** For the output of a map, before it is written to the disk. */
+/** The buffer for map output before it spills to disk. */
 const MEMORY_BYTES = 64 * 1024 * 1024;
 /** Other nodes may still be starting their workers, and too few tasks would leave them without work. */
 const SLOTS_MIN = 3;
-/** A plan that fails for a reason that may pass is made again. */
+/** Planning is retried after transient errors, up to this many attempts. */
 const PLANS_MAX = 10;
 
 export class JobMaster implements Executors {
@@ -64,7 +65,7 @@ export class JobMaster implements Executors {
   readonly #cancel = new AbortController();
   readonly #over = new AbortController();
   readonly #known = new Map<string, Known>();
-  /** Executors that were stopped, as long as their rows are there. */
+  /** Stopped executors whose rows still exist. */
   readonly #gone = new Set<string>();
   #user: ExecutorUser | undefined;
   #stopped: string[] = [];
@@ -74,7 +75,7 @@ export class JobMaster implements Executors {
   #failure: { readonly error: unknown } | undefined;
   #stage: { readonly run: StageRun; readonly index: number; readonly inputBytes: number } | undefined;
   #last: JobSummary | undefined;
-  /** Reports that were heard, and are not cleared yet. */
+  /** Reports that were received but not cleared yet. */
   readonly #heard = new Set<string>();
 
   constructor(ports: MasterPorts, claimed: ClaimedJob) {
@@ -84,7 +85,10 @@ export class JobMaster implements Executors {
     this.#hold = new InputHold(storages);
   }
 
-  /** Resolves when the job has ended, or when this is not its master any more. Fails if the job cannot continue, for example because of an invalid row. */
+  /**
+   * Resolves when the job has ended, or when this is not its master any more. Fails if the job cannot continue, for
+   * example because of an invalid row.
+   */
   async run(): Promise<void> {
     const collecting = this.#collectAll();
     try {
@@ -113,14 +117,14 @@ export class JobMaster implements Executors {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
-  /** As if the process died. */
+  /** Simulates a crash. */
   kill(): void {
     this.#over.abort();
     this.#stage?.run.abandon(closedError()); // first, because the next line would cancel the job
     this.#cancel.abort();
   }
 
-  /** M2. What cannot be removed must not keep the job from ending. */
+  /** M2. A failed removal must not keep the job from ending. */
   async #removeAll(storage: JobStorage): Promise<void> {
     const { id, staging } = this.#claimed.header;
     try {
@@ -131,7 +135,10 @@ export class JobMaster implements Executors {
     }
   }
 
-  /** Y2 of `row-output.ts`. It is not cancelled: a master before may have written the last row. M3: in the log it is a stage behind the last one. */
+  /**
+   * Y2 of `row-output.ts`. It cannot be cancelled: a previous master may have written the last row. M3: it is logged as
+   * an extra stage after the last one.
+   */
   async #storeRows(storage: JobStorage, ofStages: JobOutcome): Promise<JobOutcome> {
     const { header, mastership, logs } = this.#claimed;
     const { rows: prefix, output, stages } = header;
@@ -146,7 +153,8 @@ export class JobMaster implements Executors {
       await this.#insist(() => storeRows(storage, output.path, target, transact));
     } catch (error) {
       if (isReplaced(error) || this.#over.signal.aborted) throw error;
-      const reason = await withdrawRows(error, target, transact); // if this is not the master any more, the next write fails too
+      // If this is not the master any more, the next write fails too
+      const reason = await withdrawRows(error, target, transact);
       if (reason !== undefined) outcome = { type: "failed", reason };
     }
     await this.#insist(() => board.append(mastership, stages.length, 0, [{ type: "ended", outcome }]));
@@ -177,7 +185,7 @@ export class JobMaster implements Executors {
     if (ended !== undefined) return ended.outcome;
     let count = entries.length;
     let last = Promise.resolve();
-    /** One after the other: two writes with the same numbers would lose one of them. */
+    /** Appends are serialized: two writes with the same numbers would lose one of them. */
     const append = (added: readonly JobEntry[]): Promise<void> => {
       const write = async (): Promise<void> => {
         await this.#insist(() => this.#ports.board.append(mastership, stage, count, added));
@@ -200,7 +208,7 @@ export class JobMaster implements Executors {
       return outcome;
     } finally {
       this.#user = undefined;
-      if (!this.#over.signal.aborted) await this.#flush(); // who was stopped must hear of it
+      if (!this.#over.signal.aborted) await this.#flush(); // stopped executors must be notified
     }
   }
 
@@ -242,7 +250,7 @@ export class JobMaster implements Executors {
     );
   }
 
-  /** The plan that a master before has made, or a new one. */
+  /** Returns the plan of a previous master, or creates one. */
   async #planOf(stage: number, before: Place | undefined): Promise<PlannedStage> {
     const { header, plans, mastership } = this.#claimed;
     const { board, clock, timings } = this.#ports;
@@ -287,7 +295,7 @@ export class JobMaster implements Executors {
   }
 
   send(executor: string, order: TaskOrder, task?: Omit<RunningTask, "attempt">): void {
-    if (!this.#known.has(executor)) return; // it has left, and the user hears of it
+    if (!this.#known.has(executor)) return; // it has left, and the `ExecutorUser` is notified
     this.#told.push([executor, { task: order.taskKey, revision: 0, ...task, attempt: order.attempt }, order]);
     this.#tellLater();
   }
@@ -308,15 +316,16 @@ export class JobMaster implements Executors {
   #tellLater(): void {
     if (this.#isTelling) return;
     this.#isTelling = true;
-    this.#ports.clock.afterTurn(() => void this.#flush().catch(() => undefined)); // it was replaced, and `#collectAll` notices
+    // It was replaced, and `#collectAll` notices
+    this.#ports.clock.afterTurn(() => void this.#flush().catch(() => undefined));
   }
 
-  /** Writes what executors shall do and which shall end. */
+  /** Writes the pending orders and stop requests for executors. */
   async #flush(): Promise<void> {
     while (this.#told.length > 0 || this.#stopped.length > 0) {
       const [told, stopped] = [this.#told, this.#stopped];
       [this.#told, this.#stopped] = [[], []];
-      // An order can be long, and a transaction has an end.
+      // One order per transaction: an order can be large, and transactions have a size limit.
       for (const one of told) await this.#tellOne(one);
       if (stopped.length > 0)
         await this.#insist(() => this.#ports.board.tell(this.#claimed.mastership, { told: [], stopped }));
@@ -350,7 +359,7 @@ export class JobMaster implements Executors {
       let pauseMs = timings.lookMs;
       try {
         await this.#collect();
-        // Workers give their slots by these two numbers.
+        // Workers allocate their slots based on these two numbers.
         const isNew = this.#known.size !== this.#last?.executors || this.#wanted !== this.#last.wanted;
         if (isNew || clock.monotonicMs() - summaryMs >= timings.progressMs) {
           summaryMs = clock.monotonicMs();
@@ -370,7 +379,7 @@ export class JobMaster implements Executors {
     if (this.#over.signal.aborted) return;
     if (isCancelled) this.#cancel.abort();
     const user = this.#user;
-    if (user === undefined) return; // between two stages nobody works
+    if (user === undefined) return; // no tasks run between two stages
     const fresh = mail.filter((letter) => !this.#heard.has(letter.row.join()));
     const senders = new Set(fresh.map(({ executor }) => executor));
     for (const row of executors) if (row.isThere || senders.has(row.executor)) this.#join(row);
@@ -383,7 +392,7 @@ export class JobMaster implements Executors {
     for (const { executor, mail: letter, row } of fresh) {
       this.#heard.add(row.join());
       const isRefusal = letter.type === "failed" && letter.attempt === undefined && letter.isFinal;
-      // J3. Without open tasks the output is being published, and nobody needs that node.
+      // J3. Without open tasks the output is being published, and that node is not needed.
       if (isRefusal && this.#wanted > 0) {
         this.#stage?.run.abandon(new AlthingError("JOB_FAILED", letter.reason)); // no node can load its functions
       }
@@ -448,7 +457,7 @@ export class JobMaster implements Executors {
   }
 }
 
-/** While a node dies, calls may end so. */
+/** Transient errors, which calls may return while a node fails. */
 const passingCodes: ReadonlySet<ErrorCode> = new Set([
   "GROUP_NO_LEADER",
   "GROUP_OVERLOADED",
@@ -462,7 +471,7 @@ const passingCodes: ReadonlySet<ErrorCode> = new Set([
 
 const closedError = (): AlthingError => new AlthingError("CLOSED", "Cannot continue the job: this process ends");
 
-/** If somebody has removed the bucket, it is done. */
+/** Also succeeds if the bucket was deleted. */
 export async function removeAll(storage: JobStorage, folder: string): Promise<void> {
   try {
     await storage.removeFolder(folder);

@@ -1,25 +1,25 @@
 /**
- * Jobs of a cluster as rows of its database: their keys, and what is in them.
+ * The database rows of cluster jobs: their keys and contents.
  *
- *     job, id                        what was submitted; never changes
- *     state, id                      whether it runs, who its master is, how it has ended
+ *     job, id                        the submission; immutable
+ *     state, id                      its status, master and outcome
  *     open, id                       the jobs that have not ended
- *     bell                           written with each new job, for nodes that wait for one (`open-jobs.ts`)
- *     ended, time, id                the others, which are deleted some day
- *     cancel, id                     somebody wants it to end
- *     summary, id                    how far it is, for people, and how many tasks it could run
- *     plan, id, stage, piece         the tasks of a stage, in pieces; the last one is empty
+ *     bell                           written with each new job, to notify waiting nodes (`open-jobs.ts`)
+ *     ended, time, id                ended jobs, which are eventually deleted
+ *     cancel, id                     a cancellation request
+ *     summary, id                    its progress, for display, and how many tasks it could run
+ *     plan, id, stage, piece         the tasks of a stage, in chunks; the last one is empty
  *     log, id, stage, number         the log of its master
  *     line, id, speaker, number      what its functions have printed; a speaker is a process of a node
- *     executor, id, worker, name     a process that runs tasks of this job; its master deletes the row to stop it
- *     order, id, worker, name        which task the process has; there until the master has heard its report
- *     task, id, worker, name         the same in full, which can be long
- *     progress, id, worker, name     how far that is
- *     mail, id, worker, number       reports that the master has not heard yet
- *     receipt, id                    how far the rows of its output are written (`row-output.ts`)
- *     s3, id                         how it reaches `s3://`, with the key; there until it ends
- *     upload, id                     a job whose program is on its way: a folder that somebody must remove if it never comes
- *     worker, id, …                  the liveness session of a worker, with its node and slots (`database/session-rows.ts`)
+ *     executor, id, worker, name     a process that runs tasks of this job; the master deletes the row to stop it
+ *     order, id, worker, name        the process's task; exists until the master has received its report
+ *     task, id, worker, name         the full order, which can be large
+ *     progress, id, worker, name     the progress of that task
+ *     mail, id, worker, number       reports that the master has not received yet
+ *     receipt, id                    the progress of writing its output rows (`row-output.ts`)
+ *     s3, id                         its access to `s3://`, including the key; exists until it ends
+ *     upload, id                     a program upload in progress: a folder to remove if it never completes
+ *     worker, id, …                  a worker's liveness session, node and slots (`database/session-rows.ts`)
  *
  * `row-schemas.ts` validates them.
  */
@@ -37,28 +37,28 @@ export interface JobHeader {
   readonly name: string;
   readonly createdMs: number;
   readonly stages: readonly StageDescription[];
-  /** For each stage, what each of its inputs reads. Null: the output of the stage before. */
+  /** For each stage, what each of its inputs reads. Null: the output of the previous stage. */
   readonly inputs: readonly (readonly (readonly Place[] | null)[])[];
   readonly output: Place;
-  /** The records of the output become rows whose keys begin so. Null: the output stays where it is. */
+  /** The key prefix under which output records become rows. Null: the output stays in its files. */
   readonly rows: string | null;
-  /** The key of the row that names them when all are there. Absent: they are written at once. */
+  /** The key of the row that points to them once all are written. Absent: they are written atomically. */
   readonly pointer?: string;
-  /** A folder beside the output, for everything until the end. It has the program in it. */
+  /** A folder next to the output that holds the program and all intermediate data. */
   readonly staging: string;
-  /** The SHA-256 of the program. Whoever may write to the bucket must not be able to change what nodes run. */
+  /** The SHA-256 of the program. Write access to the bucket must not allow changing what nodes run. */
   readonly programHash: string;
   readonly params: Readonly<Record<string, string>>;
-  /** The number of reduce tasks, if the job does not say it. */
+  /** The number of reduce tasks, unless the job sets it. */
   readonly partitions: number | null;
-  /** So much input for each map. Absent: what suits the input. */
+  /** The input size of each map task. Default: derived from the input. */
   readonly splitBytes?: number;
   readonly memoryMb: number;
   readonly maxAttempts: number;
   readonly silenceMs: number;
   /** Its weight when jobs share slots, from 1. */
   readonly priority: number;
-  /** What maps emit is packed. */
+  /** Whether map output is compressed. */
   readonly compress: boolean;
 }
 
@@ -66,12 +66,12 @@ export type JobStatus = "running" | "done" | "failed" | "cancelled";
 
 export interface JobState {
   readonly status: JobStatus;
-  /** A worker; "": nobody yet. */
+  /** The master's worker, or "" if there is none yet. */
   readonly owner: string;
-  /** Counts the masters. */
+  /** Incremented for each new master. */
   readonly epoch: number;
   readonly reason: string | null;
-  /** Of the last stage. */
+  /** The counters of the last stage. */
   readonly counters: Counters;
   readonly endedMs: number | null;
 }
@@ -92,23 +92,24 @@ export interface JobSummary {
 export interface JobView {
   readonly header: JobHeader;
   readonly state: JobState;
-  /** Undefined: its master has not begun. */
+  /** Undefined until its master has started. */
   readonly summary: JobSummary | undefined;
 }
 
-/** For people: the folder, or the beginning of the rows. */
+/** For display: the output folder, or the key prefix of the rows. */
 export const outputOf = ({ output, rows }: JobHeader): string => (rows === null ? output.path : `keyspace:${rows}`);
 
 const SPACE = "althing job";
 
 export const key = (...parts: readonly (string | number)[]): readonly (string | number)[] => [SPACE, ...parts];
 
-/** As JSON, with bytes as base64. Fields that are undefined are left out. */
+/** Serializes as JSON, with bytes as base64. Undefined fields are omitted. */
 export const pack = (value: unknown): string =>
   JSON.stringify(value, (_, field: unknown) => (field instanceof Uint8Array ? { $bytes: toBase64(field) } : field));
 
-/** The caller says what was packed. */
-export const unpack = <T>(text: string): T => JSON.parse(text, text.includes("$bytes") ? withBytes : undefined) as T; // few rows have bytes, and looking at each field is slow
+/** `T` is an unchecked assertion by the caller. */
+// Few rows contain bytes, and a reviver is slow
+export const unpack = <T>(text: string): T => JSON.parse(text, text.includes("$bytes") ? withBytes : undefined) as T;
 
 const withBytes = (_: string, field: unknown): unknown => (isBytes(field) ? fromBase64(field.$bytes) : field);
 

@@ -1,8 +1,9 @@
 /**
- * The executors of one job on this node, between their processes and the rows through which the job's master speaks to them.
+ * The executors of one job on this node. Relays between their processes and the rows through which the job's master
+ * controls them.
  *
- * P1. What an attempt has written is removed here if its report was refused: nobody else can tell that it is not needed.
- * P2. An executor that its master has stopped is killed, and another process takes its place.
+ * P1. An attempt's output is removed here if its report was rejected: only this worker knows that it is not needed.
+ * P2. An executor that its master has stopped is killed and replaced by a new process.
  */
 import { constantDelay } from "../../base/backoff.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -15,9 +16,9 @@ import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
 import { isReplaced, type Mail, type WorkBoard } from "./work-board.ts";
 
-/** Processes with the functions of one job. */
+/** Processes that run the functions of one job. */
 export interface JobProcesses extends Executors {
-  /** Starts new ones until there are so many, and replaces those that end. */
+  /** Starts processes until there are `count`, and replaces those that exit. */
   resize(count: number): void;
   close(): void;
 }
@@ -28,23 +29,23 @@ export interface TasksPorts {
   readonly timings: JobTimings;
   readonly storage: JobStorage;
   readonly runs: NodeRuns;
-  /** Others do the work of this worker now. */
+  /** Called when other workers have taken over this worker's work. */
   readonly onEnded: () => void;
 }
 
 interface Offered {
-  /** The look that was under way when the row was written: it may not have seen it. */
+  /** The poll that was in flight when the row was written, and may have missed it. */
   readonly since: number;
-  /** What it was told last. */
+  /** The attempt that it was last assigned. */
   attempt: string | undefined;
   /** Where that attempt writes, until it has reported. */
   folder: string | undefined;
   progressMs: number;
 }
 
-/** If so many processes end before they can do anything, the job cannot run. */
+/** If this many processes exit before they are ready, the job cannot run. */
 const EARLY_ENDS_MAX = 3;
-/** Functions may throw and print texts of any length, and a row has an end. */
+/** Functions may throw and print strings of any length, but rows have a size limit. */
 const REASON_CHARACTERS = 4_000;
 
 export class JobTasks implements ExecutorUser {
@@ -54,7 +55,7 @@ export class JobTasks implements ExecutorUser {
   readonly #processes: JobProcesses;
   readonly #offered = new Map<string, Offered>();
   #size = 0;
-  /** So many executors shall leave when they have nothing to do. */
+  /** The number of executors that should leave when they become idle. */
   #surplus = 0;
   #looks = 0;
   /** Numbers of reports. They are ordered in time, also over several workers of one node. */
@@ -85,12 +86,12 @@ export class JobTasks implements ExecutorUser {
     else this.#processes.resize(++this.#size);
   }
 
-  /** An executor leaves as soon as it has nothing to do. */
+  /** Removes one executor as soon as it is idle. */
   shrink(): void {
     this.#surplus++;
   }
 
-  /** Looks for new orders, and for executors that were stopped. */
+  /** Polls for new orders and stopped executors. */
   async look(): Promise<void> {
     const look = ++this.#looks;
     const attempts = await this.#ports.board.attemptsOf(this.#worker, this.header.id);
@@ -106,7 +107,8 @@ export class JobTasks implements ExecutorUser {
         this.#remove(offered);
       } else if (attempt !== undefined && attempt !== offered.attempt) {
         const order = await this.#ports.board.orderOf(this.#worker, this.header.id, name);
-        if (order === undefined || order.attempt !== attempt || !this.#offered.has(name)) continue; // it is newer, or taken back
+        // It was superseded or withdrawn
+        if (order === undefined || order.attempt !== attempt || !this.#offered.has(name)) continue;
         offered.attempt = attempt;
         offered.folder = order.type === "sample" || order.type === "align" ? "" : `${order.output.path}/${attempt}`;
         this.#processes.send(name, order);
@@ -120,7 +122,7 @@ export class JobTasks implements ExecutorUser {
     this.#processes.close();
   }
 
-  // What the processes tell
+  // Events from the processes
 
   onJoined(name: string): void {
     void this.#guard(async () => {
@@ -133,7 +135,8 @@ export class JobTasks implements ExecutorUser {
   onReport(name: string, report: TaskReport): void {
     const offered = this.#offered.get(name);
     if (offered === undefined) {
-      if (report.type === "failed" && report.isFinal) this.#refuse(name, report.reason); // the job's file cannot be loaded here
+      // The job's file cannot be loaded here
+      if (report.type === "failed" && report.isFinal) this.#refuse(name, report.reason);
       return;
     }
     if (report.type !== "progress") {
@@ -145,7 +148,8 @@ export class JobTasks implements ExecutorUser {
     if (nowMs - offered.progressMs < timings.progressMs) return;
     offered.progressMs = nowMs;
     const number = this.#progressCount++;
-    void board.tellProgress(this.#worker, this.header.id, name, number, report).catch(() => undefined); // the next one says it again
+    // The next report supersedes it
+    void board.tellProgress(this.#worker, this.header.id, name, number, report).catch(() => undefined);
   }
 
   onLost(name: string, reason = "its process was ended"): void {
@@ -171,7 +175,7 @@ export class JobTasks implements ExecutorUser {
           return await board.report(this.#worker, this.header.id, name, { number, mail: letter, leaves });
         } catch (error) {
           if (!hasCode(error, "REQUEST_TOO_LARGE") || letter.type === "failed") throw error;
-          letter = tooLarge(letter, error.message); // it would never fit, and the master would wait for ever
+          letter = tooLarge(letter, error.message); // it would never fit, and the master would wait forever
           return await board.report(this.#worker, this.header.id, name, { number, mail: letter, leaves });
         }
       },
@@ -179,11 +183,12 @@ export class JobTasks implements ExecutorUser {
         mayBeThere ||= !(error instanceof AlthingError && error.retry === "safe");
       },
     );
-    // P1. After a call without an answer the master may have heard the report, and have stopped the executor since: then this is the output of a winner.
+    // P1. After a call with an unknown outcome, the master may have received the report and then stopped the executor.
+    //     This would then be a winner's output.
     if (letter.type !== "done" || (!isHeard && !mayBeThere)) this.#remove({ folder });
   }
 
-  /** No process of this job can work here, and so on no other node: the master ends the job. */
+  /** No process of this job can run here, and therefore on no other node either: the master ends the job. */
   #refuse(name: string, reason: string): void {
     void this.#guard(async () => {
       const { board } = this.#ports;
@@ -201,7 +206,7 @@ export class JobTasks implements ExecutorUser {
     if (isFree && this.#surplus > 0 && this.#offered.delete(name)) this.#release(name);
   }
 
-  /** One slot less. */
+  /** Releases one slot. */
   #release(name: string): void {
     this.#surplus--;
     this.#processes.resize(--this.#size);
@@ -212,7 +217,7 @@ export class JobTasks implements ExecutorUser {
     if (folder === undefined || folder === "") return;
     const attempt = folder.slice(folder.lastIndexOf("/") + 1);
     const { storage, runs } = this.#ports;
-    // The end of the job removes what cannot be removed now.
+    // Anything that cannot be removed now is removed when the job ends.
     void storage.removeFolder(folder).catch(() => undefined);
     void runs.remove(this.header.id, attempt).catch(() => undefined);
   }

@@ -1,14 +1,14 @@
-/** Timings of workers and masters. They must be the same on all nodes: who waits less ends the living. */
+/** Timings of workers and masters. They must be equal on all nodes: a shorter timeout would end live workers. */
 export interface JobTimings {
-  /** A worker without a beat for so long has lost its tasks and its masters. */
+  /** A worker that sends no heartbeat for this long loses its tasks and masters. */
   readonly leaseMs: number;
   readonly beatMs: number;
-  /** How often a worker looks for jobs and orders, and a master for reports. */
+  /** How often a worker polls for jobs and orders, and a master for reports. */
   readonly lookMs: number;
   readonly progressMs: number;
-  /** Pause after a failed call. */
+  /** The delay after a failed call. */
   readonly failureMs: number;
-  /** A worker without any job ends after so long. */
+  /** A worker exits after this long without any job. */
   readonly idleMs: number;
 }
 

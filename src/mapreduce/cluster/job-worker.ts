@@ -1,21 +1,24 @@
 /**
- * A process of a node that runs tasks of the cluster's jobs, and is the master of some of them. It is a liveness session
- * (`database/liveness.ts`). When that expires, other workers take over its jobs and tasks.
+ * A process on a node that runs tasks of the cluster's jobs, and is the master of some of them. It is a liveness
+ * session (`database/liveness.ts`). When that expires, other workers take over its jobs and tasks.
  * Source  Ghodsi et al. 2011 (max-min fairness), for one kind of resource: slots.
  *
- * O1. At most `slots` executors run here, over all jobs.
- * O2. A slot goes to the job that has the fewest executors in the cluster for its priority, if it has tasks for more. Slots move from a job with many to one
- *     with few when a task is over.
- * O3. A worker that was ended kills its executors and begins anew under another name.
- * O4. When a job has ended, each worker that had tasks of it removes the job's folder once more: a task may have written there after the master had removed it.
- *     A worker may die before that, so a new one does it for the last jobs too.
- * O5. A job whose functions cannot be fetched does not keep this worker from other jobs. If its program is gone or was changed, it ends.
- * O6. What maps have left on this node's disk is removed when its stage or its job has ended, also by the next worker after a restart.
- * O7. Each line that a function prints is in the job's log once. A write that has failed is repeated with the same key.
+ * O1. At most `slots` executors run here, across all jobs.
+ * O2. A slot goes to the job with the fewest executors in the cluster relative to its priority, if it has tasks for
+ *     more. Slots move from a job with many to one with few when a task ends.
+ * O3. A worker that was ended kills its executors and rejoins under a new id.
+ * O4. When a job has ended, each worker that ran its tasks removes the job's folder again: a task may have written
+ *     there after the master removed it. A worker may die before that, so a new one also does it for the most recent
+ *     jobs.
+ * O5. A job whose functions cannot be fetched does not block other jobs on this worker. If its program is missing or
+ *     was changed, the job ends.
+ * O6. Map output on this node's disk is removed when its stage or job has ended, also by the next worker after a
+ *     restart.
+ * O7. Each line that a function prints appears in the job's log once. A failed write is retried with the same key.
  * O8. A job whose rows are invalid, or whose master fails, ends as failed. The worker and other jobs continue.
  *
- * Example for O2: a job with 1,000 tasks has all 3 slots of the cluster. Somebody submits one with 2 tasks. The next task that ends gives its slot to the
- * second job, which has none; the one after does not, because 1 against 2 is as fair as 2 against 1.
+ * Example for O2: a job with 1,000 tasks has all 3 slots of the cluster. A user submits one with 2 tasks. The next task
+ * that ends gives its slot to the second job, which has none; the one after does not, because 1:2 is as fair as 2:1.
  */
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
@@ -51,38 +54,39 @@ export interface WorkerSettings {
   readonly node: string;
   readonly slots: number;
   readonly timings: JobTimings;
-  /** How long jobs are remembered after their end. */
+  /** How long ended jobs are retained. */
   readonly retentionMs: number;
 }
 
 interface JobLines {
-  /** Of all that were said. */
+  /** The total number of lines printed. */
   count: number;
-  /** Rows that were begun. */
+  /** The number of rows started. */
   rows: number;
   waiting: TimedLine[];
-  /** What the last row has, until it is certain that it was written. */
+  /** The lines of the last row, until its write is acknowledged. */
   sending: readonly TimedLine[] | undefined;
 }
 
-/** Lines of a job that this worker keeps. */
+/** The maximum number of lines that this worker logs for a job. */
 const LINES_MAX = 1_000;
-/** Lines of a row. It must take them also if each character needs six, as control characters do in JSON. */
+/** Lines per row. They must fit even if each character takes six, as control characters do in JSON. */
 const ROW_LINES = 100;
 const REASON_CHARACTERS = 4_000;
 const FORGET_MS = 60_000;
 /** O4 */
 const LAST_JOBS = 20;
-/** A program that takes longer to upload will not come. */
+/** An upload that takes longer is considered abandoned. */
 const ABANDONED_MS = 3_600_000;
-/** Speaks for executors that could not be started. */
+/** The name under which executors that could not be started are reported. */
 const LOADER = "loader";
-/** Without tasks, a worker looks so many times less often. */
+/** Without tasks, a worker polls less often by this factor. */
 const IDLE_LOOKS = 3;
 
 /**
- * What a job has, or would have with `more` executors. With priority 3 it gets three times as many as with 1. The first one does not count: otherwise a job
- * would have to wait for the end of one whose priority is above the number of slots.
+ * A job's share with `more` additional executors. With priority 3 it gets three times as many as with 1. The first
+ * executor does not count: otherwise a job would have to wait for the end of one whose priority exceeds the number of
+ * slots.
  */
 const shareOf = ({ executors, priority }: { readonly executors: number; readonly priority: number }, more: number) =>
   (executors + more - 1) / priority;
@@ -97,16 +101,16 @@ export class JobWorker {
   readonly #lines = new Map<string, JobLines>();
   /** O4: jobs that had tasks here. */
   readonly #left = new Map<string, JobHeader>();
-  /** Jobs whose functions could not be fetched, and until when nobody tries again. */
+  /** Jobs whose functions could not be fetched, with the time of the next attempt. */
   readonly #failed = new Map<string, number>();
-  /** When this worker has heard of a job. */
+  /** When this worker first saw each job. */
   readonly #met = new Map<string, number>();
-  /** O6: the stage that was the last one to be looked at. */
+  /** O6: the stage at the last sweep. */
   readonly #swept = new Map<string, number>();
-  /** O7: in the keys of rows with lines. It stays when the worker begins anew. */
+  /** O7: part of the keys of log rows. It stays the same when the worker rejoins. */
   #speaker: string | undefined;
   #session: LivenessSession | undefined;
-  /** Of all workers. */
+  /** The total slots of all workers. */
   #slots = 0;
   #busyMs = 0;
   #forgetMs = 0;
@@ -133,7 +137,7 @@ export class JobWorker {
       try {
         if (this.#session === undefined) await this.#join();
         await this.#look(await board.survey());
-        if (this.#tasks.size === 0) pauseMs *= IDLE_LOOKS; // nobody waits for it
+        if (this.#tasks.size === 0) pauseMs *= IDLE_LOOKS; // no task depends on its latency
       } catch (error) {
         if (isReplaced(error)) this.#ended();
         else if (!(error instanceof AlthingError)) throw error;
@@ -147,12 +151,12 @@ export class JobWorker {
     await session?.end();
   }
 
-  /** Ends `run`. Others take over at once. */
+  /** Ends `run`. Other workers take over immediately. */
   close(): void {
     this.#over.abort();
   }
 
-  /** As if the process died. */
+  /** Simulates a crash. */
   kill(): void {
     this.#over.abort();
     this.#ended();
@@ -275,7 +279,7 @@ export class JobWorker {
     }
   }
 
-  /** A survey has only the first of many open jobs. */
+  /** Checks the job's state, because a survey returns only a limited number of open jobs. */
   async #runs(job: string): Promise<boolean> {
     return (await this.#ports.book.look(job).catch(ignoreInvalidRow))?.state.status === "running";
   }
@@ -320,14 +324,18 @@ export class JobWorker {
     }
     const rich = jobs.filter(({ header }) => here(header.id) > 0).sort((a, b) => shareOf(b, 0) - shareOf(a, 0))[0];
     if (rich === undefined || shareOf(next, 1) >= shareOf(rich, 0)) return;
-    // Every worker sees the same numbers, and they are some moments old. So in all workers together about one slot moves until there are new ones.
+    // All workers see the same, slightly stale numbers. Randomize, so that about one slot moves across the cluster
+    // before the numbers are refreshed.
     const { lookMs, progressMs } = this.#settings.timings;
     const isOurTurn = this.#ports.random.unit() < lookMs / (progressMs * workers);
     if (isOurTurn && ![...this.#tasks.values()].some((tasks) => tasks.isShrinking))
       this.#tasks.get(rich.header.id)?.shrink();
   }
 
-  /** The node of a new job's master starts the first executor. If the others did as well, a small job would start a process on every node for nothing. */
+  /**
+   * The node of a new job's master starts the first executor. Otherwise a small job would needlessly start a process on
+   * every node.
+   */
   #isBegunElsewhere(job: string, owner: string): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
     const metMs = this.#met.get(job) ?? nowMs;
@@ -366,7 +374,7 @@ export class JobWorker {
     const { clock, board } = this.#ports;
     this.#failed.set(id, clock.monotonicMs() + this.#settings.timings.leaseMs);
     this.#say(id, message);
-    if (code !== "DATA_CORRUPT" && code !== "NOT_FOUND") return; // it may pass
+    if (code !== "DATA_CORRUPT" && code !== "NOT_FOUND") return; // it may be transient
     const mail = { type: "failed", attempt: undefined, reason: message, isFinal: true, lost: undefined } as const;
     await board.offer(this.#id, id, LOADER);
     await board.report(this.#id, id, LOADER, { number: 0, mail, leaves: true });
@@ -393,7 +401,7 @@ export class JobWorker {
     }
   }
 
-  /** Jobs that ended long ago. */
+  /** Deletes jobs that ended long ago. */
   async #forget(): Promise<void> {
     const { clock, book } = this.#ports;
     const nowMs = clock.monotonicMs();

@@ -1,10 +1,10 @@
-/** What maps have left on the disk of this node. Reduces on all nodes read it, until the job needs it no more. */
+/** Map output on this node's disk. Reduces on all nodes read it until the job no longer needs it. */
 export interface NodeRuns {
-  /** The jobs that have left something, also before this process began. */
+  /** The jobs that have output here, including output from before this process started. */
   jobs(): Promise<readonly string[]>;
-  /** Of one attempt that does not count. */
+  /** Removes the output of one discarded attempt. */
   remove(job: string, attempt: string): Promise<void>;
-  /** Of all stages before this one. Infinity: everything of the job. */
+  /** Removes the output of all stages before this one. Infinity: of the whole job. */
   removeStages(job: string, before: number): Promise<void>;
 }
 

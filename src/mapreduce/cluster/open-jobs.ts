@@ -1,6 +1,6 @@
 /**
- * Tells a node whether there are open jobs, and seldom reads the database while there are none. A read each second would keep the tablet from
- * becoming quiescent, which is much of what an idle cluster costs.
+ * Reports whether there are open jobs, and rarely reads the database while there are none. A read every second would
+ * keep the tablet from becoming quiescent, which is much of the cost of an idle cluster.
  * Leaves  waiting to `database/key-watch.ts`. Each submission writes the row `bell` in its transaction (`job-book.ts`).
  */
 import type { Database } from "../../database/database.ts";

@@ -1,13 +1,15 @@
 /**
- * Where workers and masters of jobs meet: rows that one writes and the other reads.
- * Source  Gray & Cheriton 1989 (Leases); Kleppmann 2016: a lease needs a fence that the storage checks, because its holder may sleep.
+ * The rows through which the workers and masters of jobs communicate.
+ * Source  Gray & Cheriton 1989 (Leases); Kleppmann 2016: a lease needs a fence that the storage checks, because its
+ *         holder may be paused.
  *
- * W1. Only the master of a job writes its log, its orders and its end: each write reads the job's state, and a new master has changed it.
+ * W1. Only the master of a job writes its log, orders and outcome: each write reads the job's state, which a new master
+ *     changes.
  * W2. A worker is a liveness session. Only a live worker offers executors and reports: its writes are fenced.
- * W3. A report is there until its master has written down what follows from it. So a new master hears it again.
+ * W3. A report is retained until the master has logged its consequences. So a new master receives it again.
  *
- * Example for W1: node 1 is the master, and sleeps for a minute. Node 2 takes the job over, and chooses a winner for map 3. Node 1 wakes up with another
- * winner for it. Its transaction reads that the owner is node 2, and fails.
+ * Example for W1: node 1 is the master, and stalls for a minute. Node 2 takes the job over, and chooses a winner for
+ * map 3. Node 1 wakes up with a different winner. Its transaction reads that the owner is node 2, and fails.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { certain } from "../../database/certain.ts";
@@ -38,7 +40,7 @@ import { isInvalidRow, isValidKey, problemIn } from "./row-schemas.ts";
 
 export interface WorkerPlace {
   readonly node: string;
-  /** Tasks that it runs at once. */
+  /** The number of tasks that it runs concurrently. */
   readonly slots: number;
 }
 
@@ -56,7 +58,7 @@ export interface Survey {
   readonly stray: readonly Key[];
 }
 
-/** The right to write as the master of a job. */
+/** The fencing token for writes as the master of a job. */
 export interface Mastership {
   readonly job: string;
   readonly worker: string;
@@ -66,21 +68,21 @@ export interface Mastership {
 export interface ClaimedJob {
   readonly header: JobHeader;
   readonly mastership: Mastership;
-  /** For each stage that has begun. */
+  /** One for each stage that has started. */
   readonly plans: readonly PlannedStage[];
   readonly logs: readonly (readonly JobEntry[])[];
 }
 
 export type TimedLine = readonly [wallMs: number, text: string];
 
-/** What an executor says: a report of a task, or that its process has ended. */
+/** A message from an executor: a task report, or that its process has exited. */
 export type Mail = TaskReport | { readonly type: "lost"; readonly reason: string };
 
 export interface ExecutorRow {
   /** `worker/name`. */
   readonly executor: string;
   readonly node: string;
-  /** False: its process is gone, or was called away. */
+  /** False if its process has exited or was withdrawn. */
   readonly isThere: boolean;
   readonly running: RunningTask | undefined;
 }
@@ -95,7 +97,10 @@ export interface MailRow {
 export interface Collected {
   readonly executors: readonly ExecutorRow[];
   readonly mail: readonly MailRow[];
-  /** `number` grows with each report. The row stays when an executor says nothing more, and must not be taken for a new one. */
+  /**
+   * `number` increases with each report. The row stays when an executor stops reporting, and must not be mistaken for a
+   * new report.
+   */
   readonly progress: readonly (readonly [executor: string, number: number, report: TaskReport])[];
   readonly isCancelled: boolean;
 }
@@ -105,7 +110,7 @@ export interface StoppedAndTold {
   readonly told: readonly (readonly [executor: string, task: RunningTask, order: TaskOrder])[];
 }
 
-/** Characters of a row; of all rows of one transaction. */
+/** Size limits in characters: of one row, and of all rows of one transaction. */
 const ROW_CHARACTERS = 200_000;
 const WRITE_CHARACTERS = 4_000_000;
 const OPEN_MAX = 1_000;
@@ -117,7 +122,7 @@ export class WorkBoard implements SessionStore {
   readonly #workers: SessionRows<WorkerPlace>;
   readonly #openMax: number;
 
-  /** `openMax`: so many open jobs a survey has. */
+  /** `openMax`: the maximum number of open jobs in a survey. */
   constructor(db: Pick<Database, "withValues">, openMax: number = OPEN_MAX) {
     this.#db = db.withValues(textValues, "own");
     this.#workers = new SessionRows(db, key("worker"), parsePlace);
@@ -178,7 +183,7 @@ export class WorkBoard implements SessionStore {
     });
   }
 
-  /** The executors of a worker that still count, with the attempt that each shall do. */
+  /** Returns the worker's executors that are still registered, with the attempt assigned to each. */
   async attemptsOf(worker: string, job: string): Promise<ReadonlyMap<string, string | undefined>> {
     return await this.#db.snapshot(async (snapshot) => {
       const [executors, orders] = await Promise.all([
@@ -211,8 +216,8 @@ export class WorkBoard implements SessionStore {
   }
 
   /**
-   * `leaves`: the executor does no other task of this job. Resolves with false if the master has stopped it before. May be repeated; after a call without an
-   * answer, false says nothing.
+   * `leaves`: the executor takes no further task of this job. Resolves with false if the master has already stopped it.
+   * May be retried, but after a call with an unknown outcome, false is inconclusive.
    */
   async report(
     worker: string,
@@ -223,7 +228,7 @@ export class WorkBoard implements SessionStore {
     return await this.#db.transaction(async (tx) => {
       const { node } = await this.#workers.fence(tx, worker);
       const [row, sent] = await tx.getMany([key("executor", job, worker, name), key("mail", job, worker, number)]);
-      if (row === undefined) return sent !== undefined; // a repeated report of one that has left
+      if (row === undefined) return sent !== undefined; // a retried report of an executor that has left
       tx.put(key("mail", job, worker, number), pack({ name, node, mail }));
       tx.delete(key("progress", job, worker, name));
       if (leaves) tx.delete(key("executor", job, worker, name));
@@ -239,7 +244,7 @@ export class WorkBoard implements SessionStore {
     });
   }
 
-  /** Calls an executor away. Resolves with false if it has something to do. */
+  /** Withdraws an executor. Resolves with false if it has a task. */
   async withdraw(worker: string, job: string, name: string): Promise<boolean> {
     return await certain(() =>
       this.#db.transaction(async (tx) => {
@@ -251,7 +256,7 @@ export class WorkBoard implements SessionStore {
     );
   }
 
-  /** May be repeated. */
+  /** Safe to retry. */
   async print(
     worker: string,
     job: string,
@@ -266,14 +271,14 @@ export class WorkBoard implements SessionStore {
 
   // Masters
 
-  /** Undefined: another one has it, or it has ended. `from`: who had it, and is ended. */
+  /** Undefined if another worker has the job, or it has ended. `from`: the previous owner, which was ended. */
   async claim(worker: string, job: string, from: string): Promise<ClaimedJob | undefined> {
     const mastership = await certain(() =>
       this.#db.transaction(async (tx): Promise<Mastership | undefined> => {
         await this.#workers.fence(tx, worker);
         const state = stateIn(await tx.get(key("state", job)));
         if (state?.status !== "running") return undefined;
-        if (state.owner === worker) return { job, worker, epoch: state.epoch }; // a repeated claim
+        if (state.owner === worker) return { job, worker, epoch: state.epoch }; // a retried claim
         if (state.owner !== from) return undefined;
         const epoch = state.epoch + 1;
         tx.put(key("state", job), pack({ ...state, owner: worker, epoch }));
@@ -288,11 +293,11 @@ export class WorkBoard implements SessionStore {
     return { header: view.header, mastership, plans: plansIn(plans), logs: logsIn(logs) };
   }
 
-  /** A plan counts when its last piece is there: a master may die between two transactions. */
+  /** A plan is valid only once its last chunk is written: a master may die between two transactions. */
   async putPlan(master: Mastership, stage: number, plan: PlannedStage): Promise<void> {
     const text = pack(plan);
     const pieces: string[] = [];
-    // Neighbours may be halves of one character, and a row must be well-formed text: so each piece is JSON again.
+    // A chunk boundary may split a surrogate pair, and a row must be well-formed, so each chunk is JSON-encoded again.
     for (let at = 0; at < text.length; at += ROW_CHARACTERS)
       pieces.push(JSON.stringify(text.slice(at, at + ROW_CHARACTERS)));
     await this.#put(
@@ -349,7 +354,7 @@ export class WorkBoard implements SessionStore {
         return { executor: `${worker}/${name}`, mail: letter, row: [String(worker), Number(number)] };
       });
       const running = new Map(orders.map(({ rest, value }) => [rest.join("/"), readRow<RunningTask>("order", value)]));
-      // Of a worker that was ended nothing more comes, but what it has reported counts.
+      // An ended worker sends nothing more, but its existing reports still count.
       const isThere = new Set(there.filter(({ rest }) => nodes.has(String(rest[0]))).map(({ rest }) => rest.join("/")));
       const names = new Set([...isThere, ...mail.map(({ executor }) => executor)]);
       return {
@@ -369,7 +374,7 @@ export class WorkBoard implements SessionStore {
     });
   }
 
-  /** Executors that have left meanwhile are told nothing. */
+  /** Orders for executors that have left meanwhile are dropped. */
   async tell(master: Mastership, { stopped, told }: StoppedAndTold): Promise<void> {
     await certain(() =>
       this.#db.transaction(async (tx) => {
@@ -387,7 +392,7 @@ export class WorkBoard implements SessionStore {
     );
   }
 
-  /** W3. Also takes back the orders to which these are the answers. */
+  /** W3. Also deletes the orders that these reports respond to. */
   async clear(master: Mastership, mail: readonly MailRow[]): Promise<void> {
     await certain(() =>
       this.#db.transaction(async (tx) => {
@@ -398,7 +403,7 @@ export class WorkBoard implements SessionStore {
           const order = orders[i];
           if (order === undefined) continue;
           const { attempt } = readRow<RunningTask>("order", order);
-          // Of an executor that was told something new meanwhile, the new order stays.
+          // If the executor has received a new order meanwhile, that order stays.
           if (letter.type === "lost" || attemptOf(letter) === attempt)
             for (const part of ["order", "task"]) tx.delete(rowOf(part, master.job, executor));
         }
@@ -406,7 +411,7 @@ export class WorkBoard implements SessionStore {
     );
   }
 
-  /** For rows of the user, as the output of the job. A master that was replaced writes none: somebody may have changed them since. */
+  /** Writes the job's output as user rows. A replaced master writes none: they may have been modified since. */
   async putRows<T>(master: Mastership, work: (tx: Tx) => Promise<T>): Promise<T> {
     return await certain(() =>
       this.#db.transaction(async (tx) => {
@@ -420,7 +425,7 @@ export class WorkBoard implements SessionStore {
     await this.#put(master, [[["summary", master.job], pack(summary)]]);
   }
 
-  /** The job is over for everybody. Resolves also if it was before. */
+  /** Marks the job as ended. Also resolves if it had already ended. */
   async finish(
     master: Mastership,
     end: Pick<JobState, "status" | "reason" | "counters"> & { readonly endedMs: number },
@@ -477,7 +482,7 @@ function logsIn(rows: readonly Row[]): readonly (readonly JobEntry[])[] {
   return logs;
 }
 
-/** Of the order to which a report is the answer. */
+/** The attempt of the order that a report responds to. */
 function attemptOf(report: TaskReport): string | undefined {
   if (report.type === "sampled") return "sample";
   return report.type === "aligned" ? "align" : report.attempt;
@@ -496,6 +501,6 @@ const replacedError = (job: string): AlthingError =>
     details: { isReplaced: true, job },
   });
 
-/** W1, W2: others do this work now. */
+/** W1, W2: another master or worker has taken over. */
 export const isReplaced = (error: unknown): boolean =>
   isFenceError(error) || (error instanceof AlthingError && error.details["isReplaced"] === true);

@@ -1,21 +1,21 @@
-/** Arrays of other sizes are not kept. */
+/** Only arrays in this size range are pooled. */
 const IDLE_MIN: number = 4 * 1024 * 1024;
 const IDLE_MAX: number = 128 * 1024 * 1024;
 
 /**
- * Bytes that are appended one after the other, in one array that is used again and again. Its fields are open, because codecs write millions of
- * small values into it, and a call for each byte would cost more than the byte.
+ * An append-only byte buffer that reuses one array. Its fields are public because codecs write millions of small
+ * values, and a call per byte would cost more than the write.
  */
 export class Arena {
-  /** Large arrays that nobody uses. Fetching new memory from the system takes as long as copying into it. */
+  /** A pool of unused large arrays. Allocating new memory from the OS takes as long as copying into it. */
   static readonly #idle: Uint8Array[] = [];
 
   bytes: Uint8Array;
-  /** Of the same bytes, for `copyWords`. */
+  /** A view of the same bytes, for `copyWords`. */
   view: DataView;
-  /** So many bytes are in use. */
+  /** The number of bytes in use. */
   length = 0;
-  /** Where the last appended bytes came from. Its view is made when it comes again. */
+  /** The source of the last append. Its view is created when it is used again. */
   #source: Uint8Array | undefined;
   #sourceView: DataView | undefined;
 
@@ -24,19 +24,20 @@ export class Arena {
     this.view = new DataView(this.bytes.buffer);
   }
 
-  /** Afterwards there is room for `size` more bytes. */
+  /** Ensures capacity for `size` more bytes. */
   reserve(size: number): void {
     const needed = this.length + size;
     if (needed <= this.bytes.length) return;
     const idle = needed >= IDLE_MIN / 4 ? Arena.#idle.pop() : undefined;
     const isLarge = idle !== undefined && idle.length >= needed;
-    const bytes = isLarge ? idle : new Uint8Array(Math.max(needed, this.bytes.length * 4)); // what is not used costs only addresses
+    // Unused capacity costs only address space
+    const bytes = isLarge ? idle : new Uint8Array(Math.max(needed, this.bytes.length * 4));
     bytes.set(this.bytes.subarray(0, this.length));
     this.bytes = bytes;
     this.view = new DataView(bytes.buffer);
   }
 
-  /** Somebody else may use its memory. It is empty then. */
+  /** Releases its memory for reuse, and leaves the arena empty. */
   release(): void {
     const { bytes } = this;
     this.bytes = new Uint8Array(0);
@@ -60,7 +61,7 @@ export class Arena {
     this.length += size;
   }
 
-  /** The same for bytes of which there is a view. */
+  /** Like `append`, for a DataView. */
   appendWords(source: DataView, from: number, to: number): void {
     this.reserve(to - from);
     copyWords(this.view, this.length, source, from, to);
@@ -70,10 +71,10 @@ export class Arena {
 
 export const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
-/** `set` has a price for each call, which a shorter copy does not earn. */
+/** Below this length, the call overhead of `set` does not pay off. */
 const COPY_MIN = 32;
 const WORD = 8;
-/** From here on `set` is faster than words. */
+/** From this length on, `set` is faster than `copyWords`. */
 const WORDS_MAX = 512;
 
 /** Copies `source[from, to)` in steps of eight bytes: for records of 100 bytes three times as fast as `set`. */
@@ -94,10 +95,11 @@ export function copyWords(target: DataView, at: number, source: DataView, from: 
 /** Copies `source[from, to)` to `target[at, …)`. */
 export function copyRange(target: Uint8Array, at: number, source: Uint8Array, from: number, to: number): void {
   if (to - from > COPY_MIN) target.set(to - from === source.length ? source : source.subarray(from, to), at);
-  else for (let i = from; i < to; i++) target[at + i - from] = source[i] as number; // in range: the caller's
+  // In range, as the caller guarantees
+  else for (let i = from; i < to; i++) target[at + i - from] = source[i] as number;
 }
 
-/** Reads values one after the other. */
+/** Reads values sequentially. */
 export class Cursor {
   bytes: Uint8Array;
   at: number;
@@ -109,7 +111,7 @@ export class Cursor {
     this.end = end;
   }
 
-  /** Goes to other bytes: one cursor serves many records. */
+  /** Points the cursor at other bytes, so that one cursor serves many records. */
   move(bytes: Uint8Array, at: number, end: number): this {
     this.bytes = bytes;
     this.at = at;
@@ -118,7 +120,7 @@ export class Cursor {
   }
 }
 
-/** Compares `a[aAt, aEnd)` with `b[bAt, bEnd)` as memcmp does; the shorter one comes first if the other begins with it. */
+/** Compares `a[aAt, aEnd)` with `b[bAt, bEnd)` like memcmp. A prefix sorts first. */
 export function compareRanges(
   a: Uint8Array,
   aAt: number,
@@ -135,7 +137,7 @@ export function compareRanges(
   return aEnd - aAt - (bEnd - bAt);
 }
 
-/** The first four bytes as a number, with zeros for those that are missing. Two keys with different numbers sort as the numbers do. */
+/** The first four bytes as a number, padded with zeros. Keys with different prefixes sort as these numbers do. */
 export function prefixAt(bytes: Uint8Array, at: number, end: number): number {
   if (end - at >= 4) {
     return (

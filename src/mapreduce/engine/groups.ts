@@ -1,7 +1,8 @@
 /**
- * Cuts sorted records into groups with equal keys. A group is an iterator over the records as they are merged, so it need not fit into memory.
+ * Splits sorted records into groups with equal keys. A group iterates over the records as they are merged, so it need
+ * not fit in memory.
  *
- * G1. Each record is in exactly one group, also if a function stops before the end of its group.
+ * G1. Each record is in exactly one group, even if a function stops before the end of its group.
  */
 import { type Codec, type KeyCodec, prefixEnd } from "../codecs.ts";
 import { copyRange, Cursor } from "./arena.ts";
@@ -23,7 +24,7 @@ export class GroupReader {
   readonly #records: SortedRecords;
   readonly #codecs: GroupCodecs;
   readonly #cursor = new Cursor(new Uint8Array(0));
-  /** What each group sees of the records. */
+  /** Each group's access to the records. */
   readonly #source: GroupSource = {
     advance: () => this.#advance(),
     value: () => {
@@ -35,11 +36,11 @@ export class GroupReader {
       return this.#codecs.key.read(this.#cursor.move(bytes, keyAt, keyEnd), true);
     },
   };
-  /** Of the present group: a copy, because the buffer of the records moves on. */
+  /** The key of the current group. It is a copy, because the record buffer is reused. */
   #key = new Uint8Array(64);
   #keyLength = 0;
   #partition = -1;
-  /** Whether `#records` stands at a record that no group has delivered. */
+  /** Whether `#records` is positioned at a record that no group has delivered. */
   #hasRecord: boolean;
   #group: GroupValues | undefined;
   /** Records of all groups so far. */
@@ -55,12 +56,12 @@ export class GroupReader {
     return this.#partition;
   }
 
-  /** The key bytes of the present group, or of their first elements. */
+  /** The key bytes of the current group, or those of its leading elements. */
   get keyBytes(): Uint8Array {
     return this.#key.subarray(0, this.#keyLength);
   }
 
-  /** Goes to the next group, past what is left of the present one. */
+  /** Advances to the next group, skipping the rest of the current one. */
   next(): Values<unknown> | undefined {
     if (this.#group !== undefined) {
       while (this.#group.skip()); // G1
@@ -85,7 +86,8 @@ export class GroupReader {
     const length = this.#keyLength;
     if (this.#records.keyEnd - keyAt < length) return false;
     for (let i = 0; i < length; i++) if (bytes[keyAt + i] !== this.#key[i]) return false;
-    // Without `groupBy` a longer key is another one. With it the elements are as long as those of the first key, because each has its end.
+    // Without `groupBy`, a longer key is a different key. With it, matching elements have the same length as in the
+    // first key, because each is terminated.
     return this.#codecs.groupBy !== undefined || this.#records.keyEnd - keyAt === length;
   }
 
@@ -105,7 +107,7 @@ interface GroupSource {
 
 class GroupValues implements Values<unknown>, Iterator<unknown> {
   readonly #source: GroupSource;
-  /** `first`: the group stands at its first record, which nobody has seen. */
+  /** `first`: the group is at its first record, which has not been delivered. */
   #state: "first" | "inside" | "end" | "closed" = "first";
   #isTaken = false;
 
@@ -142,7 +144,7 @@ class GroupValues implements Values<unknown>, Iterator<unknown> {
     return { done: false, value: this.#source.value() };
   }
 
-  /** Passes one record without decoding it. False: the group is at its end. */
+  /** Skips one record without decoding it. Returns false at the end of the group. */
   skip(): boolean {
     if (this.#state === "end") return false;
     this.#state = this.#source.advance() ? "first" : "end";

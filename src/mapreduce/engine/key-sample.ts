@@ -1,5 +1,6 @@
 /**
- * Chooses the ranges of keys for a sorted output: maps a part of the input, and cuts the keys that come out into parts of equal size.
+ * Chooses the key ranges for sorted output: maps a sample of the input, and splits the emitted keys into parts of equal
+ * size.
  * Source  DeWitt, Naughton & Schneider 1991 (parallel sorting by probabilistic splitting).
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
@@ -8,7 +9,7 @@ import { Arena, Cursor } from "./arena.ts";
 import type { MapDestination } from "./map-task.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
 
-/** Enough for 100 partitions with parts that differ by a tenth. */
+/** Enough for 100 partitions whose sizes differ by a tenth. */
 const KEYS_MAX = 100_000;
 
 export class KeySample {
@@ -22,7 +23,7 @@ export class KeySample {
     this.#plan = plan;
   }
 
-  /** For a map task, which gives its keys to this sample. */
+  /** The destination through which a map task adds its keys to this sample. */
   get destination(): MapDestination {
     return { type: "caller", take: (key) => this.#take(key) };
   }
@@ -42,7 +43,7 @@ export class KeySample {
   #take(key: unknown): void {
     if (this.#seen++ % this.#stride !== 0) return;
     if (this.#keys.length === KEYS_MAX) {
-      // Every second one goes, and from now on only every second one comes.
+      // Drop every other key, and halve the sampling rate from now on.
       this.#keys = this.#keys.filter((_, i) => i % 2 === 0);
       this.#stride *= 2;
     }

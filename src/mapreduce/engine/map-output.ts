@@ -1,6 +1,6 @@
 /**
- * What a map emits, on its way to the reduce tasks: a buffer in memory, then sorted runs. At the end neighbouring runs are merged, so that a task
- * leaves few files however small its memory is.
+ * Map output on its way to the reduce tasks: buffered in memory, then spilled as sorted runs. At the end adjacent runs
+ * are merged, so that a task leaves few files however little memory it has.
  */
 import { Arena } from "./arena.ts";
 import { GroupReader } from "./groups.ts";
@@ -13,12 +13,12 @@ import type { ShufflePlan } from "./shuffle-plan.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
 export interface EngineOptions {
-  /** For the buffer of a map task. When it is full, it is written to the disk. */
+  /** The buffer size of a map task. A full buffer spills to disk. */
   readonly memoryBytes: number;
   readonly blockBytes: number;
-  /** So many runs are merged at once, or fewer if their records are large. */
+  /** The number of runs merged in one pass, or fewer if their records are large. */
   readonly fanIn: number;
-  /** Called after each record and each group, so that whoever waits for a task can tell a slow one from one that hangs. */
+  /** Called after each record and group, so that a slow task can be distinguished from a hung one. */
   readonly pulse?: () => void;
 }
 
@@ -28,7 +28,7 @@ export const defaultEngineOptions: EngineOptions = {
   fanIn: 1_024,
 };
 
-/** A task leaves at most so many runs. */
+/** The maximum number of runs that a task leaves. */
 const RUNS_LEFT = 4;
 /** With fewer, merging would take too many passes. */
 const FAN_IN_MIN = 64;
@@ -42,7 +42,7 @@ export class MapOutput {
   #buffer: MapBuffer;
   readonly #runs: Run[] = [];
 
-  /** `name` is that of the attempt. */
+  /** `name` is the attempt's name. */
   constructor(host: EngineHost, plan: ShufflePlan, partitioner: Partitioner, name: string, options: EngineOptions) {
     this.#host = host;
     this.#plan = plan;
@@ -61,7 +61,7 @@ export class MapOutput {
     if (this.#buffer.isFull) this.#spill();
   }
 
-  /** The same as `add` for each word of `bytes[from, to)`. Returns their number, or undefined if it was not done. */
+  /** Like `add` for each word of `bytes[from, to)`. Returns the word count, or undefined if it did not add them. */
   addWords(bytes: Uint8Array, from: number, to: number, value: unknown): number | undefined {
     const count = this.#buffer.addWords?.(bytes, from, to, value);
     if (this.#buffer.isFull) this.#spill();
@@ -115,7 +115,7 @@ function writeAll(records: SortedRecords, writer: RunWriter): void {
   }
 }
 
-/** Writes one record a key, if the job can combine. */
+/** Writes one record per key, if the job has a combiner. */
 export function writeCombined(records: SortedRecords, plan: ShufflePlan, writer: RunWriter): void {
   const { combine, key, value, needsKey } = plan;
   if (combine === undefined) {
@@ -123,7 +123,8 @@ export function writeCombined(records: SortedRecords, plan: ShufflePlan, writer:
     return;
   }
   const out = new Arena(1024);
-  // Whole keys: records of one group with different keys must stay apart, because they are sorted by the rest of the key.
+  // Whole keys: records of one group with different keys must stay apart, because they are sorted by the rest of the
+  // key.
   const groups = new GroupReader(records, { key, value, groupBy: undefined });
   for (let group = groups.next(); group !== undefined; group = groups.next()) {
     const combined = combine(group, needsKey ? group.key : undefined);

@@ -1,7 +1,7 @@
 /**
- * One attempt of a map task: bytes in, runs out. The caller reads the input, because that takes time; everything in here is synchronous.
+ * One attempt of a map task: bytes in, runs out. Everything here is synchronous, so the caller reads the input.
  *
- * T1. Each record of the input is used or is a bad one: a map that throws has emitted nothing.
+ * T1. Each input record is either processed or counted as bad: a map that throws emits nothing.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
@@ -27,7 +27,7 @@ import {
 } from "./task.ts";
 
 export interface SplitRange extends Range {
-  /** Which of the job's inputs. */
+  /** The index of the job's input. */
   readonly input: number;
   readonly path: string;
 }
@@ -85,7 +85,9 @@ export class MapTask {
     return this.#recordCount;
   }
 
-  /** Begins a split. The caller hands the bytes of the file to the reader, from `reader.from` on, until it wants no more. */
+  /**
+   * Opens a split. The caller pushes the file's bytes to the reader, starting at `reader.from`, until it needs no more.
+   */
   open(split: SplitRange, head: Uint8Array): RecordReader {
     const { input, path } = split;
     const format = this.#job.input[input]?.format;

@@ -1,8 +1,8 @@
 /**
- * Merges sorted runs with a tree of losers: each record costs one comparison a level, half as many as a heap.
+ * Merges sorted runs with a tree of losers: each record costs one comparison per level, half as many as a heap.
  * Source  Knuth, The Art of Computer Programming, volume 3, section 5.4.1 (replacement selection, "tree of losers").
  *
- * M1. Records with equal keys come in the order of their runs, so that the same runs always give the same result.
+ * M1. The merge is stable: records with equal keys come in run order, so the same runs always give the same result.
  */
 import { compareRanges, viewOf } from "./arena.ts";
 import { type EngineHost, type Run, RunCursor, RunWriter } from "./run-file.ts";
@@ -19,9 +19,15 @@ export class Merge implements SortedRecords {
   valueEnd = 0;
 
   readonly #cursors: readonly RunCursor[];
-  /** For each run its partition and the prefix of its key as one number, or infinity at its end. Most comparisons need no more. */
+  /**
+   * For each run its partition and the prefix of its key as one number, or infinity at its end. Most comparisons need
+   * no more.
+   */
   readonly #heads: Float64Array;
-  /** Node i has the run that lost there. Its children are 2i and 2i + 1, and the runs are the leaves behind the last node. */
+  /**
+   * Node i holds the run that lost there. Its children are 2i and 2i + 1, and the runs are the leaves after the last
+   * node.
+   */
   readonly #losers: Int32Array;
   #winner = -1;
 
@@ -77,7 +83,7 @@ export class Merge implements SortedRecords {
       const loser = losers[node] as number; // there is one at each node, and a head for each run
       const theirs = heads[loser] as number;
       const ours = heads[winner] as number;
-      // They change places without a branch, which the processor would guess wrong every second time.
+      // A branchless swap: the CPU would mispredict a branch half of the time.
       const wins = theirs === ours ? Number(this.#isBefore(loser, winner)) : Number(theirs < ours);
       const change = (loser ^ winner) & (0 - wins);
       losers[node] = loser ^ change;
@@ -97,20 +103,20 @@ export class Merge implements SortedRecords {
 }
 
 export interface MergeOptions {
-  /** So many runs are merged at once. Each needs a buffer of one block. */
+  /** The number of runs merged in one pass. Each needs a buffer of one block. */
   readonly fanIn: number;
-  /** So many may be left. */
+  /** The maximum number of runs that may remain. */
   readonly runsMax: number;
   readonly blockBytes: number;
-  /** Names the runs that are written on the way. */
+  /** The name for intermediate runs. */
   readonly name: string;
   /** Writes merged records, perhaps fewer than there were. */
   readonly write: (records: SortedRecords, writer: RunWriter) => void;
 }
 
 /**
- * Merges neighbours into longer runs until at most `runsMax` are left, and removes those that are merged. `owned` says which runs may be removed:
- * those of other tasks stay, because another attempt may need them.
+ * Merges adjacent runs until at most `runsMax` are left, and removes the merged inputs. `owned` says which runs may be
+ * removed: those of other tasks stay, because another attempt may need them.
  */
 export function narrow(
   host: EngineHost,

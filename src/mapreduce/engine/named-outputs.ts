@@ -1,10 +1,13 @@
-/** The outputs that a job has beside its main one. Functions write to them by name, each task has a file of its own for each, and all appear together. */
+/**
+ * A job's additional outputs. Functions write to them by name, each task has one file per output, and all are published
+ * together.
+ */
 import type { AnyJob } from "../job.ts";
 import { type ByteTarget, counterNames, OutputWriter, type TaskCounters } from "./task.ts";
 
 /** Where the records of a task go besides its main output. */
 export interface OutputOptions {
-  /** Begins the file of a named output. Absent: there is only one output where the job runs. */
+  /** Opens the file of a named output. Absent if the runtime supports only one output. */
   readonly openOutput?: ((name: string) => ByteTarget) | undefined;
 }
 

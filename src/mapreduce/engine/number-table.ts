@@ -1,8 +1,8 @@
 /**
- * The output of a map whose values are numbers that can be joined: a table finds the row of a key, and its number is changed in place. So a job that
- * counts words keeps each word once, however long the text is.
+ * A map output buffer for numeric values that can be combined: a hash table finds the row of a key, and its number is
+ * updated in place. So a word count stores each word once, however long the text is.
  *
- * N1. A key has one record, with all its numbers joined in the order in which they came.
+ * N1. A key has one record, with all its numbers merged in arrival order.
  */
 import { f64, str } from "../codecs.ts";
 import {
@@ -29,10 +29,10 @@ import { RecordRows } from "./record-rows.ts";
 import type { NumberMerge, ShufflePlan } from "./shuffle-plan.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
-/** Below so many numbers for each key a table costs more than it saves. */
+/** With fewer values per key, the table costs more than it saves. */
 const WORTHWHILE = 1.3;
 const SEEN_MIN = 10_000;
-/** For each row: its place in the table, and what `sorted` needs. */
+/** Bytes per row: its space in the table, and what `sorted` needs. */
 const ROW_COST = 120;
 
 export class NumberTable implements MapBuffer, SumOwner {
@@ -41,26 +41,31 @@ export class NumberTable implements MapBuffer, SumOwner {
   readonly #partitioner: Partitioner;
   readonly #budget: number;
   readonly #merge: NumberMerge;
-  /** Whether words get their sums in `text-words.ts` first. That changes the order of additions, so it is over with the first number that is not whole. */
+  /**
+   * Whether words are pre-summed in `text-words.ts`. That reorders the additions, so it stops at the first non-integer.
+   */
   #countsWords: boolean;
-  /** So many have a sum there. */
+  /** The number of words that have a sum there. */
   #countedWords = 0;
   readonly #keys: KeyTable = KeyTable.take();
-  /** By row, if the user's function has chosen them: it is asked when a key comes. */
+  /** Partitions by row, if a user partitioner chose them. It is called when a key is inserted. */
   readonly #partitions: number[] = [0];
   readonly #words = textWords();
-  /** So many keys wait, and the bytes of long ones up to here. */
+  /** The number of pending keys, and the end of the bytes of the long ones. */
   #waiting = 0;
   #longEnd = TEXT;
-  /** A key that is looked for, encoded. */
+  /** The encoded key being looked up. */
   readonly #scratch = new Arena(1024);
-  /** In which the latest keys lie, and all of their buffer. Asking an array for its buffer costs as much as scanning a word. */
+  /**
+   * The array that holds the latest keys, and a view of its whole buffer. Reading an array's `buffer` costs as much as
+   * scanning a word.
+   */
   #seen: Uint8Array = this.#scratch.bytes;
   #seenAt = 0;
   #view: DataView = this.#scratch.view;
   /** Numbers that were added since the table was empty. */
   #added = 0;
-  /** Records in order, as bytes. */
+  /** The encoded records for `sorted`. */
   readonly #arena = new Arena(1024);
   isFull = false;
 
@@ -76,14 +81,14 @@ export class NumberTable implements MapBuffer, SumOwner {
     return this.#keys.count === 0 && this.#waiting === 0 && this.#countedWords === 0;
   }
 
-  /** Whether there were so many different keys that a plain buffer is better. */
+  /** Whether there were so many distinct keys that a plain buffer is better. */
   get isWasteful(): boolean {
     return this.#added >= SEEN_MIN && this.#added < this.#keys.count * WORTHWHILE;
   }
 
   add(key: unknown, value: unknown): void {
     const number = this.#numberOf(value);
-    // First, because asking what kind the key is would fetch it from memory.
+    // First, because checking the key's type would load it from memory.
     if (this.#countsWords && this.#countWord(key, number)) return;
     if (key instanceof Slice) {
       this.#add(key.bytes, key.from, key.to, key, number);
@@ -130,7 +135,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     throw new TypeError(`Cannot combine a ${typeof number}: the job's values are numbers`);
   }
 
-  /** `number` may be the first one that is not whole. */
+  /** `number` may be the first non-integer. */
   #countWord(word: unknown, number: number): boolean {
     if ((number | 0) !== number) {
       this.#countsWords = false;
@@ -196,7 +201,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     const { view } = this.#keys;
     const entry = ENTRIES + this.#waiting * ENTRY_BYTES;
     if (at + 16 <= source.byteLength) {
-      // What lies behind a short key does not matter.
+      // The bytes after a short key are ignored.
       view.setBigInt64(entry, source.getBigInt64(at, true), true);
       view.setBigInt64(entry + 8, source.getBigInt64(at + 8, true), true);
     } else for (let i = 0; i < length && i < 16; i++) view.setUint8(entry + i, source.getUint8(at + i));
@@ -216,13 +221,13 @@ export class NumberTable implements MapBuffer, SumOwner {
     return this.#view;
   }
 
-  /** For a key that has no place in its entry. */
+  /** Stores a key that does not fit in its entry. */
   #keepLong(source: DataView, from: number, length: number): void {
     const keys = this.#keys;
     if (this.#longEnd + length > TEXT + TEXT_BYTES) this.#settle(undefined);
     let place = this.#longEnd;
     if (length > TEXT_BYTES) {
-      // It does not wait, and is where it will stay if it is new.
+      // It is inserted immediately, so copy it to where it will stay if it is new.
       keys.reserve(1, length);
       place = keys.keysEnd;
     } else this.#longEnd += length;
@@ -230,7 +235,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     keys.view.setInt32(ENTRIES + this.#waiting * ENTRY_BYTES + PLACE, place, true);
   }
 
-  /** Joins the numbers that wait. `key` is what the user's partitioner gets, and then only one waits. */
+  /** Merges the pending numbers. `key` is passed to a user partitioner, in which case only one is pending. */
   #settle(key: unknown): void {
     const count = this.#waiting;
     if (count === 0) return;
@@ -264,7 +269,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     }
   }
 
-  /** The partition of a new key. If the user's function throws, the key has not come. */
+  /** Chooses the partition of a new key. If the user's function throws, the key is removed again. */
   #choose(row: number, key: unknown): void {
     const keys = this.#keys;
     const from = keys.keyAt(row);

@@ -1,7 +1,7 @@
 /**
- * Which reduce task gets a key.
+ * Assigns keys to reduce tasks.
  *
- * P1. Keys of one group have one partition: only the bytes of the group decide.
+ * P1. All keys of a group have the same partition: only the group's bytes decide.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { compareRanges, prefixAt } from "./arena.ts";
@@ -19,12 +19,12 @@ export function hashPartitioner(count: number): Partitioner {
   return {
     count,
     needsKey: false,
-    // The upper half: tables inside a partition use the lower bits, which would otherwise all be alike there.
+    // Use the high bits: tables within a partition use the low bits, which would otherwise all be alike there.
     partitionOf: (bytes, from, to) => Math.floor(((hashOf(bytes, from, to) >>> 0) / 0x1_0000_0000) * count),
   };
 }
 
-/** Partition i has the keys from `bounds[i - 1]` on and below `bounds[i]`, so that the outputs are in order one after the other. */
+/** Partition i has the keys in `[bounds[i - 1], bounds[i])`, so the concatenated outputs are sorted. */
 export function rangePartitioner(bounds: readonly Uint8Array[]): Partitioner {
   const prefixes = Uint32Array.from(bounds, (bound) => prefixAt(bound, 0, bound.length));
   return {
@@ -33,7 +33,8 @@ export function rangePartitioner(bounds: readonly Uint8Array[]): Partitioner {
     partitionOf(bytes, from, to) {
       const prefix = prefixAt(bytes, from, to);
       let low = 0;
-      // The steps do not depend on the key, and its prefix decides without a branch, which the processor would guess wrong every second time.
+      // The steps do not depend on the key, and the prefix comparison is branchless: the CPU would mispredict half of
+      // the time.
       for (let left = bounds.length + 1; left > 1; ) {
         const half = left >> 1;
         const bound = bounds[low + half - 1] as Uint8Array; // `low + left` is at most the number of partitions

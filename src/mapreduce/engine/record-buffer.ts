@@ -1,8 +1,8 @@
 /**
- * The output of a map in memory: keys and values one after the other in an arena, and columns that say where they are. When it is full, it is sorted
- * and written as a run.
+ * The in-memory buffer of map output: keys and values packed in an arena, and columns of their offsets. When it is
+ * full, it is sorted and spilled as a run.
  *
- * B1. The buffer is full before it takes more memory than its budget, except for a single record that is larger.
+ * B1. The buffer reports full before it exceeds its memory budget, except for a single record that is larger.
  */
 import { prefixEnd } from "../codecs.ts";
 import { Arena, Cursor } from "./arena.ts";
@@ -16,15 +16,15 @@ export interface MapBuffer {
   readonly isEmpty: boolean;
   /** B1 */
   readonly isFull: boolean;
-  /** Whether each key is there once. */
+  /** Whether each key occurs once. */
   readonly isCombined: boolean;
   add(key: unknown, value: unknown): void;
-  /** The same for each word of `bytes[from, to)`. Returns their number, or undefined if it was not done. */
+  /** Like `add` for each word of `bytes[from, to)`. Returns the word count, or undefined if it did not add them. */
   addWords?(bytes: Uint8Array, from: number, to: number, value: unknown): number | undefined;
   /** All records in order. The buffer must not change until they are read. */
   sorted(): SortedRecords;
   clear(): void;
-  /** It is not used any more. */
+  /** Called when the buffer is no longer used. */
   close(): void;
 }
 
@@ -66,7 +66,7 @@ export class RecordBuffer implements MapBuffer {
         partitionOf(plan, this.#partitioner, arena.bytes, keyAt, keyEnd, key),
       );
     } catch (error) {
-      arena.length = keyAt; // half a record must not stay
+      arena.length = keyAt; // drop the partial record
       throw error;
     }
   }

@@ -1,4 +1,4 @@
-/** Columns that say where records lie in an arena, and the records in order. */
+/** Columns with the offsets of records in an arena, and iteration in sorted order. */
 import { type Arena, prefixAt } from "./arena.ts";
 import { END, KEY_AT, KEY_LENGTH, PARTITION, sortRecords } from "./sort.ts";
 import type { SortedRecords } from "./sorted-records.ts";
@@ -7,7 +7,7 @@ import type { SortedRecords } from "./sorted-records.ts";
 export const ROW_BYTES = 44;
 
 export class RecordRows {
-  /** What `sort.ts` says. */
+  /** `sort.ts` defines the layout. */
   cells: Uint32Array;
   prefixes: Uint32Array;
   count = 0;
@@ -45,12 +45,12 @@ function doubled(column: Uint32Array): Uint32Array {
   return longer;
 }
 
-/** So many records are looked up at once. */
+/** The number of records to prefetch. */
 const AHEAD = 32;
 
 /**
- * The records in the order of their numbers. They lie anywhere in the arena, so each would wait for the memory. A short loop that only touches the next ones
- * lets the processor fetch them at the same time.
+ * Iterates over records in sorted order. They are scattered over the arena, so each would be a cache miss. A short loop
+ * that only touches the next records lets the CPU fetch them in parallel.
  */
 class OrderedRows implements SortedRecords {
   partition = -1;
@@ -87,7 +87,7 @@ class OrderedRows implements SortedRecords {
     return true;
   }
 
-  /** Rows of the order are those of the cells, and the cells have places in the arena. */
+  /** Indexes are in range: the order holds rows of the cells, and the cells hold offsets in the arena. */
   #lookAhead(): void {
     const order = this.#order;
     const cells = this.#cells;

@@ -25,7 +25,7 @@ import {
   taskContext,
 } from "./task.ts";
 
-/** After so many records the caller may do something else: report, or look for messages. */
+/** Yields after this many records, so that the caller can report progress or check for messages. */
 const RECORDS_PER_STEP = 20_000;
 
 export interface ReduceInput {
@@ -34,7 +34,7 @@ export interface ReduceInput {
   readonly partition: number;
 }
 
-/** One attempt over the runs of the maps, which are left as they are. */
+/** Runs one attempt over the maps' runs, without modifying them. */
 export function* reduceTask(
   job: AnyJob,
   host: EngineHost,
@@ -50,7 +50,7 @@ export function* reduceTask(
   return counters;
 }
 
-/** The records of one partition, in order. `close` removes what merging has left on the disk. */
+/** Returns the sorted records of one partition. `close` removes the merge's temporary files. */
 export function openMerge(
   host: EngineHost,
   plan: ShufflePlan,
@@ -142,11 +142,11 @@ function* reduceGroups(
   return groupCount;
 }
 
-/** Whether keys and values travel as the bytes that they are. */
+/** Whether keys and values are raw bytes, without an encoding. */
 const arePlain = ({ key, value }: ShufflePlan): boolean =>
   (key === bytesCodec || key === slice) && (value === bytesCodec || value === slice);
 
-/** What `identityReduce` does with them, without an object for each record. Returns the number of groups. */
+/** The equivalent of `identityReduce` for raw bytes, without an object per record. Returns the number of groups. */
 function* copyRecords(records: SortedRecords, output: OutputWriter, pulse: EngineOptions["pulse"]): Steps<number> {
   let groupCount = 0;
   const key = new Arena(64);

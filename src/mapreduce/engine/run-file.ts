@@ -1,14 +1,16 @@
 /**
- * Runs: sorted records on a disk, in blocks. A block has records of one partition.
+ * Runs: sorted records on disk, in blocks. A block holds records of one partition.
  *
  *     header  magic, partition, record count, byte count, checksum: four bytes each
  *     record  varint key length, varint value length, key, value
  *
- * With a codec the records of a block are packed, if that makes it smaller by a fifth. Its magic says so, and their length stands in front of them.
+ * With a codec, a block's records are compressed if that saves a fifth. The magic marks this, and their length precedes
+ * them.
  *
- * R1. A reader gets the records that were written, or DATA_CORRUPT. A block that the disk cannot read counts as damaged: its map runs again.
- * R2. A block belongs to one attempt of a task: its checksum begins with the name of the run. So the data of one attempt are never read with
- *     the index of another.
+ * R1. A reader gets the records that were written, or DATA_CORRUPT. An unreadable block counts as corrupt: its map is
+ *     re-executed.
+ * R2. A block belongs to one task attempt: its checksum is seeded with the name of the run. So one attempt's data is
+ *     never read with another's index.
  */
 import { assert, AssertionError } from "../../base/assert.ts";
 import { utf8, varintSize } from "../../base/bytes.ts";
@@ -18,19 +20,19 @@ import { copyRange, copyWords, prefixAt, viewOf } from "./arena.ts";
 import type { RunSink, RunStore } from "./run-store.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
-/** What the loops over records need of the world. */
+/** The host services that the record loops need. */
 export interface EngineHost {
   readonly runs: RunStore;
   readonly crc32: Crc32;
-  /** For packed blocks. Absent: there are none. */
+  /** The codec for compressed blocks. Absent: there are none. */
   readonly codec?: BlockCodec | undefined;
 }
 
 export interface BlockCodec {
-  /** Whether new blocks are packed. Reading understands both. */
+  /** Whether new blocks are compressed. Readers accept both. */
   readonly packs: boolean;
   pack(bytes: Uint8Array): Uint8Array;
-  /** `length`: of the result, at most. */
+  /** `length`: the maximum size of the result. */
   unpack(bytes: Uint8Array, length: number): Uint8Array;
 }
 
@@ -42,10 +44,10 @@ export interface RunPart {
   readonly recordCount: number;
 }
 
-/** Says what is in a run. It is plain data, so that it can be sent. */
+/** Describes the contents of a run. It is plain data, so it can be sent to other processes. */
 export interface Run {
   readonly file: string;
-  /** Of the attempt that wrote it. */
+  /** The name of the attempt that wrote it. */
   readonly name: string;
   /** In the order of partitions. */
   readonly parts: readonly RunPart[];
@@ -54,7 +56,7 @@ export interface Run {
 const MAGIC = 0x4e555241; // "ARUN"
 const PACKED = 0x4e55525a; // "ZRUN"
 const LENGTH_BYTES = 4;
-/** Less is not worth the time of unpacking. */
+/** A smaller saving is not worth the decompression time. */
 const PACKED_PART_MAX = 0.8;
 const HEADER_BYTES = 20;
 export const BLOCK_BYTES: number = 64 * 1024;
@@ -83,7 +85,7 @@ export class RunWriter {
     this.#sink = host.runs.create();
   }
 
-  /** The key is `bytes[keyAt, keyEnd)`, and the value follows it. `view`: of the bytes, if there is one. */
+  /** The key is `bytes[keyAt, keyEnd)`, and the value follows it. `view`: an optional view of the bytes. */
   add(partition: number, bytes: Uint8Array, keyAt: number, keyEnd: number, valueEnd: number, view?: DataView): void {
     assert(partition >= this.#partition, "O1: partitions come in order", { partition, before: this.#partition });
     const size = varintSize(keyEnd - keyAt) + varintSize(valueEnd - keyEnd) + valueEnd - keyAt;
@@ -146,7 +148,7 @@ export class RunWriter {
     this.#view = viewOf(this.#block);
   }
 
-  /** Undefined: it stays as it is. */
+  /** Undefined if the block stays uncompressed. */
   #packed(block: Uint8Array): Uint8Array | undefined {
     const { codec } = this.#host;
     if (codec?.packs !== true) return undefined;
@@ -168,7 +170,7 @@ export class RunCursor implements SortedRecords {
   keyAt = 0;
   keyEnd = 0;
   valueEnd = 0;
-  /** Of the key, for quick comparisons. */
+  /** The key's prefix, for fast comparisons. */
   prefix = 0;
 
   readonly #host: EngineHost;
@@ -176,7 +178,7 @@ export class RunCursor implements SortedRecords {
   readonly #seed: number;
   readonly #parts: readonly RunPart[];
   #part = 0;
-  /** Of the next block, in its part. */
+  /** The offset of the next block within its part. */
   #offset = 0;
   #blockEnd = 0;
   #left = 0;
@@ -194,7 +196,7 @@ export class RunCursor implements SortedRecords {
     this.#left--;
     const { bytes } = this;
     let at = this.valueEnd;
-    // Two varints, read in place. The checksum has vouched for the bytes.
+    // Two varints, read in place. The checksum has validated the bytes.
     let keyLength = bytes[at++] as number;
     if (keyLength >= 0x80) {
       keyLength &= 0x7f;
@@ -239,7 +241,7 @@ export class RunCursor implements SortedRecords {
     const magic = found < HEADER_BYTES ? 0 : view.getUint32(0);
     if (magic !== MAGIC && magic !== PACKED) throw this.#corrupt(at);
     const size = HEADER_BYTES + view.getUint32(12);
-    // Before the buffer: a damaged length must not allocate four gigabytes.
+    // Check before allocating: a corrupt length must not allocate four gigabytes.
     if (this.#offset + size > part.byteCount) throw this.#corrupt(at);
     if (this.bytes.length < size) this.#resize(size);
     const block = this.bytes.subarray(0, size);
@@ -263,7 +265,10 @@ export class RunCursor implements SortedRecords {
     }
   }
 
-  /** Replaces the block by its records, and returns where they end. The checksum has vouched for the length. */
+  /**
+   * Replaces the block with its decompressed records, and returns where they end. The checksum has validated the
+   * length.
+   */
   #unpack(block: Uint8Array): number {
     const { codec } = this.#host;
     assert(codec !== undefined, "packed blocks are read where there is a codec", { run: this.#run.name });
@@ -290,7 +295,7 @@ export class RunCursor implements SortedRecords {
   }
 }
 
-/** Over the header without the checksum itself, and the records. */
+/** Covers the records and the header, except for the checksum itself. */
 function checksum(crc32: Crc32, block: Uint8Array, seed: number): number {
   return crc32(block.subarray(HEADER_BYTES), crc32(block.subarray(0, 16), seed));
 }

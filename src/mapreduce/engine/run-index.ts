@@ -1,20 +1,20 @@
 /**
- * The index of what one attempt of a map has left on its node: for each partition, where its records lie in the runs. It is a file beside them, so the
- * report of a map and the order for a reduce stay short however many partitions there are.
+ * The index of one map attempt's output on its node: for each partition, where its records are in the runs. It is a
+ * file next to them, so map reports and reduce orders stay small however many partitions there are.
  *
  *     entry of a partition    for each run: offset, bytes, records (eight bytes each); then a checksum of four bytes
  *
  * All entries have the same length, so a reduce reads only its own.
  *
- * I1. A reduce gets the entry of its partition in this attempt, or DATA_CORRUPT. With a damaged or a wrong one it would leave out records, and nobody
- *     would notice: the checksums of blocks say nothing about blocks that are not read.
+ * I1. A reduce gets the entry of its partition in this attempt, or DATA_CORRUPT. A corrupt or wrong entry would
+ *     silently drop records: block checksums say nothing about blocks that are not read.
  */
 import { ByteReader, ByteWriter, utf8 } from "../../base/bytes.ts";
 import type { Crc32 } from "../../base/crc.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Run, RunPart } from "./run-file.ts";
 
-/** What a map has left on the disk of its node, for whoever wants to read it. */
+/** Describes a map's output on its node's disk, for readers. */
 export interface KeptRuns {
   readonly attempt: string;
   readonly node: string;
@@ -35,11 +35,12 @@ export function entryRange(partition: number, runCount: number): { readonly from
   return { from, to: from + entryBytes(runCount) };
 }
 
-/** `attempt`: who has written the runs. */
+/** `attempt`: the attempt that wrote the runs. */
 export function encodeIndex(crc32: Crc32, attempt: string, runs: readonly Run[], partitionCount: number): Uint8Array {
   const index = new ByteWriter(partitionCount * entryBytes(runs.length));
   const cursors = runs.map(({ parts }) => parts[Symbol.iterator]());
-  const next = cursors.map((cursor) => cursor.next().value as RunPart | undefined); // parts come in the order of partitions
+  // Parts come in the order of partitions
+  const next = cursors.map((cursor) => cursor.next().value as RunPart | undefined);
   for (let partition = 0; partition < partitionCount; partition++) {
     const entry = new ByteWriter(entryBytes(runs.length));
     for (const [i, cursor] of cursors.entries()) {
@@ -74,7 +75,7 @@ export function decodeEntry(
   });
 }
 
-/** The master lets the map run again: `details.name` says which. */
+/** An error that makes the master re-execute the map named in `details.name`. */
 export function lostRuns(attempt: string, why: string, cause?: unknown): AlthingError {
   return new AlthingError("DATA_CORRUPT", `Cannot read what ${attempt} has emitted: ${why}`, {
     details: { name: attempt },

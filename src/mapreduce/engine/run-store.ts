@@ -1,11 +1,11 @@
 /**
- * Where runs are kept: files of sorted records that one task writes and others read. The calls are synchronous, because the loops over records are,
- * and because a run is on the disk of the machine that reads it.
+ * Storage for runs: files of sorted records that one task writes and others read. Calls are synchronous, because the
+ * record loops are, and because a run is on the reader's local disk.
  */
 import { assert } from "../../base/assert.ts";
 
 export interface RunStore {
-  /** Begins a file. */
+  /** Creates a file. */
   create(): RunSink;
   /** Reads into `target` from `offset` on, and returns how many bytes there were. */
   read(file: string, offset: number, target: Uint8Array): number;
@@ -14,15 +14,15 @@ export interface RunStore {
 
 export interface RunSink {
   readonly file: string;
-  /** Takes the bytes before it returns: the caller uses the array again. */
+  /** Consumes the bytes before it returns, because the caller reuses the array. */
   append(bytes: Uint8Array): void;
   close(): void;
 }
 
-/** Keeps runs in memory: for tests, and for jobs inside a program. */
+/** Stores runs in memory, for tests and inline jobs. */
 export class MemoryRunStore implements RunStore {
   readonly files: Map<string, Uint8Array[]> = new Map();
-  /** Names are not used twice, so that no reader mistakes a run for a removed one. */
+  /** Names are never reused, so that no reader mistakes a run for a removed one. */
   #count = 0;
 
   create(): RunSink {

@@ -1,26 +1,26 @@
-/** What the engine knows of a job between map and reduce: how records travel, which are one group, and how they are combined. */
+/** The engine's plan for a job's shuffle: how records are encoded, grouped and combined. */
 import { AlthingError } from "../../base/errors.ts";
 import type { Aggregate } from "../aggregates.ts";
 import { type Codec, f64, type KeyCodec } from "../codecs.ts";
 import type { AnyJob } from "../job.ts";
 
-/** Sums have a name, because adding is much faster than a call. */
+/** Sums are a special case, because an inline addition is much faster than a call. */
 export type NumberMerge = "sum" | ((a: number, b: number) => number);
 
 export interface ShufflePlan {
   readonly key: KeyCodec<unknown>;
   readonly value: Codec<unknown>;
-  /** Records whose keys are equal in so many elements are one group. Undefined: in the whole key. */
+  /** Records whose keys agree in this many leading elements form a group. Undefined: the whole key. */
   readonly groupBy: number | undefined;
-  /** Makes what travels out of an emitted value. Undefined: it travels as it is. */
+  /** Converts an emitted value to its shuffled form. Undefined: no conversion. */
   readonly start: ((value: unknown) => unknown) | undefined;
-  /** Makes one value of those with the same key. */
+  /** Combines the values of one key. */
   readonly combine: ((values: Iterable<unknown>, key: unknown) => unknown) | undefined;
-  /** Whether `combine` looks at the key, which then has to be decoded for each group. */
+  /** Whether `combine` uses the key, which must then be decoded for each group. */
   readonly needsKey: boolean;
-  /** The same for two numbers: then partial results are kept in a table. */
+  /** Combines two numbers. If set, partial results are stored in a hash table. */
   readonly mergeNumbers: NumberMerge | undefined;
-  /** Makes the result out of what has travelled, if an aggregate is the job's reduce. */
+  /** Computes the result from the shuffled states, if the job's reduce is an aggregate. */
   readonly aggregate: Aggregate<unknown, unknown> | undefined;
 }
 
@@ -34,7 +34,8 @@ export function shufflePlan(job: AnyJob): ShufflePlan {
       `Cannot combine with ${combiner.tag}(): its result has another type than its input. Use it only as reduce; the engine combines automatically`,
     );
   }
-  // An aggregate knows its partial results. A combine of another kind works on the job's own values, and the aggregate comes last.
+  // An aggregate defines its own partial results. A different combiner works on the job's raw values, and the aggregate
+  // is applied last.
   if (reducer !== undefined && (combine === undefined || combiner?.tag === reducer.tag)) {
     return {
       key,
@@ -48,7 +49,7 @@ export function shufflePlan(job: AnyJob): ShufflePlan {
       aggregate: reducer,
     };
   }
-  // The table writes numbers as `f64` does, so another codec for the values goes without it.
+  // The table writes numbers as `f64` does, so it cannot be used with another value codec.
   const mergeNumbers = combiner?.isNumber === true && value === f64 ? numberMerge(combiner) : undefined;
   const needsKey = combine !== undefined && combiner === undefined;
   return { key, value, groupBy, start: undefined, combine, needsKey, mergeNumbers, aggregate: undefined };

@@ -1,15 +1,16 @@
 /**
- * Sorts records by partition and key without moving them: only their numbers move.
+ * Sorts records by partition and key without moving them: only their indexes move.
  *
- * The first four bytes of a key are sorted as a number, eleven bits at a time (LSD radix sort). Keys that are still equal are sorted by their next
- * four bytes, and so on, which is a multikey quicksort with a radix sort in its place.
+ * The first four bytes of a key are sorted as a number, eleven bits at a time (LSD radix sort). Keys that are still
+ * equal are sorted by their next four bytes, and so on. This is multikey quicksort with a radix sort in place of the
+ * quicksort.
  * Source  Bentley & Sedgewick 1997 (sorting strings by their next characters); Seward 1954 (radix sort).
  *
- * O1. The order is by partition, then by key as bytes, then by age: equal keys stay in the order in which they came.
+ * O1. The order is by partition, then by key bytes. The sort is stable: equal keys stay in arrival order.
  */
 import { compareRanges, prefixAt } from "./arena.ts";
 
-/** Where the columns of a record are in its four cells: together, so that looking one up costs one miss of the cache. */
+/** The positions of a record's columns in its four cells. They are adjacent, so a lookup costs one cache miss. */
 export const KEY_AT = 0;
 export const KEY_LENGTH = 1;
 /** The end of the value, which follows the key. */
@@ -20,22 +21,22 @@ const DIGIT_BITS = 11;
 const DIGITS = 1 << DIGIT_BITS;
 /** Shorter ranges are sorted by comparing whole keys. */
 const SHORT = 24;
-/** Up to so many are no work for the radix sort. */
+/** Smaller ranges use the native sort, because a radix pass costs more. */
 const FEW = 1_024;
 
 /** The columns of `RecordRows`. */
 export interface SortedColumns {
   readonly cells: Uint32Array;
-  /** The first four bytes of each key, noted while it was in the processor's cache. */
+  /** The first four bytes of each key, saved while the key was in the CPU cache. */
   readonly prefixes: Uint32Array;
   readonly count: number;
 }
 
-/** The numbers of the records, in order. */
+/** Returns the indexes of the records, in sorted order. */
 export function sortRecords(bytes: Uint8Array, columns: SortedColumns, partitionCount: number): Uint32Array {
   const { cells, count } = columns;
   const [order, prefix] = [new Uint32Array(count), new Uint32Array(count)];
-  // By partition first, with one counting pass, and then each partition for itself.
+  // First by partition, with one counting pass, and then each partition separately.
   const places = new Uint32Array(partitionCount);
   countPartitions(cells, count, places);
   toStarts(places, 0);
@@ -45,13 +46,14 @@ export function sortRecords(bytes: Uint8Array, columns: SortedColumns, partition
   return order;
 }
 
-// Each long loop is a function of its own. Node.js compiles a function in the middle of its first loop, and would do it again for each further one.
+// Each long loop is a function of its own. Node.js compiles a function in the middle of its first loop, and would do it
+// again for each further one.
 
 function countPartitions(cells: Uint32Array, count: number, counts: Uint32Array): void {
   for (let i = 0; i < count; i++) (counts[cells[i * 4 + PARTITION] as number] as number) += 1;
 }
 
-/** Makes of each count the place where its records begin. */
+/** Converts each count to the start offset of its records. */
 function toStarts(counts: Uint32Array, first: number): void {
   for (let i = 0, at = first; i < counts.length; i++) {
     const count = counts[i] as number;
@@ -78,7 +80,10 @@ function countDigits(prefix: Uint32Array, from: number, to: number, shift: numbe
   for (let i = from; i < to; i++) (counts[((prefix[i] as number) >>> shift) & (DIGITS - 1)] as number) += 1;
 }
 
-/** Numbers of records, and the four bytes by which they are sorted at the moment. Those move with the numbers, because looking them up would miss the cache. */
+/**
+ * Record indexes, and the four key bytes that they are currently sorted by. The bytes move with the indexes, because
+ * looking them up would miss the cache.
+ */
 interface Lane {
   readonly order: Uint32Array;
   readonly prefix: Uint32Array;
@@ -113,7 +118,7 @@ class Sorter {
     this.#scratch = { order: new Uint32Array(order.length), prefix: new Uint32Array(order.length) };
   }
 
-  /** Its prefixes are there already. */
+  /** Expects the prefixes to be loaded already. */
   sortPartition(from: number, to: number): void {
     this.#radix(from, to);
     this.sort(...this.#ranges(from, to, 0), 4);
@@ -121,7 +126,7 @@ class Sorter {
 
   /** Sorts `order[from, to)`, whose keys are equal in their first `depth` bytes. */
   sort(from: number, to: number, depth: number): void {
-    // A loop, not a recursion, for the longest range: long keys that begin alike must not use up the stack.
+    // Loop instead of recursing for the longest range: long keys with a common prefix must not overflow the stack.
     for (; to - from > SHORT; depth += 4) {
       const { isSorted, isEqual, longest } = this.#load(from, to, depth);
       if (!isSorted) this.#radix(from, to);
@@ -132,7 +137,10 @@ class Sorter {
     this.#insert(from, to);
   }
 
-  /** Sorts each range of equal prefixes by the bytes behind them, but for the longest, which it returns. So each recursion has at most half of the records. */
+  /**
+   * Sorts each range of equal prefixes by the following bytes, except the longest range, which it returns. So each
+   * recursion has at most half of the records.
+   */
   #ranges(from: number, to: number, depth: number): readonly [from: number, to: number] {
     const prefixes = this.#prefix;
     let longestFrom = from;
@@ -178,7 +186,10 @@ class Sorter {
     return { isSorted, isEqual, longest };
   }
 
-  /** Few numbers are sorted by the host, with their places in the lower bits, because each digit of the radix sort costs as much as a thousand records. */
+  /**
+   * Small ranges use the native sort, with positions in the low bits, because each radix pass costs as much as a
+   * thousand records.
+   */
   #sortFew(from: number, to: number): void {
     const few = this.#few.subarray(0, to - from);
     const order = this.#order;
@@ -204,7 +215,8 @@ class Sorter {
     let target = this.#scratch;
     for (let shift = 0; shift < 32; shift += DIGIT_BITS) {
       countDigits(source.prefix, from, to, shift, counts.fill(0));
-      if (counts[((source.prefix[from] as number) >>> shift) & (DIGITS - 1)] === to - from) continue; // all have the same digit
+      // All have the same digit
+      if (counts[((source.prefix[from] as number) >>> shift) & (DIGITS - 1)] === to - from) continue;
       toStarts(counts, from);
       moveByDigit(source, target, from, to, shift, counts);
       [source, target] = [target, source];

@@ -1,11 +1,11 @@
 /**
- * Records in order of partition and key, one at a time. `next` moves to the next one and says whether there is one; before the first call there is
- * none. The bytes are valid until the next call: they lie in a buffer that is used again.
+ * A cursor over records in partition and key order. `next` advances and returns whether there is a record; there is
+ * none before the first call. The bytes are valid until the next call, because their buffer is reused.
  */
 export interface SortedRecords {
   readonly partition: number;
   readonly bytes: Uint8Array;
-  /** Of the same bytes, for `copyWords`. */
+  /** A view of the same bytes, for `copyWords`. */
   readonly view: DataView;
   /** The key is `bytes[keyAt, keyEnd)`, the value `bytes[keyEnd, valueEnd)`. */
   readonly keyAt: number;

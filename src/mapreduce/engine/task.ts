@@ -1,4 +1,7 @@
-/** What map and reduce tasks have in common: counters, the context of user functions, errors that say where they come from. */
+/**
+ * What map and reduce tasks have in common: counters, the context of user functions, errors that say where they come
+ * from.
+ */
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { TaskContext } from "../job.ts";
 import type { OutputFormat } from "../outputs.ts";
@@ -6,7 +9,7 @@ import { Arena } from "./arena.ts";
 
 export type Counters = Readonly<Record<string, number>>;
 
-/** The engine's own counters. Those of users have other names, because these begin with a capital. */
+/** The engine's own counters. They start with a capital letter, so they differ from those of users. */
 export const counterNames = {
   recordsIn: "Records in",
   badRecords: "Bad records",
@@ -25,13 +28,13 @@ export interface TaskIdentity {
   readonly sidePaths: Readonly<Record<string, string>>;
 }
 
-/** Takes bytes before it returns. */
+/** A target that consumes the bytes before it returns. */
 export interface ByteTarget {
   append(bytes: Uint8Array): void;
 }
 
 const COUNTERS_MAX = 1_000;
-/** A name of any length would fit into no report. */
+/** Names are limited so that they fit in a report. */
 const NAME_CHARACTERS_MAX = 200;
 
 export class TaskCounters {
@@ -101,7 +104,7 @@ export class OutputWriter {
     if (this.#arena.length >= FLUSH_BYTES) this.flush();
   }
 
-  /** For formats that only put bytes one after the other. */
+  /** For formats that only concatenate bytes. */
   copy(source: DataView, from: number, to: number): void {
     this.#arena.appendWords(source, from, to);
     this.recordCount++;
@@ -114,12 +117,12 @@ export class OutputWriter {
   }
 }
 
-/** `doing` goes on behind "Cannot": `map the record at 17 of a.txt`. */
+/** `doing` follows "Cannot" in the message: `map the record at 17 of a.txt`. */
 export function functionError(doing: string, error: unknown): AlthingError {
   return new AlthingError("JOB_FAILED", `Cannot ${doing}: ${reasonOf(error)}`, { cause: error });
 }
 
-/** The message of an error, and the place in the user's code from which it was thrown. */
+/** Returns the message of an error, and the location in the user's code that threw it. */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const text = error.name === "Error" || isCoreError(error) ? error.message : `${error.name}: ${error.message}`;
@@ -127,7 +130,7 @@ export function reasonOf(error: unknown): string {
   return frame === undefined ? text : `${text} (${frame})`;
 }
 
-/** `…/src/`: where this module's own code is, as it stands in stacks. */
+/** `…/src/`: the directory of this module's own code, as it appears in stack traces. */
 const ownFolder = /(?:file:\/\/)?([^\s(]*[/\\])mapreduce[/\\]engine[/\\]task\.[jt]s:\d+:\d+/.exec(
   new Error("where").stack ?? "",
 )?.[1];
@@ -136,14 +139,16 @@ function frameOf(error: Error): string | undefined {
   for (const line of (error.stack ?? "").split("\n")) {
     const place = /^\s+at (?:.*\()?(?:file:\/\/)?(.+:\d+:\d+)\)?$/.exec(line)?.[1];
     if (place === undefined || place.startsWith("node:")) continue;
-    // Our own frames say nothing to the author of a job: if a codec has refused something, the message says which.
+    // Our own frames are of no use to a job's author: if a codec rejected a value, the message names it.
     if (ownFolder !== undefined && place.startsWith(ownFolder) && !/\.test\.|[/\\]testing[/\\]/.test(place)) continue;
     return place;
   }
   return undefined;
 }
 
-/** Fails the job if a function returned a promise: the task does not wait for it, so what it emits later would be lost. */
+/**
+ * Fails the job if a function returned a promise: the task does not wait for it, so what it emits later would be lost.
+ */
 export function rejectPromise(name: "map" | "reduce", result: unknown): void {
   if (!(result instanceof Promise)) return;
   result.catch(() => undefined); // the job fails below, and an unhandled rejection would hide the reason

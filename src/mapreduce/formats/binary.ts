@@ -1,4 +1,4 @@
-/** Files as bytes: each whole, or cut into records of one size. */
+/** Binary formats: whole files, or fixed-size records. */
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Input } from "../job.ts";

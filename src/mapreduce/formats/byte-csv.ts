@@ -1,8 +1,8 @@
 /**
- * Comma-separated values as bytes, for jobs in which an object with strings for each row would cost more than the work. Several tasks read a file, so a
- * quoted field cannot contain line ends here: such a row is a bad record. `csv()` reads those files.
+ * CSV as bytes, for jobs in which an object of strings per row would cost more than the work itself. Several tasks read
+ * a file, so a quoted field cannot contain newlines here: such a row is a bad record. `csv()` reads those files.
  *
- * Only the places of separators, quotes and line ends are looked at: `marks` finds them, 16 bytes at a time.
+ * Only the positions of separators, quotes and newlines are examined. `marks` finds them, 16 bytes at a time.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
@@ -18,7 +18,7 @@ import { LineBlocks, type LineTarget } from "./line-blocks.ts";
 const NEWLINE = 10;
 const RETURN = 13;
 const QUOTE = 34;
-/** The first row must end within so many bytes: each split of a file needs it, for the names or the number of fields. */
+/** The first row must end within this many bytes: every split needs it, for the column names or the field count. */
 const HEAD_BYTES = 64 * 1024;
 const SHOWN_BYTES = 1_000;
 
@@ -61,7 +61,7 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
   readonly #separator: number;
   readonly #hasNames: boolean;
   #columns: ReadonlyMap<string, number> | undefined;
-  /** Of the present row. */
+  /** The bytes of the current row. */
   #bytes: Uint8Array = new Uint8Array(0);
   #from = 0;
   #to = 0;
@@ -69,12 +69,12 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
   #ends = new Int32Array(64);
   readonly #words = textWords();
   readonly #places = new Int32Array(MARKED_BYTES);
-  /** Of the first row: all have as many. */
+  /** The field count of the first row, which all rows must match. */
   #width = 0;
   #hasQuotes = false;
-  /** Whether the first row is read for a split in which it does not lie. Then it is no record. */
+  /** Whether the first row is being read for a split that does not contain it. It is then not a record. */
   #isHead = false;
-  /** One for each column, used again for each row. */
+  /** One for each column, reused for every row. */
   readonly #fields: Slice[] = [];
   offset = 0;
 
@@ -149,10 +149,10 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
     this.#isHead = false;
   }
 
-  /** `bytes[from, to)` are lines. The last one may have no end. */
+  /** `bytes[from, to)` are lines. The last one may be unterminated. */
   #rows(bytes: Uint8Array, from: number, to: number, offset: number): void {
     if (offset === 0 && bytes[from] === 0xef && bytes[from + 1] === 0xbb && bytes[from + 2] === 0xbf) {
-      from += 3; // the mark with which some programs begin a file of UTF-8
+      from += 3; // the UTF-8 byte order mark
       offset = 3;
     }
     const separator = this.#separator;
@@ -257,13 +257,13 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
     else this.#sink.bad(`it has ${count} fields, and the first row has ${this.#width}`, shown(bytes, from, to));
   }
 
-  /** The bytes stay as they are, because they may be no text. */
+  /** The bytes are not decoded, because they may not be valid text. */
   #unquote(field: Slice): void {
     const { bytes } = field;
     const [from, to] = [field.from + 1, field.to - 1];
     field.from = from;
     field.to = to;
-    if (bytes.indexOf(QUOTE, from) === to) return; // the one that closes it
+    if (bytes.indexOf(QUOTE, from) === to) return; // the closing quote
     const plain = new Uint8Array(to - from);
     let length = 0;
     for (let i = from; i < to; i++) {
@@ -281,6 +281,6 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
   }
 }
 
-/** Bytes as characters, because they may be no text. */
+/** One character per byte, because the bytes may not be valid text. */
 const shown = (bytes: Uint8Array, from: number, to: number): string =>
   String.fromCharCode(...bytes.subarray(from, Math.min(to, from + SHOWN_BYTES)));

@@ -1,6 +1,6 @@
 /**
- * Lines as bytes, for jobs in which strings would cost more than the work. Three times as fast for counting words. Nothing is copied: what a map gets
- * lies in the page that was read, and is valid until the map returns.
+ * Lines as bytes, for jobs in which strings would cost more than the work itself. Word count is three times as fast.
+ * Nothing is copied: a map gets a view of the input page, which is valid until the map returns.
  */
 import type { Input } from "../job.ts";
 import { MARKED_BYTES } from "../kernel/key-table.ts";
@@ -32,7 +32,7 @@ class ByteLineReader implements RecordReader, LineTarget {
   readonly #sink: RecordSink<Slice>;
   readonly #line = new Slice();
   readonly #words = textWords();
-  /** Of line ends. */
+  /** The positions of newlines. */
   readonly #places = new Int32Array(MARKED_BYTES);
   offset = 0;
 

@@ -1,9 +1,10 @@
 /**
  * Comma-separated values (RFC 4180), read as Python's `csv` module does in strict mode: a quote is special only at the
- * start of a field, and a row ends with LF, CR LF or CR. Blank lines are skipped. A quoted field may contain newlines, so
- * a large file is scanned once before the maps start (`quoted-rows.ts`); `quotedNewlines: false` avoids the scan.
+ * start of a field, and a row ends with LF, CR LF or CR. Blank lines are skipped. A quoted field may contain newlines,
+ * so a large file is scanned once before the maps start (`quoted-rows.ts`); `quotedNewlines: false` avoids the scan.
  *
- * A malformed row counts as one bad record for each of its lines, because an unmatched quote can enclose many valid rows.
+ * A malformed row counts as one bad record for each of its lines, because an unmatched quote can enclose many valid
+ * rows.
  * A malformed header fails the job.
  */
 import { AlthingError } from "../../base/errors.ts";
@@ -22,7 +23,7 @@ export interface CsvOptions {
   readonly quotedNewlines?: boolean;
 }
 
-/** The row of names must be within so many bytes. */
+/** The header row must end within this many bytes. */
 const HEAD_BYTES = 64 * 1024;
 
 export function csv(
@@ -146,7 +147,8 @@ class CsvReader implements RecordReader {
     } else if (fields.length !== this.#columns.length) {
       this.#reject(`it has ${fields.length} fields, and the header has ${this.#columns.length}`, row);
     } else {
-      const record: Record<string, string> = Object.create(null) as Record<string, string>; // a column may be called __proto__
+      // A column may be called __proto__
+      const record: Record<string, string> = Object.create(null) as Record<string, string>;
       for (let i = 0; i < fields.length; i++) record[this.#columns[i] ?? ""] = fields[i] ?? "";
       this.#sink.record(record);
     }

@@ -1,10 +1,11 @@
 /**
- * The contract of a record format: it cuts the bytes of a file into records. Large files are read by several tasks, each from some offset on.
+ * The contract of a record format: it parses the bytes of a file into records. Large files are read by several tasks,
+ * each from its own offset.
  *
- * F1. However a file is cut into splits, each record is delivered once.
+ * F1. However a file is split, each record is delivered exactly once.
  */
 
-/** So much of a file: `[start, end)`. The last split of a file ends at infinity, since a file may have grown. */
+/** A byte range `[start, end)` of a file. The last split ends at infinity, since the file may have grown. */
 export interface Range {
   readonly start: number;
   readonly end: number;
@@ -12,18 +13,21 @@ export interface Range {
 
 export interface RecordSink<R> {
   record(record: R): void;
-  /** These bytes are no record. */
+  /** Reports bytes that are not a valid record. */
   bad(reason: string, raw: string): void;
 }
 
 export interface RecordReader {
-  /** Where the first bytes must come from. It may be before the split: a line begins where the one before it has ended. */
+  /** The offset at which reading must start. It may precede the split: a line starts where the previous one ends. */
   readonly from: number;
-  /** Takes the next bytes of the file. They may change afterwards. False: the reader needs no more. */
+  /**
+   * Consumes the next bytes of the file, which may be overwritten afterwards. Returns false if the reader needs no
+   * more.
+   */
   push(bytes: Uint8Array): boolean;
   /** The file has ended, or `push` has returned false. Called once. */
   end(): void;
-  /** Where the record begins that the sink is getting. */
+  /** The offset of the record that the sink is receiving. */
   readonly offset: number;
 }
 
@@ -31,20 +35,21 @@ export interface Format<R> {
   readonly name: string;
   /** False: one task reads the whole file. */
   readonly canSplit: boolean;
-  /** So many bytes at the beginning of a file are needed for each of its splits, as `head`. */
+  /** The number of bytes from the start of the file that every split needs, as `head`. */
   readonly headBytes: number;
   open(range: Range, sink: RecordSink<R>, options: ReadOptions): RecordReader;
   /**
-   * Only if a reader cannot find the first record of its split by itself: then splits must begin where records do. `wanted`: where they would begin otherwise.
+   * Set only if a reader cannot find the first record of its split: splits must then be aligned to records. `wanted`:
+   * the unaligned offsets.
    */
   readonly startsOf?: (wanted: readonly number[], recordBytesMax: number) => StartFinder;
 }
 
 /** Gets the bytes of a file from its beginning. */
 export interface StartFinder {
-  /** False: it has found all. */
+  /** Returns false once all starts are found. */
   push(bytes: Uint8Array): boolean;
-  /** For each place the first record that begins there or behind it. Places behind the last one are missing. */
+  /** For each offset, the first record that starts at or after it. Offsets after the last record are omitted. */
   readonly found: readonly number[];
 }
 

@@ -1,4 +1,4 @@
-/** JSON values, one a line. Blank lines are skipped. */
+/** One JSON value per line. Blank lines are skipped. */
 import type { Input } from "../job.ts";
 import { inputPaths } from "../paths.ts";
 import type { Format } from "./format.ts";

@@ -1,8 +1,10 @@
 /**
- * Finds the lines that belong to a split, and hands them out in blocks: a decoder that gets many lines at once is several times faster.
+ * Finds the lines that belong to a split, and delivers them in blocks: decoding many lines in one call is several times
+ * faster.
  *
- * L1. A line belongs to the split in which its first byte lies. A split that does not begin the file is read from one byte before its start: if that
- *     byte is the end of a line, the next line begins in the split; otherwise what follows is the rest of a line of the split before.
+ * L1. A line belongs to the split that contains its first byte. A split that does not start the file is read from one
+ *     byte before its start: if that byte is a newline, the next line starts in the split; otherwise what follows is
+ *     the rest of a line of the previous split.
  */
 import { concatBytes } from "../../base/bytes.ts";
 import type { Range } from "./format.ts";
@@ -10,11 +12,11 @@ import type { Range } from "./format.ts";
 const NEWLINE = 10;
 
 export interface LineTarget {
-  /** `bytes[from, to)` are whole lines, each with its end. They lie at `offset` in the file. */
+  /** `bytes[from, to)` are whole lines with their terminators, at `offset` in the file. */
   lines(bytes: Uint8Array, from: number, to: number, offset: number): void;
-  /** One line without its end. */
+  /** One line without its terminator. */
   line(line: Uint8Array, offset: number): void;
-  /** A line of `length` bytes, and how it begins. */
+  /** An oversized line of `length` bytes, and its first bytes. */
   tooLong(beginning: Uint8Array, length: number, offset: number): void;
 }
 
@@ -23,12 +25,12 @@ export class LineBlocks {
   readonly #end: number;
   readonly #target: LineTarget;
   readonly #bytesMax: number;
-  /** Until the first line begins that is ours. */
+  /** True until the first line of this split starts. */
   #isSkipping: boolean;
-  /** The beginning of a line whose end has not come. */
+  /** The start of a line whose end has not been read yet. */
   #parts: Uint8Array[] = [];
   #partBytes = 0;
-  /** Where the next bytes stand in the file. */
+  /** The file offset of the next bytes. */
   #position: number;
   #isDone = false;
 
@@ -60,7 +62,7 @@ export class LineBlocks {
       at = newline + 1;
     }
     if (this.#position + at >= this.#end) return this.#finish();
-    // The last line that is ours may end behind the split: it is the one with the byte before the split's end.
+    // The split's last line may end after the split: it is the line that contains the split's last byte.
     const lastOwned = this.#end - 1 - this.#position;
     const last = lastOwned < bytes.length ? bytes.indexOf(NEWLINE, Math.max(at, lastOwned)) : -1;
     const to = (last === -1 ? bytes.lastIndexOf(NEWLINE) : last) + 1;
@@ -88,7 +90,7 @@ export class LineBlocks {
     return false;
   }
 
-  /** Of a line that is too long, only the beginning is kept. */
+  /** Only the start of an oversized line is retained. */
   #keep(bytes: Uint8Array, from: number, to: number): void {
     if (this.#partBytes <= this.#bytesMax) this.#parts.push(bytes.slice(from, to));
     this.#partBytes += to - from;

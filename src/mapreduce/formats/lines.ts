@@ -9,7 +9,7 @@ import { LineBlocks, type LineTarget } from "./line-blocks.ts";
 import { RowBlocks, type RowRules } from "./quoted-rows.ts";
 
 const NEWLINE = 10;
-/** Of a bad record so much is shown. */
+/** The number of bytes shown of a bad record. */
 const SHOWN_BYTES = 1_000;
 
 /** One string for each line, without its terminator (LF or CR LF) and without a leading byte order mark. */
@@ -28,7 +28,7 @@ const linesFormat: Format<string> = {
     }),
 };
 
-/** Many lines are decoded at once, and each is a part of that string: several times faster than decoding each line. */
+/** Decodes many lines in one call and slices the resulting string: several times faster than decoding each line. */
 export class LineReader implements RecordReader, LineTarget {
   readonly #blocks: LineBlocks | RowBlocks;
   readonly #sink: RecordSink<string>;
@@ -58,7 +58,7 @@ export class LineReader implements RecordReader, LineTarget {
   lines(bytes: Uint8Array, from: number, to: number, offset: number): void {
     const text = strictText(bytes.subarray(from, to));
     if (text === undefined) {
-      // Some line is not UTF-8, and the others are good.
+      // Some line is not UTF-8, but the others are valid.
       for (let at = from; at < to; ) {
         const end = bytes.indexOf(NEWLINE, at);
         this.line(bytes.subarray(at, end), offset + at - from);
@@ -84,7 +84,7 @@ export class LineReader implements RecordReader, LineTarget {
       at = end + 1;
       byteAt = byteEnd + 1;
     }
-    present.text = undefined; // the page is used again
+    present.text = undefined; // the page is reused
   }
 
   line(line: Uint8Array, offset: number): void {
@@ -111,7 +111,7 @@ export class LineReader implements RecordReader, LineTarget {
   }
 }
 
-/** Bytes as characters, because they may be no text. */
+/** One character per byte, because the bytes may not be valid text. */
 const shown = (line: Uint8Array): string => String.fromCharCode(...line.subarray(0, SHOWN_BYTES));
 
 const none: readonly string[] = [];

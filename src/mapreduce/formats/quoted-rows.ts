@@ -96,10 +96,10 @@ export class RowBlocks {
   readonly #ends: RowEnds;
   readonly #target: LineTarget;
   readonly #bytesMax: number;
-  /** The beginning of a row whose end has not come. */
+  /** The start of a row whose end has not been read yet. */
   #parts: Uint8Array[] = [];
   #partBytes = 0;
-  /** Where the next bytes stand in the file. */
+  /** The file offset of the next bytes. */
   #position: number;
 
   constructor({ start, end }: Range, bytesMax: number, target: LineTarget, { path, separator }: RowRules) {
@@ -145,7 +145,7 @@ export class RowBlocks {
     if (to > from) this.#target.lines(bytes, from, to, this.#position + from);
   }
 
-  /** Of a row that is too long, only the beginning is kept. */
+  /** Only the start of an oversized row is retained. */
   #keep(bytes: Uint8Array, from: number, to: number): void {
     if (to > from && this.#partBytes <= this.#bytesMax) this.#parts.push(bytes.slice(from, to));
     this.#partBytes += to - from;
@@ -168,12 +168,12 @@ export class RowBlocks {
   }
 }
 
-/** Finds where rows begin. It gets a file from its beginning, until it wants no more. */
+/** Finds row starts. It reads a file from the beginning until it has found all of them. */
 export class RowStarts {
   readonly #wanted: readonly number[];
   readonly #ends: RowEnds;
   #position = 0;
-  /** For each place the first row that begins there or behind it. Those that are missing at the end of the file have none. */
+  /** For each offset, the first row that starts at or after it. Offsets after the last row are omitted. */
   readonly found: number[] = [];
 
   /** `wanted`: in order. */

@@ -1,10 +1,11 @@
 /**
- * A hash table from keys to rows, in the memory of a WebAssembly module: `keys.wat` has its loops, and says where everything is. There a key of up to 15
- * bytes is one register, and its comparison one instruction.
+ * A hash table from keys to rows, in the memory of a WebAssembly module. `keys.wat` has its loops and the memory
+ * layout. There, a key of up to 15 bytes is one register and is compared in one instruction.
  *
- * Keys wait in entries until there are some. Then `settle` finds all their rows, and the processor waits for the memory once and not for each.
+ * Pending keys are batched in entries. `settle` then looks up all their rows, so that the CPU overlaps the cache
+ * misses.
  *
- * K1. A key has one row. Rows have numbers from 1 on, in the order in which their keys came.
+ * K1. A key has one row. Rows are numbered from 1, in the order in which their keys arrived.
  */
 import { fromBase64 } from "../../base/base64.ts";
 import { keysCode } from "./keys-code.ts";
@@ -19,34 +20,34 @@ interface Kernel {
   gather(from: number, to: number, number: number, waiting: number): number;
 }
 
-/** Of the first key that waits. */
+/** The address of the first pending key. */
 export const ENTRIES = 4_096;
 export const ENTRY_BYTES = 48;
 export const ENTRIES_MAX = 256;
-/** What is where in an entry. */
+/** Field offsets within an entry. */
 export const NUMBER = 16;
 export const LENGTH = 24;
 export const PLACE = 28;
 export const ROW = 36;
 
-/** Edges of words, as places in 32-bit numbers. */
+/** The index in `ints` of the word boundaries (edges). */
 export const EDGES = 16;
-/** Text, and long keys that wait. */
+/** The address of the text and of long pending keys. */
 export const TEXT = 16_384;
 export const TEXT_BYTES: number = 48 * 1024;
-/** So much text at once is searched for words. */
+/** The bytes of text searched for words per call. */
 export const PIECE_BYTES = 512;
 
-/** So much text at once is searched for marks, and their places are written here, as a place in 32-bit numbers. */
+/** The bytes of text searched for marks per call, and the index in `ints` at which their positions are written. */
 export const MARKED_BYTES = 8_192;
 export const MARKS: number = (TEXT + MARKED_BYTES + 64) / 4;
 
-/** Longer keys are not in their rows. */
+/** Longer keys are stored outside their rows. */
 export const SHORT_BYTES = 15;
-/** More rows have no number in a slot. */
+/** The largest row number that fits in a slot. */
 export const ROWS_MAX: number = 2 ** 24 - 1;
 
-/** The numbers that describe the table, as places in 32-bit numbers. */
+/** The indexes in `ints` of the table's header fields. */
 const SLOTS = 8;
 const MASK = 9;
 const ROWS = 10;
@@ -60,17 +61,17 @@ const ROW_BYTES = 32;
 const CAPACITY_MIN = 1_024;
 /** Loads of 16 or 64 bytes may begin at the last byte. */
 const SLACK = 64;
-/** A larger table is not kept for the next one who needs one. */
+/** A larger table is not pooled for reuse. */
 const KEPT_BYTES_MAX: number = 64 * 1024 * 1024;
 
 let module: object | undefined;
-/** Its memory has been fetched from the system already, which takes as long as filling it. */
+/** Pooled tables. Their memory is already allocated from the OS, which takes as long as filling it. */
 const idle: KeyTable[] = [];
 
 export class KeyTable {
   readonly #kernel: Kernel;
   #capacity = 0;
-  /** Views of its memory. They are others when it has grown: in `reserve` only. */
+  /** Views of its memory. They are replaced when it grows, which happens only in `reserve`. */
   bytes: Uint8Array = new Uint8Array(0);
   view: DataView = new DataView(this.bytes.buffer);
   ints: Int32Array = new Int32Array(0);
@@ -88,7 +89,7 @@ export class KeyTable {
     return idle.pop() ?? new KeyTable();
   }
 
-  /** The caller does not use it afterwards. */
+  /** Returns the table to the pool. The caller must not use it afterwards. */
   release(): void {
     if (idle.length > 0 || this.bytes.length > KEPT_BYTES_MAX) return;
     this.clear();
@@ -97,7 +98,7 @@ export class KeyTable {
 
   /** The number of rows. */
   get count(): number {
-    return this.ints[COUNT] as number; // so are all indexes below: within the memory, by its layout
+    return this.ints[COUNT] as number; // in bounds by the memory layout, as are all indexes below
   }
 
   /** Bytes of keys that are not in their rows. */
@@ -110,7 +111,7 @@ export class KeyTable {
     return (this.ints[KEYS] as number) + this.keyBytes;
   }
 
-  /** Makes room for so many more keys, with so many bytes of long ones. */
+  /** Ensures capacity for `keys` more keys, and `keyBytes` bytes of long ones. */
   reserve(keys: number, keyBytes: number): void {
     let capacity = this.#capacity;
     while (this.count + keys > capacity) capacity *= 2;
@@ -118,12 +119,15 @@ export class KeyTable {
     else if (this.keysEnd + keyBytes + SLACK > this.bytes.length) this.#grow(this.keysEnd + keyBytes);
   }
 
-  /** Finds or makes the rows of the first `count` entries, for which there is room. With `adds` their numbers are added up. Returns the number of rows. */
+  /**
+   * Finds or inserts the rows of the first `count` entries; capacity must be reserved. With `adds`, their numbers are
+   * summed. Returns the number of rows.
+   */
   settle(count: number, adds: boolean): number {
     return this.#kernel.settle(count, adds ? 1 : 0);
   }
 
-  /** Forgets the row that was made last. No key came after it, so none is found through its slot. */
+  /** Removes the last inserted row. No key was inserted after it, so no probe sequence passes through its slot. */
   forgetLast(): void {
     const { ints } = this;
     const row = this.count;
@@ -150,7 +154,7 @@ export class KeyTable {
     return length === 0xff ? (this.ints[cell / 4 + 2] as number) : length;
   }
 
-  /** The place of a row's number in `floats`. */
+  /** The index of a row's number in `floats`. */
   numberAt(row: number): number {
     return this.#cellOf(row) / 8 + 2;
   }
@@ -160,17 +164,26 @@ export class KeyTable {
     return this.#kernel.edges(from, to);
   }
 
-  /** The same, and then the row of each word is in its entry, or below zero if it is new. Returns the number of words. There must be room for them. */
+  /**
+   * Like `edges`, and stores each word's row in its entry, negated if it is new. Returns the number of words. Capacity
+   * must be reserved.
+   */
   words(from: number, to: number): number {
     return this.#kernel.words(from, to);
   }
 
-  /** Finds the bytes in a text of at most MARKED_BYTES that are one of the three in `kinds`. Their places plus `shift` are in `ints` from MARKS on. */
+  /**
+   * Finds the bytes that equal one of the three in `kinds`, in a text of at most MARKED_BYTES. Their positions plus
+   * `shift` are in `ints` from MARKS on.
+   */
   marks(from: number, to: number, kinds: number, shift: number): number {
     return this.#kernel.marks(from, to, kinds, shift);
   }
 
-  /** Lets the words of such a text wait, each with the same number, behind the first `waiting` entries. Returns the number of words. */
+  /**
+   * Queues the words of the text after the first `waiting` entries, each with the same number. Returns the number of
+   * words.
+   */
   gather(from: number, to: number, number: number, waiting: number): number {
     return this.#kernel.gather(from, to, number, waiting);
   }
@@ -186,7 +199,7 @@ export class KeyTable {
     return (this.ints[ROWS] as number) + row * ROW_BYTES;
   }
 
-  /** Gives it more rows. At most half of its slots are taken. */
+  /** Grows the table. Its load factor is at most one half. */
   #layOut(capacity: number, keyBytes: number): void {
     const [beforeRows = 0, beforeKeys = 0, used = 0, count = 0] = this.ints.subarray(ROWS, COUNT + 1);
     const rows = TABLE + 2 * capacity * 4;

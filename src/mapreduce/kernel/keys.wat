@@ -1,25 +1,25 @@
-;; The innermost loops of jobs: finding words in text, and the row of each key in a hash table. `key-table.ts` says what the table is for, and makes room.
+;; The innermost loops of jobs: finding words in text, and the row of each key in a hash table. `key-table.ts` describes the table, and allocates its memory.
 ;; `npm run generate` writes the module to `keys-code.ts`.
 ;;
 ;; Memory
 ;;      0  sixteen bytes of ones, and then as many zeros: the mask for n bytes begins n bytes before the zeros
 ;;     32  the table: where its slots begin, their number less one, where its rows begin, where long keys begin, bytes of long keys, number of rows
 ;;     64  edges of words
-;;   4096  keys that wait, 48 bytes each:
-;;           0 a key of up to 15 bytes, with anything behind it   16 its number   24 its length   28 where a longer key is   32 its hash   36 its row
-;;  16384  text, and long keys that wait
-;;  24640  places of marks, if somebody looks for them
+;;   4096  pending keys, 48 bytes each:
+;;           0 a key of up to 15 bytes, followed by any bytes   16 its number   24 its length   28 where a longer key is   32 its hash   36 its row
+;;  16384  text, and long pending keys
+;;  24640  positions of marks, during a search for them
 ;;  65536  slots, rows, long keys
 ;;
 ;; A slot is 0, or the number of a row with the upper eight bits of the hash. A row has 32 bytes:
 ;;   0 the key   16 its number   24 where a long key is, from the first one on   28 its hash
 ;; A key of up to 15 bytes is itself, then zeros, and its length as the last byte. Of a longer one it is a hash, the length, and 255 as the last byte.
 (module
-  (memory (export "memory") 512) ;; a page takes memory only when it is used, and growing it costs all views
+  (memory (export "memory") 512) ;; a page takes memory only when it is used, and growing it invalidates all views
   (data (i32.const 0) "\ff\ff\ff\ff\ff\ff\ff\ff\ff\ff\ff\ff\ff\ff\ff\ff")
 
-  ;; Finds the rows of the first $count keys that wait, and makes those that are missing: then the row's number is below zero in its entry. With $adds the
-  ;; number of a key is added to that of its row. There must be room. Returns the number of rows.
+  ;; Finds the rows of the first $count pending keys, and inserts missing ones: the row's number is then negative in its entry. With $adds the
+  ;; number of a key is added to that of its row. Capacity must be reserved. Returns the number of rows.
   (func $settle (export "settle") (param $count i32) (param $adds i32) (result i32)
     (local $slots i32) (local $mask i32) (local $rows i32) (local $keys i32) (local $used i32) (local $last i32)
     (local $entry i32) (local $end i32) (local $length i32) (local $key v128) (local $mixed i64) (local $hash i32)
@@ -32,7 +32,7 @@
     (local.set $last (i32.load offset=52 (i32.const 0)))
     (local.set $end (i32.add (i32.const 4096) (i32.mul (local.get $count) (i32.const 48))))
 
-    ;; The hash of each key, and what is in its slot. No slot depends on another, so the processor waits for all of them together.
+    ;; The hash of each key, and what is in its slot. No slot depends on another, so the CPU overlaps the cache misses.
     (local.set $entry (i32.const 4096))
     (block $hashed (loop $next
       (br_if $hashed (i32.eq (local.get $entry) (local.get $end)))
@@ -113,7 +113,7 @@
     (i32.store offset=52 (i32.const 0) (local.get $last))
     (local.get $last))
 
-  ;; What stands for a key of more than 15 bytes.
+  ;; The stand-in for a key of more than 15 bytes.
   (func $long (param $at i32) (param $length i32) (result v128)
     (local $last i32) (local $hash i64)
     (local.set $last (i32.add (local.get $at) (i32.sub (local.get $length) (i32.const 8))))
@@ -208,7 +208,7 @@
         (local.set $out (i32.add (local.get $out) (i32.const 4)))))
     (i32.shr_u (i32.sub (local.get $out) (i32.const 64)) (i32.const 2)))
 
-  ;; Finds all bytes in a text of at most 8192 that are one of the three in $kinds. Writes their places plus $shift, and returns how many there are.
+  ;; Finds all bytes in a text of at most 8192 that are one of the three in $kinds. Writes their positions plus $shift, and returns how many there are.
   (func $marks (export "marks") (param $from i32) (param $to i32) (param $kinds i32) (param $shift i32) (result i32)
     (local $out i32) (local $quarter i32) (local $bytes v128) (local $bits i64) (local $a v128) (local $b v128) (local $c v128)
     (local.set $a (i8x16.splat (local.get $kinds)))
@@ -250,7 +250,7 @@
     (drop (call $settle (local.get $count) (i32.const 0)))
     (local.get $count))
 
-  ;; Lets the words of such a text wait, each with the same number, behind the $waiting keys that do already. Returns the number of words.
+  ;; Queues the words of such a text after the $waiting pending keys, each with the same number. Returns the number of words.
   (func $gather (export "gather") (param $from i32) (param $to i32) (param $number f64) (param $waiting i32) (result i32)
     (local $edge i32) (local $end i32) (local $entry i32) (local $count i32)
     (local.set $count (i32.shr_u (call $edges (local.get $from) (local.get $to)) (i32.const 1)))

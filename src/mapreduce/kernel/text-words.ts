@@ -1,11 +1,12 @@
 /**
  * Finds the words of a text, for `Slice.eachWord()` and `words()`, with the loops of `keys.wat`.
  *
- * Text has few different words, so a word that came before is not made as a string again: a table has its bytes, and a list the string of each row. What
- * a map emits is mostly one of the words that it has just got. Then its number is added here, where the row has just been fetched from memory, and whoever
- * collects what the map emits gets the sums later.
+ * Text has few distinct words, so their strings are interned: a table has the bytes, and a list the string of each row.
+ * A map usually emits one of the words that it has just received. Its number is then added here, while the row is in
+ * the CPU cache, and the map's output buffer collects the sums later.
  *
- * X1. The bytes of a text are copied before they are searched, and a turn is counted: a function that is called for a word may search another text.
+ * X1. The bytes of a text are copied before they are searched, and `turn` is incremented: the callback for a word may
+ *     search another text.
  */
 import { copyWords } from "../engine/arena.ts";
 import {
@@ -27,10 +28,10 @@ const isWord = Uint8Array.from({ length: 256 }, (_, byte) =>
   byte >= 0x80 || /\w/.test(String.fromCharCode(byte)) ? 1 : 0,
 );
 
-/** With more strings, or more bytes of long ones, it begins again. */
+/** The table is cleared when it has more strings, or more bytes of long ones. */
 const STRINGS_MAX: number = 2 ** 18;
 const KEY_BYTES_MAX: number = 8 * 1024 * 1024;
-/** A map that leaves words out emits one of the next ones. */
+/** The lookahead: a map that skips words emits one of the next few. */
 const AHEAD = 4;
 /** The kernel treats every non-ASCII character as a letter. Each distinct word is checked once against this. */
 const WORD = /^[\p{L}\p{N}\p{M}_]+$/u;
@@ -41,9 +42,9 @@ const SKIPPED_TEXTS = 16;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Who gets the sums. */
+/** The receiver of the sums. */
 export interface SumOwner {
-  /** There are sums for it, and it must take them with `drain` now. */
+  /** Called when it must collect its pending sums with `drain`. */
   takeSums(): void;
 }
 
@@ -51,23 +52,25 @@ class TextWords {
   readonly #table = KeyTable.take();
   /** X1 */
   turn = 0;
-  /** Of the latest piece: where it ends in its text, and what makes a place in the text of one in the table. */
+  /**
+   * For the latest piece: where it ends in its text, and the offset that converts a table position to a text position.
+   */
   end = 0;
   shift = 0;
   #source: Uint8Array = new Uint8Array(0);
   #sourceView: DataView = new DataView(this.#source.buffer);
   /** By row. */
   #strings: string[] = [""];
-  /** Of each word that `find` has returned last, and which is expected to be emitted next. */
+  /** The row of each word that `find` last returned, and the word that is expected to be emitted next. */
   #rows = new Int32Array(ENTRIES_MAX);
   #count = 0;
   #next = 0;
   /** How many of the next non-ASCII texts `find` does not search. */
   #skipped = 0;
-  /** Of the sums. */
+  /** The owner of the pending sums. */
   #owner: SumOwner | undefined;
 
-  /** In `[EDGES, …)` are those of the latest piece. */
+  /** The edges of the latest piece are in `[EDGES, …)`. */
   get edges(): Int32Array {
     return this.#table.ints;
   }
@@ -92,8 +95,8 @@ class TextWords {
   }
 
   /**
-   * Finds the bytes from `from` on that are one of the three in `kinds`, each in eight bits. Copies their places to `places`, which has room for
-   * MARKED_BYTES, and returns how many there are. It has looked at so many bytes, or up to `to`.
+   * Finds the bytes from `from` on that equal one of the three in `kinds` (eight bits each). Copies their positions to
+   * `places`, which holds MARKED_BYTES, and returns their count. It scans that many bytes, or up to `to`.
    */
   marks(bytes: Uint8Array, from: number, to: number, kinds: number, places: Int32Array): number {
     this.turn++;
@@ -139,13 +142,16 @@ class TextWords {
     return found;
   }
 
-  /** Adds a number to the sum of a word that `find` has just returned. Undefined: it is another text. Otherwise whether the word had no sum before. */
+  /**
+   * Adds a number to the sum of a word that `find` has just returned. Returns undefined for any other string, otherwise
+   * whether this is the word's first sum.
+   */
   count(text: unknown, number: number, owner: SumOwner): boolean | undefined {
     const next = this.#next;
     const end = Math.min(next + AHEAD, this.#count);
     for (let i = next; i < end; i++) {
       const row = this.#rows[i] as number; // there is one for each word
-      if (!Object.is(this.#strings[row], text)) continue; // `===` would fetch the string to see that it is no NaN
+      if (!Object.is(this.#strings[row], text)) continue; // `===` would load the string to check that it is not NaN
       this.#next = i + 1;
       if (owner !== this.#owner) {
         this.#owner?.takeSums();
@@ -161,7 +167,7 @@ class TextWords {
     return undefined;
   }
 
-  /** Gives all sums to their owner, which is forgotten then. */
+  /** Passes all sums to their owner, and clears the owner. */
   drain(take: (bytes: Uint8Array, from: number, to: number, sum: number) => void): void {
     this.#owner = undefined;
     const table = this.#table;
@@ -204,7 +210,7 @@ class TextWords {
     }
   }
 
-  /** Of its own: a part of the line would keep the whole page in memory. */
+  /** Creates a separate string: a substring of the line would keep the whole page in memory. */
   #stringOf(row: number): string {
     const from = this.#table.keyAt(row);
     const byteCount = this.#table.lengthOf(row);
@@ -224,7 +230,10 @@ export function pieceEnd(bytes: Uint8Array, from: number, to: number): number {
   return end;
 }
 
-/** The plain line that a map gets at the moment, and where its bytes are: copying them is faster than encoding the text. */
+/**
+ * The ASCII line that a map is currently processing, and the location of its bytes: copying them is faster than
+ * encoding the string.
+ */
 export const present: { text: string | undefined; view: DataView; from: number } = {
   text: undefined,
   view: new DataView(new ArrayBuffer(0)),
@@ -233,7 +242,7 @@ export const present: { text: string | undefined; view: DataView; from: number }
 
 let shared: TextWords | undefined;
 
-/** One for the whole process, because its functions do one thing at a time. */
+/** A singleton, because the functions of a process run one at a time. */
 export function textWords(): TextWords {
   shared ??= new TextWords();
   return shared;

@@ -1,19 +1,19 @@
-/** What the master of a job hears, what it wants done, and what it writes down. */
+/** The events, effects and log entries of a job's master. */
 import type { Counters } from "../engine/task.ts";
 
 export interface TaskSpec {
   /** Unique in the job, as in `map-00003`. */
   readonly key: string;
   readonly phase: "map" | "reduce";
-  /** Where its input lies. Executors there get it first. */
+  /** The nodes that store its input. Executors there are preferred. */
   readonly nodes: readonly string[];
 }
 
-/** An attempt that a master before has begun. */
+/** An attempt that a previous master started. */
 export interface RunningTask {
   readonly task: string;
   readonly attempt: string;
-  /** What `start` said. */
+  /** The revision from its `start` effect. */
   readonly revision: number;
 }
 
@@ -23,24 +23,27 @@ export type JobEvent =
       readonly type: "executor-joined";
       readonly executor: string;
       readonly node: string;
-      /** What it does already, or has done without anybody having heard of it. */
+      /** The attempt that it is already running, or has finished without its report being received. */
       readonly running?: RunningTask | undefined;
       readonly nowMs: number;
     }
   /** The process has ended. The task that it had may be the reason, so this counts as a failure of the task. */
   | { readonly type: "executor-lost"; readonly executor: string; readonly reason: string; readonly nowMs: number }
-  /** The executor was called away, or its machine is silent. Its task is not to blame, and what others have written is still there. */
+  /**
+   * The executor was withdrawn, or its machine is unresponsive. This is not a failure of its task, and the output of
+   * other attempts still exists.
+   */
   | { readonly type: "executor-left"; readonly executor: string; readonly nowMs: number }
   /**
-   * Nobody can read what maps have left on this node's disk. `reader`: the reduce that has noticed it. If it does not run any more, the loss is known
-   * already, and the maps may have run there again since.
+   * The map output on this node's disk is unreadable. `reader`: the reduce that detected it. If that is no longer
+   * running, the loss is already known, and the maps may have been re-executed there since.
    */
   | { readonly type: "disk-lost"; readonly node: string; readonly reader: string; readonly nowMs: number }
   | { readonly type: "progress"; readonly attempt: string; readonly fraction: number; readonly nowMs: number }
   | {
       readonly type: "attempt-done";
       readonly attempt: string;
-      /** Says where the result is. The master passes it on. */
+      /** The location of the result. The master passes it on. */
       readonly output: unknown;
       readonly counters: Counters;
       readonly nowMs: number;
@@ -49,11 +52,11 @@ export type JobEvent =
       readonly type: "attempt-failed";
       readonly attempt: string;
       readonly reason: string;
-      /** It would fail again: a function of the user has thrown. */
+      /** A retry would fail again: a user function has thrown. */
       readonly isFinal: boolean;
       readonly nowMs: number;
     }
-  /** What a map has written cannot be read. */
+  /** A map's output cannot be read. */
   | { readonly type: "output-lost"; readonly attempt: string; readonly nowMs: number }
   | { readonly type: "tick"; readonly nowMs: number }
   | { readonly type: "cancel" }
@@ -83,21 +86,21 @@ export type JobEffect =
       readonly attempt: string;
       /** For a reduce: the maps whose output it reads, in the order of their tasks. */
       readonly maps: readonly Winner[];
-      /** Another executor has the task already, and takes long. */
+      /** A speculative attempt: another executor already runs the task, and is slow. */
       readonly isBackup: boolean;
-      /** Changes when winners are revoked: then a reduce has read what does not count any more. */
+      /** Changes when winners are revoked, because a reduce has then read output that is no longer valid. */
       readonly revision: number;
     }
-  /** Ends the process, because nothing else stops a loop. */
+  /** Kills the process, because nothing else stops a loop. */
   | { readonly type: "stop"; readonly executor: string }
-  /** Removes what an attempt has written. Nobody reads it any more. */
+  /** Removes an attempt's output, which is no longer read. */
   | { readonly type: "discard"; readonly attempt: string }
-  /** Makes the files of these attempts visible, all at once. May be asked for twice. */
+  /** Atomically publishes the files of these attempts. May be requested twice. */
   | { readonly type: "publish"; readonly winners: readonly Winner[] }
-  /** Removes all that attempts have written and that is not published, also what a master before has left behind. */
+  /** Removes all unpublished attempt output, including what a previous master left behind. */
   | { readonly type: "end"; readonly outcome: JobOutcome };
 
-/** The log of a job. Replayed, it gives the master's state. */
+/** The log of a job. Replaying it restores the master's state. */
 export type JobEntry =
   /** A master has taken over. Its attempts have its number in their names. */
   | { readonly type: "master"; readonly epoch: number }

@@ -1,19 +1,24 @@
 /**
- * The master of one job: gives tasks to executors, chooses one winner for each task, and has the output published. It knows neither files nor
- * processes: events come in, effects go out.
+ * The master of one job: assigns tasks to executors, chooses one winner for each task, and has the output published. It
+ * uses no files or processes: events come in, effects go out.
  * Source  Dean & Ghemawat 2004, section 3; Zaharia et al. 2008 (LATE) for the choice of backup attempts.
  *
- * J1. A task has at most one winner. It is written down before anybody acts on it, and a second attempt that ends later changes nothing.
- * J2. All reduces of an output have read the same attempt of each map. If the output of a map is lost, it runs again, perhaps with another result, so
- *     the reduces that have read the old one run again too.
- * J3. Only winners are published, when each task has one, and nothing is published after the job has failed or was cancelled.
- * J4. When a job ends, no attempt is running, and only what was published is left.
+ * J1. A task has at most one winner. It is logged before anything acts on it, and a second attempt that ends later
+ *     changes nothing.
+ * J2. All reduces of an output have read the same attempt of each map. If a map's output is lost, it is re-executed,
+ *     perhaps with a different result, so the reduces that read the old output are re-executed too.
+ * J3. Only winners are published, when each task has one, and nothing is published after the job has failed or was
+ *     cancelled.
+ * J4. When a job ends, no attempt is running, and only the published output remains.
  * J5. A task that has failed, or whose output was lost, `maxAttempts` times ends the job.
- * J6. A new master goes on with the attempts of the one before, but with no reduce that began before winners were revoked: J2 would break.
- * J7. A task does not go back to a node on which it has failed, nor does a backup go to the node of the slow attempt, while the job has executors elsewhere.
+ * J6. A new master continues the previous master's attempts, except for reduces that started before winners were
+ *     revoked, which would violate J2.
+ * J7. While the job has executors elsewhere, a task is not retried on a node where it failed, and a backup does not run
+ *     on the node of the slow attempt.
  *
- * Example for J2: map 1 emits random numbers, and reduce 1 has summed them. The disk with map 1's output dies, and reduce 2 has not read it. If only map 1 ran
- * again, the two halves of the output would come from different numbers.
+ * Example for J2: map 1 emits random numbers, and reduce 1 has summed them. The disk with map 1's output dies, and
+ * reduce 2 has not read it. If only map 1 were re-executed, the two halves of the output would come from different
+ * numbers.
  */
 import { assert } from "../../base/assert.ts";
 import { addCounters, counterNames } from "../engine/task.ts";
@@ -21,13 +26,13 @@ import type { JobEffect, JobEntry, JobEvent, JobOutcome, RunningTask, TaskSpec, 
 
 export interface JobRules {
   readonly maxAttempts: number;
-  /** An attempt that reports nothing for so long is stopped. */
+  /** An attempt that reports nothing for this long is stopped. */
   readonly silenceMs: number;
-  /** A node on which so many attempts have failed gets no more, if there are others. */
+  /** A node on which this many attempts have failed gets no more, if there are other nodes. */
   readonly nodeFailuresMax: number;
-  /** J7: so long a task that has failed waits for an executor on another node. */
+  /** J7: how long a failed task waits for an executor on another node. */
   readonly elsewhereMs: number;
-  /** A task that runs longer than this may get a second attempt when executors have nothing else to do. */
+  /** A task that runs longer than this may get a backup attempt when executors are idle. */
   readonly backupAfterMs: number;
   readonly badRecordsMax: number;
 }
@@ -55,7 +60,7 @@ interface Task {
   readonly running: Set<RunningAttempt>;
   winner: Winner | undefined;
   failures: number;
-  /** J7: the nodes, and when it was the last time. */
+  /** J7: the nodes on which it failed, and the time of the last failure. */
   readonly failedOn: Set<string>;
   failedMs: number;
 }
@@ -77,13 +82,13 @@ export class JobMachine {
   readonly #nodeFailures = new Map<string, number>();
   /** How long the last winner of each phase has taken. */
   readonly #usualMs = new Map<TaskSpec["phase"], number>();
-  /** Of the last event that had a time. */
+  /** The time of the last event that had one. */
   #nowMs = 0;
   #phase: Phase = "running";
   #outcome: JobOutcome | undefined;
   #epoch = 0;
   #attemptCount = 0;
-  /** J6: so many times winners were revoked. */
+  /** J6: how many times winners were revoked. */
   #revision = 0;
   #effects: JobEffect[] = [];
 
@@ -103,11 +108,14 @@ export class JobMachine {
     assert(this.#byKey.size === tasks.length, "the keys of tasks are unique");
   }
 
-  /** Takes over with the log of the masters before. Winners stay. Attempts go on if their executors join with them, and are begun again if not. */
+  /**
+   * Takes over from the log of previous masters. Winners stay. Attempts continue if their executors join with them, and
+   * are restarted otherwise.
+   */
   open(entries: readonly JobEntry[]): readonly JobEffect[] {
     for (const entry of entries) this.#replay(entry);
     if (this.#outcome !== undefined) {
-      // The master before may have died between the entry and what follows it.
+      // The previous master may have died between the entry and its effects.
       this.#cleanUp(this.#outcome);
       return this.#take();
     }
@@ -202,12 +210,15 @@ export class JobMachine {
     return { map: of("map"), reduce: of("reduce") };
   }
 
-  /** The key of the task that an executor has. */
+  /** The key of the task that an executor is running. */
   taskOn(executor: string): string | undefined {
     return this.#executors.get(executor)?.attempt?.task.spec.key;
   }
 
-  /** One for each task that could run, one more for a backup, and one in place of each that is on the wrong node for a task (J7). */
+  /**
+   * One for each task that could run, one more for a backup, and one in place of each that is on the wrong node for a
+   * task (J7).
+   */
   get executorsWanted(): number {
     const open = this.#openTasks();
     if (open.length === 0) return 0;
@@ -222,7 +233,7 @@ export class JobMachine {
   #attemptDone(event: JobEvent & { readonly type: "attempt-done" }): void {
     const attempt = this.#release(event.attempt);
     if (attempt === undefined) {
-      // Of an executor that was given up, or reported twice. J1: the winner's files stay.
+      // A report from an abandoned executor, or a duplicate. J1: the winner's files stay.
       const isWinner = this.#tasks.some((task) => task.winner?.attempt === event.attempt);
       if (!isWinner) this.#effects.push({ type: "discard", attempt: event.attempt });
       return;
@@ -262,7 +273,7 @@ export class JobMachine {
     const often = lost.find((task) => task.failures >= this.#rules.maxAttempts);
     if (often !== undefined) {
       const { key } = often.spec;
-      // J5: a disk that forgets, or two nodes that cannot reach each other, would keep the job going for ever.
+      // J5: a disk that loses data, or two nodes that cannot reach each other, would keep the job running forever.
       this.#end({ type: "failed", reason: `Cannot use what ${key} has emitted: ${why} (${often.failures} times)` });
       return;
     }
@@ -326,7 +337,7 @@ export class JobMachine {
     }
   }
 
-  /** The attempt is not running any more. Undefined: it was not, or not for us. */
+  /** Marks the attempt as no longer running. Returns undefined if this master did not have it as running. */
   #release(name: string): RunningAttempt | undefined {
     const attempt = this.#attempts.get(name);
     if (attempt === undefined) return undefined;
@@ -391,7 +402,7 @@ export class JobMachine {
     }
   }
 
-  /** Those without a winner that could run now. */
+  /** The tasks without a winner that could run now. */
   #openTasks(): readonly Task[] {
     const open = this.#tasks.filter((task) => task.winner === undefined);
     const maps = open.filter((task) => task.spec.phase === "map");
@@ -408,8 +419,8 @@ export class JobMachine {
   }
 
   /**
-   * The task with the longest time left, if it has run long enough to tell, and a second attempt on `node` could overtake the first. At most one in ten
-   * executors does such work.
+   * Returns the task with the longest remaining time, if it has run long enough for an estimate and a backup on `node`
+   * could overtake it. At most one in ten executors runs backups.
    */
   #straggler(node: string | undefined): Task | undefined {
     const { backupAfterMs } = this.#rules;
@@ -419,7 +430,7 @@ export class JobMachine {
     for (const { task, startedMs, heardMs, fraction } of this.#attempts.values()) {
       const ranMs = this.#nowMs - startedMs;
       if (task.running.size > 1 || ranMs < backupAfterMs || (node !== undefined && this.#avoids(task, node))) continue;
-      // An attempt that stands still may never end, however far it has come.
+      // A stalled attempt may never end, whatever its progress.
       const isStill = this.#nowMs - heardMs >= backupAfterMs;
       const leftMs = isStill ? Number.POSITIVE_INFINITY : (ranMs * (1 - fraction)) / Math.max(fraction, 0.001);
       const anewMs = Math.min(ranMs, this.#usualMs.get(task.spec.phase) ?? ranMs);

@@ -1,4 +1,4 @@
-/** Cuts the files of a job's input into tasks: large files into ranges, and small ones together. */
+/** Divides a job's input into tasks: splits large files into ranges, and groups small ones. */
 import { hasFrames, isCompressed, type Place, type StoredFile } from "../job-storage.ts";
 import type { JobInput, Split } from "./task-messages.ts";
 
@@ -9,20 +9,20 @@ export interface InputFile {
 }
 
 const MIB = 1024 * 1024;
-/** Each map sorts all keys that it has seen, so one that counts does less for each byte if it is longer. */
+/** Each map sorts all the keys that it has seen, so a counting map does less work per byte with a larger split. */
 const SPLIT_BYTES_MAX = 128 * MIB;
-/** Of the input, for each reduce. Input of less than a quarter of it has one. */
+/** Input bytes per reduce. An input below a quarter of this gets one reduce. */
 const REDUCE_BYTES = 256 * MIB;
-/** Less is done before another process has started and its functions have become fast. */
+/** A smaller split would finish before another process has started and warmed up. */
 const SPLIT_BYTES_MIN = 8 * MIB;
-/** Tasks that are over at different times keep all executors busy until the end. */
+/** Tasks that end at different times keep all executors busy until the end. */
 const TASKS_PER_EXECUTOR = 3;
 /** The order for a reduce names the output of every map. */
 const TASKS_MAX = 2_000;
-/** What opening a file costs, as bytes that could be read meanwhile. */
+/** The cost of opening a file, as the bytes that could be read in the same time. */
 const OPEN_BYTES = MIB / 16;
 
-/** `splitBytes`: so much for each task. Undefined: what suits the input. */
+/** `splitBytes`: the input size of each task. Default: derived from the input. */
 export function planSplits(
   files: readonly InputFile[],
   inputs: readonly JobInput[],
@@ -56,7 +56,7 @@ export function planSplits(
   return tasks;
 }
 
-/** How many reduce tasks a job gets if it does not say. */
+/** The default number of reduce tasks. */
 export function partitionCountFor(totalBytes: number, executorCount: number): number {
   return totalBytes < REDUCE_BYTES / 4 ? 1 : Math.max(executorCount, Math.ceil(totalBytes / REDUCE_BYTES));
 }

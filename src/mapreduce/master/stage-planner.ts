@@ -1,4 +1,4 @@
-/** Plans a stage: which files it reads, how they are cut into tasks, and which reduce task gets which keys. */
+/** Plans a stage: which files it reads, how they are split into tasks, and how keys are partitioned. */
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Holding } from "../../database/held-snapshot.ts";
@@ -22,21 +22,24 @@ import {
 export interface PlannerPorts {
   readonly executors: Executors;
   readonly storages: { at(type: Place["type"]): Promise<JobStorage> };
-  /** Of the job. It lists the input, and so holds it at once: an executor that samples it may be free only after hours. */
+  /**
+   * The job's hold. It lists the input, and so holds it immediately: an executor for sampling may not be free for
+   * hours.
+   */
   readonly hold: InputHold;
   readonly clock: Clock;
 }
 
 export interface PlannerOptions {
-  /** So many tasks run at once. */
+  /** The number of concurrent tasks. */
   readonly executorCount: number;
   readonly partitions: number | undefined;
-  /** So much input for each map. Undefined: what suits the input. */
+  /** The input size of each map task. Default: derived from the input. */
   readonly splitBytes: number | undefined;
   readonly params: Readonly<Record<string, string>>;
   readonly memoryBytes: number;
   readonly maxAttempts: number;
-  /** An executor that reports nothing for so long is stopped. */
+  /** An executor that reports nothing for this long is stopped. */
   readonly silenceMs: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -46,7 +49,7 @@ export interface PlannedStage extends Pick<StagePlan, "splits" | "spread"> {
   readonly inputBytes: number;
 }
 
-/** Files of which the nodes are looked up. With more of them, this would take longer than it saves. */
+/** The maximum number of files whose locations are looked up. With more, the lookups would cost more than they save. */
 const LOCATED_MAX = 200;
 
 /** `places`: what each input of the stage reads. */
@@ -67,7 +70,10 @@ export async function planStage(
   return { splits, spread, inputBytes, nodes: await nodesOf(ports, files, splits) };
 }
 
-/** The one snapshot in which all stages of a job read rows. It is that of the first rows that were listed, and stays readable until the job ends. */
+/**
+ * The single snapshot in which all stages of a job read rows. It is taken when rows are first listed, and stays
+ * readable until the job ends.
+ */
 export class InputHold {
   readonly #storages: PlannerPorts["storages"];
   #first: StoredFile | undefined;
@@ -84,7 +90,10 @@ export class InputHold {
     return files;
   }
 
-  /** Holds the snapshot of these files, if it has none yet. A new master names what the ones before it have planned. */
+  /**
+   * Holds the snapshot of these files, if there is none yet. A new master passes the files that previous masters
+   * planned.
+   */
   async adopt(files: readonly Pick<Split, "type" | "file">[]): Promise<void> {
     const rows = files.find(({ type }) => type === "keyspace");
     if (rows === undefined || this.#first !== undefined) return;
@@ -98,7 +107,7 @@ export class InputHold {
     await holding?.end();
   }
 
-  /** The next master holds the same. */
+  /** Stops holding the snapshot without ending it, so that the next master can hold it. */
   leave(): void {
     this.#holding?.leave();
     this.#holding = undefined;
@@ -122,7 +131,7 @@ async function inputFiles(
   return found;
 }
 
-/** For each task the nodes with the most of its input first. */
+/** Returns the nodes for each task, those with the most of its input first. */
 async function nodesOf(
   { storages }: PlannerPorts,
   files: readonly InputFile[],
@@ -165,7 +174,7 @@ async function spreadOf(
     );
   if (!isSorted) return { type: "job", count };
   if (count === 1) return { type: "ranges", bounds: [] };
-  // Some splits from everywhere: files are often sorted by something.
+  // Sample splits from the whole input, because files are often sorted.
   const all = tasks.flat();
   const stride = Math.max(1, Math.floor(all.length / 16));
   const splits = all.filter((_, i) => i % stride === 0);
@@ -176,7 +185,7 @@ async function spreadOf(
   }
 }
 
-/** Moves the beginnings of splits to records and to frames of zstd, where their readers cannot find them. */
+/** Aligns split starts to records and zstd frames, where readers cannot find those themselves. */
 async function aligned(
   ports: PlannerPorts,
   stage: number,
@@ -196,7 +205,9 @@ async function aligned(
   }
 }
 
-/** A split ends where the next one of its file begins. The splits of a file follow each other, so this goes from the last to the first. */
+/**
+ * A split ends where the next one of its file starts. The splits of a file are consecutive, so this iterates backwards.
+ */
 export function moved(
   tasks: readonly (readonly Split[])[],
   starts: ReadonlyMap<Split, SplitStart>,
@@ -229,7 +240,7 @@ const planningOrder = (
   sideFiles,
 });
 
-/** Gives the order to another executor if the process of one dies. `doing`: for the message when it is given up. */
+/** Retries the order on another executor if a process dies. `doing`: for the error message when it gives up. */
 async function insist(
   ports: PlannerPorts,
   order: TaskOrder,
@@ -240,7 +251,7 @@ async function insist(
     const answer = await askExecutor(ports, order, options);
     if (answer.type === "ready") continue;
     if (answer.type !== "lost") return answer;
-    if (answer.reason === undefined || tries++ < options.maxAttempts) continue; // without a reason it was called away
+    if (answer.reason === undefined || tries++ < options.maxAttempts) continue; // no reason means that it was withdrawn
     const times = `${doing}, ${options.maxAttempts} times`;
     throw new AlthingError("JOB_FAILED", `Cannot finish a task: ${answer.reason} (${times})`);
   }
@@ -252,8 +263,8 @@ export type ExecutorAnswer =
   | TaskReport;
 
 /**
- * Waits for an executor, gives it the order, and waits for its answer. Without an order it is enough that there is one. Fails with what the executor says,
- * or with ABORTED.
+ * Waits for an executor, sends it the order, and waits for its response. Without an order, only waits for an executor.
+ * Fails with the executor's error, or with ABORTED.
  */
 export async function askExecutor(
   { executors, clock }: Pick<PlannerPorts, "executors" | "clock">,
@@ -274,7 +285,7 @@ export async function askExecutor(
   };
   const user: ExecutorUser = {
     onJoined: (executor, _, running) => {
-      if (running !== undefined) executors.stop(executor); // a master before has asked it, and nobody listens
+      if (running !== undefined) executors.stop(executor); // a previous master's order, whose result is not needed
       if (running !== undefined || asked !== undefined) return;
       asked = executor;
       if (order === undefined) done.resolve({ type: "ready" });

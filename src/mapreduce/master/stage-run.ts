@@ -1,12 +1,16 @@
 /**
- * One stage of a job: the master (`job-machine.ts`) with its log, executors and files. The decisions are the machine's; this class does what it says.
+ * One stage of a job: the master (`job-machine.ts`) with its log, executors and files. The machine decides; this class
+ * executes its effects.
  *
- * G1. The output appears by one rename of a folder, when all its files are in it.
- * G2. An effect behind a record happens when the record is durable. So whoever takes over knows of all that others may have seen.
- * G3. Publishing may be asked for twice, also by two masters at once: what has moved already stays where it is.
+ * G1. The output is published by one rename of a folder, once all its files are in it.
+ * G2. An effect that follows a record happens only when the record is durable. So a new master knows everything that
+ *     others may have observed.
+ * G3. Publishing may be requested twice, even by two masters concurrently: files that were already moved stay where
+ *     they are.
  *
- * Example for G3: a master renames the folder with the output, and dies. The next one finds neither the files of the winners nor the folder, but an output.
- * Only a master of this job moves these files, so the output is ours, and the job is done.
+ * Example for G3: a master renames the output folder, and dies. The next one finds neither the winners' files nor the
+ * folder, but finds an output. Only a master of this job moves these files, so the output is this job's, and the job is
+ * done.
  */
 import { constantDelay } from "../../base/backoff.ts";
 import { Deferred } from "../../base/deferred.ts";
@@ -36,7 +40,7 @@ export interface StagePlan {
   readonly stage: number;
   readonly description: StageDescription;
   readonly splits: readonly (readonly Split[])[];
-  /** For each task: the nodes that have its input. Absent: no matter. */
+  /** For each task: the nodes that store its input. Absent: no preference. */
   readonly nodes?: readonly (readonly string[])[];
   /** Undefined: there is no reduce. */
   readonly spread: Spread | undefined;
@@ -49,11 +53,13 @@ export interface StagePlan {
 
 export interface NamedPlace {
   readonly folder: string;
-  /** Those that the stages before have written, if this is the last one: they appear with its output. Undefined: it is not. */
+  /**
+   * For the last stage: the named outputs of earlier stages, which are published with its output. Otherwise undefined.
+   */
   readonly before: readonly string[] | undefined;
 }
 
-/** `staging`: of the job. */
+/** `staging`: the job's staging folder. */
 export function namedPlaceOf(stages: readonly StageDescription[], stage: number, staging: string): NamedPlace {
   const isLast = stage === stages.length - 1;
   const before = stages.slice(0, -1).flatMap(({ outputs }) => Object.keys(outputs));
@@ -61,9 +67,9 @@ export function namedPlaceOf(stages: readonly StageDescription[], stage: number,
 }
 
 export interface StageLog {
-  /** What masters before have written. */
+  /** The entries of previous masters. */
   readonly entries: readonly JobEntry[];
-  /** Resolves when the entries are durable. If it fails, another one is the master. */
+  /** Resolves when the entries are durable. If it fails, another master has taken over. */
   append(entries: readonly JobEntry[]): Promise<void>;
 }
 
@@ -72,15 +78,15 @@ export interface StageSettings {
   readonly rules: JobRules;
   readonly memoryBytes: number;
   readonly runsAt: RunPlace;
-  /** What maps emit is packed: for slow networks. */
+  /** Compresses map output, for slow networks. */
   readonly compress: boolean;
   readonly signal: AbortSignal | undefined;
   readonly onRetry: (task: string, reason: string) => void;
-  /** A task takes much longer than others, or has much more to do. */
+  /** Called when a task takes much longer than the others, or has much more input. */
   readonly onWarning: (text: string) => void;
-  /** Removes what an attempt has left beside the storage of the output. */
+  /** Removes what an attempt has left outside the output's storage. */
   readonly discard: (attempt: string) => void;
-  /** Absent: its memory is the log. */
+  /** Absent: the log is only in memory. */
   readonly log?: StageLog;
 }
 
@@ -99,7 +105,7 @@ export interface StageProgress {
 
 const TICK_MS = 500;
 const PUBLISH_TRIES = 5;
-/** A reduce with so much more input than the others is told of, if it is not small. */
+/** A reduce whose input exceeds that of the others by this factor is reported, unless it is small. */
 const SKEW_FACTOR = 4;
 const SKEW_BYTES: number = 16 * 1024 * 1024;
 const PUBLISH_PAUSE_MS = 500;
@@ -113,10 +119,10 @@ export class StageRun implements ExecutorUser {
   readonly #machine: JobMachine;
   readonly #outcome = new Deferred<JobOutcome>();
   readonly #read = new Map<string, { readonly bytes: number; readonly records: number }>();
-  /** What reduces have to read. */
+  /** The input size of each reduce. */
   readonly #reduceBytes = new Map<string, number>();
   #hasWarned = false;
-  /** G2: what is to be done, in order. */
+  /** G2: pending effects, in order. */
   readonly #effects: JobEffect[] = [];
   #isActing = false;
   #isAbandoned = false;
@@ -145,7 +151,7 @@ export class StageRun implements ExecutorUser {
     this.#machine = new JobMachine(tasks, settings.rules, plan.stage);
   }
 
-  /** Fails only if the log does: then this is not the master any more. */
+  /** Fails only if the log does, which means that another master has taken over. */
   async run(): Promise<JobOutcome> {
     const { signal, log } = this.#settings;
     const cancel = (): void => this.#step({ type: "cancel" });
@@ -175,7 +181,10 @@ export class StageRun implements ExecutorUser {
     return this.#machine.executorsWanted;
   }
 
-  /** Another one is the master, or this process ends: `run` fails with the reason, and nothing more happens. */
+  /**
+   * Called when another master has taken over or this process is exiting. `run` fails with the reason, and no more
+   * effects are executed.
+   */
   abandon(reason: unknown): void {
     this.#isAbandoned = true;
     this.#effects.length = 0;
@@ -183,7 +192,7 @@ export class StageRun implements ExecutorUser {
     this.#idle.resolve();
   }
 
-  /** Resolves when all that was heard so far is durable, as far as it matters. */
+  /** Resolves when the consequences of all reports received so far are durable. */
   async settled(): Promise<void> {
     if (this.#isActing && !this.#isAbandoned) await this.#idle.promise;
   }
@@ -242,7 +251,7 @@ export class StageRun implements ExecutorUser {
     this.#read.set(task, { bytes, records: counters[counterNames.recordsIn] ?? 0 });
   }
 
-  /** Few keys with most of the records keep one task busy when all others are done. */
+  /** Detects skew: a few keys with most of the records keep one task busy after all others are done. */
   #compare(reporting: string, size: number): void {
     this.#reduceBytes.set(reporting, size);
     const others = this.#reduceBytes.size - 1;
@@ -272,10 +281,10 @@ export class StageRun implements ExecutorUser {
     this.#effects.push(...effects);
     if (this.#isActing || this.#effects.length === 0) return;
     this.#isActing = true;
-    void this.#actAll().catch((error: unknown) => this.abandon(error)); // G2: nothing behind a lost record happens
+    void this.#actAll().catch((error: unknown) => this.abandon(error)); // G2: no effect after a lost record is executed
   }
 
-  /** G2. Records that lie one behind the other are written together. */
+  /** G2. Consecutive records are written together. */
   async #actAll(): Promise<void> {
     const { log } = this.#settings;
     for (let effect = this.#effects.shift(); effect !== undefined; effect = this.#effects.shift()) {
@@ -333,7 +342,8 @@ export class StageRun implements ExecutorUser {
     };
     const index = indexOf(task);
     if (task.startsWith("map")) return { type: "map", ...common, splits: splits[index] ?? [], spread, compress };
-    // Of each run only what this reduce reads: an order for a thousand partitions would be a thousand times too long.
+    // Send only this reduce's part of each run: with a thousand partitions, the order would be a thousand times too
+    // large.
     const runs = maps.flatMap((map) =>
       outputOf(map).runs.flatMap((run) => {
         const parts = run.parts.filter((part) => part.partition === index);
@@ -347,7 +357,10 @@ export class StageRun implements ExecutorUser {
     return { type: "reduce", ...common, partition: index, runs, kept };
   }
 
-  /** G1. The staging folder has a folder for each attempt. What winners have in them moves into one, which gets the name of the output. */
+  /**
+   * G1. The staging folder has a folder for each attempt. The winners' files move into one folder, which is renamed to
+   *     the output.
+   */
   async #publish(winners: readonly Winner[]): Promise<void> {
     const { output, staging, description, named } = this.#plan;
     const published = `${staging}/published`;
@@ -372,7 +385,8 @@ export class StageRun implements ExecutorUser {
       }
       for (const name of named?.before ?? []) {
         const from = `${named?.folder}/${name}`;
-        const isGone = async (): Promise<boolean> => !(await this.#storage.exists(from)); // nothing was written, or it has moved
+        // Nothing was written, or it has moved
+        const isGone = async (): Promise<boolean> => !(await this.#storage.exists(from));
         if (!(await isGone())) await this.#move(() => this.#storage.renameFolder(from, `${published}/${name}`), isGone);
       }
       await this.#move(
@@ -390,7 +404,7 @@ export class StageRun implements ExecutorUser {
     }
   }
 
-  /** G3. A call without an answer may have moved it, or a master before has. */
+  /** G3. A call with an unknown outcome, or a previous master, may already have moved it. */
   async #move(move: () => Promise<void>, hasMoved: () => Promise<boolean>): Promise<void> {
     const maxAttempts = this.#settings.log === undefined ? 1 : PUBLISH_TRIES;
     const retryIf = (error: unknown): boolean => !hasCode(error, "ALREADY_EXISTS");

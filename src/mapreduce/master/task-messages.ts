@@ -1,4 +1,7 @@
-/** What a master tells executors, and what they report. Plain data: it travels between processes and is kept in rows. */
+/**
+ * The orders that a master sends to executors, and their reports. They are plain data, sent between processes and
+ * stored in rows.
+ */
 import type { Run } from "../engine/run-file.ts";
 import type { KeptRuns } from "../engine/run-index.ts";
 import type { Counters } from "../engine/task.ts";
@@ -8,7 +11,7 @@ import type { RunningTask } from "./job-events.ts";
 export interface JobInput {
   readonly paths: readonly string[];
   readonly canSplit: boolean;
-  /** Whether somebody has to find the records at which splits begin. Absent: their readers find them. */
+  /** Whether splits must be aligned to records in advance. Absent: their readers find the first record. */
   readonly needsStarts?: boolean;
 }
 
@@ -21,15 +24,15 @@ export interface StageDescription {
   readonly partitions: number | undefined;
   readonly output: string | undefined;
   readonly suffix: string;
-  /** The named outputs, with the ends of their files' names. */
+  /** The named outputs, with their file extensions. */
   readonly outputs: Readonly<Record<string, string>>;
   readonly badRecordsMax: number;
   readonly sideFiles: Readonly<Record<string, SideFile>>;
-  /** Its records become rows of the keyspace, so they are written as lines of JSON whatever the job says. */
+  /** Its records become keyspace rows, so they are written as JSON lines regardless of the job's output format. */
   readonly asRows?: boolean;
 }
 
-/** A file that functions open by themselves. */
+/** A file that the job's functions open directly. */
 export interface SideFile {
   readonly type: Place["type"];
   readonly file: StoredFile;
@@ -42,17 +45,17 @@ export interface Split {
   readonly start: number;
   /** Undefined: to the end of the file. */
   readonly end: number | undefined;
-  /** If a file of zstd is split. Then `start` and `end` count unpacked bytes, and these are the frames that have them. */
+  /** Set if a zstd file is split. `start` and `end` then count decompressed bytes, and these frames contain them. */
   readonly frames?: FrameStart & { readonly to: number };
 }
 
-/** Where unpacking can begin: the byte `from` of the file, behind `unpacked` bytes of its contents. */
+/** A point where decompression can start: byte `from` of the file, after `unpacked` bytes of its contents. */
 export interface FrameStart {
   readonly from: number;
   readonly unpacked: number;
 }
 
-/** Where a split really begins. Null: nowhere, and the split before takes its part. */
+/** The aligned start of a split. Null: there is none, and the previous split covers its range. */
 export type SplitStart = { readonly start: number; readonly frame?: FrameStart } | null;
 
 /** The bytes of the file as it is stored. */
@@ -66,7 +69,7 @@ export const storedRange = ({
 export const storedBytes = (splits: readonly Split[]): number =>
   splits.map(storedRange).reduce((sum, { from, to }) => sum + to - from, 0);
 
-/** How keys are spread. */
+/** How keys are partitioned. */
 export type Spread =
   | { readonly type: "job"; readonly count: number }
   | { readonly type: "ranges"; readonly bounds: readonly Uint8Array[] };
@@ -85,20 +88,20 @@ interface Common {
   readonly sideFiles: Readonly<Record<string, SideFile>>;
 }
 
-/** Where maps leave their runs: in the folder of this job, or where their node keeps them for the others. */
+/** Where maps store their runs: in this job's directory, or where their node serves them to other nodes. */
 export type RunPlace = "here" | "node";
 
 export type TaskOrder =
-  /** Finds the first record of each split, and answers with where it is. */
+  /** Finds the first record of each split, and responds with its offset. */
   | ({ readonly type: "align"; readonly splits: readonly Split[] } & Common)
-  /** Maps some of the input, and answers with the keys at which partitions begin. */
+  /** Maps a sample of the input, and responds with the partition boundaries. */
   | ({ readonly type: "sample"; readonly splits: readonly Split[]; readonly count: number } & Common)
   | ({
       readonly type: "map";
       readonly splits: readonly Split[];
       /** Undefined: what the map emits is the output. */
       readonly spread: Spread | undefined;
-      /** Pack what is emitted. */
+      /** Compress the map output. */
       readonly compress: boolean;
       readonly output: Place;
       readonly runsAt: RunPlace;
@@ -106,9 +109,9 @@ export type TaskOrder =
   | ({
       readonly type: "reduce";
       readonly partition: number;
-      /** In the folder of this job. */
+      /** Runs in this job's directory. */
       readonly runs: readonly Run[];
-      /** On nodes. One of the two lists is empty. */
+      /** Runs on nodes. One of the two lists is empty. */
       readonly kept: readonly KeptRuns[];
       readonly output: Place;
       readonly runsAt: RunPlace;
@@ -116,13 +119,13 @@ export type TaskOrder =
 
 export interface TaskOutput {
   readonly runs: readonly Run[];
-  /** Names of the runs that the node keeps: `KeptRuns` without where. */
+  /** The names of the runs that the node stores: `KeptRuns` without the location. */
   readonly kept: readonly string[];
   /** Names of files in the attempt's folder: `part`, `bad`, and `to-errors` for the output `errors`. */
   readonly files: readonly string[];
 }
 
-/** In front of the name of an output. */
+/** The file name prefix of a named output. */
 export const NAMED_FILE = "to-";
 
 export type TaskReport =
@@ -145,28 +148,31 @@ export type TaskReport =
       readonly lost: LostRuns | undefined;
     };
 
-/** What a reduce could not read: the runs of one attempt, or all of a node that does not answer. */
+/** What a reduce could not read: the runs of one attempt, or all runs of an unresponsive node. */
 export type LostRuns =
   | { readonly type: "attempt"; readonly attempt: string }
   | { readonly type: "node"; readonly node: string };
 
-/** Who uses the executors at the moment. */
+/** The current user of the executors. */
 export interface ExecutorUser {
-  /** `running`: what a master before has told it to do. */
+  /** `running`: the task that a previous master assigned to it. */
   onJoined(executor: string, node: string, running?: RunningTask): void;
   onReport(executor: string, report: TaskReport): void;
-  /** Its process has ended. Without a reason it is not to blame: it was called away, or its machine is silent. */
+  /**
+   * Its process has ended. Without a reason this is not a task failure: it was withdrawn, or its machine is
+   * unresponsive.
+   */
   onLost(executor: string, reason: string | undefined): void;
-  /** Resolves when what it has heard so far is durable. Absent: at once. */
+  /** Resolves when the reports received so far are durable. Absent: immediately. */
   settled?(): Promise<void>;
 }
 
 /** The executors of a job, on this machine or on others. */
 export interface Executors {
-  /** All that are ready join the new user; the old one hears no more of them. */
+  /** All ready executors join the new user. The old user receives no more events. */
   use(user: ExecutorUser): void;
-  /** `revision`: what `JobEffect` says of the task. */
+  /** `revision`: as in the task's `JobEffect`. */
   send(executor: string, order: TaskOrder, task?: { readonly task: string; readonly revision: number }): void;
-  /** Ends the process. The user hears nothing of it; a new executor joins. */
+  /** Kills the process without notifying the user. A new executor joins. */
   stop(executor: string): void;
 }

@@ -39,7 +39,7 @@ export function read(
     };
     const head = file.subarray(0, format.headBytes);
     const reader = format.open({ start, end }, sink, { path: "f", recordBytesMax, head });
-    const page = new Uint8Array(pageBytes); // used again, as real ones are
+    const page = new Uint8Array(pageBytes); // reused, like real pages
     for (let at = reader.from; at < file.length; at += pageBytes) {
       const piece = file.subarray(at, at + pageBytes);
       page.set(piece);
@@ -50,7 +50,7 @@ export function read(
   return out;
 }
 
-/** What a map may keep: the rest is used again. */
+/** Returns the part of a record that a map may retain. The rest is reused. */
 function kept(record: unknown): unknown {
   if (record instanceof Uint8Array) return record.slice();
   if (record instanceof Slice) return record.toString();
