@@ -1,10 +1,11 @@
 /**
- * Folders of jobs whose process was killed before it could remove them. The next job that works in the same place does it.
+ * Cleans up the directories of jobs whose process was killed before it could remove them. The next job that works in
+ * the same location does this.
  *
- * A1. A folder is removed only if its process ran on this machine and is gone. Whoever shares a disk with other machines, or with containers that have the
- *     name of this one, keeps theirs: numbers of processes mean something else there.
- * A2. A folder with which a job can go on is kept for a day after its last use, but not beyond a start of the machine. Nobody takes it in its last hour,
- *     so it is never removed while somebody does.
+ * A1. A directory is removed only if its process ran on this machine and has exited. Directories of other machines that
+ *     share the disk, or of containers with the same hostname, are left alone: their process ids mean something else.
+ * A2. A directory from which a job can resume is retained for a day after its last use, but not across a reboot. No job
+ *     takes it over in its last hour, so it is never removed during a takeover.
  */
 import { existsSync, utimesSync, writeFileSync } from "node:fs";
 import { lstat, mkdir, readdir, readFile, readlink, rm, writeFile } from "node:fs/promises";
@@ -12,12 +13,15 @@ import { hostname, uptime } from "node:os";
 import { basename, dirname, join } from "node:path";
 
 const MARK = ".process";
-/** A2. It has the output of the job in it. */
+/** A2. The marker file, which names the job's output. */
 const KEPT = ".kept";
 const KEPT_MS: number = 24 * 3_600_000;
 const TAKEN_MS: number = KEPT_MS - 3_600_000;
 
-/** Makes the folder, and says whose it is. Those beside it whose names begin as its own does are removed if nobody needs them. */
+/**
+ * Creates the directory and records its owner. Removes sibling directories with the same prefix that are no longer
+ * needed.
+ */
 export async function claimFolder(folder: string, prefix: string): Promise<void> {
   const parent = dirname(folder);
   await mkdir(folder, { recursive: true });
@@ -30,21 +34,23 @@ export async function claimFolder(folder: string, prefix: string): Promise<void>
   }
 }
 
-/** A2. To be called at each use. */
+/** A2. Call on each use. */
 export function keepFolder(folder: string, output: string): void {
   const path = join(folder, KEPT);
   if (existsSync(path)) utimesSync(path, new Date(), new Date());
   else writeFileSync(path, output);
 }
 
-/** A2. Whether a job may go on with it. What other users have put into a folder for all does not count. */
+/**
+ * A2. Whether a job may resume from the directory. Markers that other users have put in a shared directory are ignored.
+ */
 export async function isKept(folder: string, forMs: number = TAKEN_MS): Promise<boolean> {
   const found = await lstat(join(folder, KEPT)).catch(() => undefined);
   if (found?.isFile() !== true || found.uid !== (process.getuid?.() ?? found.uid)) return false;
   return Date.now() - found.mtimeMs < Math.min(forMs, uptime() * 1_000);
 }
 
-/** A2. Those that dead processes have kept for this output. */
+/** A2. Returns the directories that dead processes have retained for this output. */
 export async function keptFolders(parent: string, prefix: string, output: string): Promise<readonly string[]> {
   const found: string[] = [];
   for (const name of await readdir(parent)) {
@@ -55,7 +61,7 @@ export async function keptFolders(parent: string, prefix: string, output: string
   return found;
 }
 
-/** Where the number of a process means something: a machine, and on Linux a namespace. */
+/** The scope in which a process id is meaningful: a machine, and on Linux a PID namespace. */
 export async function machine(): Promise<string> {
   return `${hostname()} ${await readlink("/proc/self/ns/pid").catch(() => "")}`;
 }
@@ -66,7 +72,7 @@ async function isAbandoned(folder: string): Promise<boolean> {
     const [, pid, place] = /^(\d+) (.*)$/.exec(await readFile(join(folder, MARK), "utf8")) ?? [];
     return place === (await machine()) && !isRunning(Number(pid));
   } catch {
-    return false; // it has no mark yet, or is just being removed
+    return false; // it has no marker yet, or is being removed
   }
 }
 

@@ -1,4 +1,6 @@
-/** The environment of processes that have to do with user code: nothing of the node's own, which may have secrets. */
+/**
+ * The environment of processes that handle user code. It excludes the node's own variables, which may contain secrets.
+ */
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -6,6 +8,6 @@ const PASSED_ON = ["PATH", "TZ", "LANG", "LC_ALL", "LC_CTYPE"];
 
 export function childEnvironment(): NodeJS.ProcessEnv {
   const own: NodeJS.ProcessEnv = {};
-  for (const name of PASSED_ON) own[name] = process.env[name]; // Node.js leaves out what is undefined
+  for (const name of PASSED_ON) own[name] = process.env[name]; // Node.js omits undefined values
   return { ...own, NODE_COMPILE_CACHE: join(tmpdir(), "node-compile-cache") };
 }

@@ -1,4 +1,4 @@
-/** Files of a cluster, over HTTP. When a node dies, the next one goes on. */
+/** Files of a cluster, over HTTP. Fails over to the next node when one dies. */
 import { openAsBlob } from "node:fs";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import type { Files } from "../fs/files/files.ts";

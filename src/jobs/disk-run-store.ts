@@ -1,11 +1,13 @@
-/** Runs as files in the folder of an attempt. */
+/** Stores runs as files in the directory of an attempt. */
 import { closeSync, mkdirSync, openSync, readSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { RunSink, RunStore } from "../mapreduce/engine/run-store.ts";
 import { codeOf } from "./local-storage.ts";
 import type { TaskDisk } from "./task-disk.ts";
 
-/** A reduce reads thousands of runs, but merges few at once. Those that it comes back to are opened again. */
+/**
+ * A reduce reads thousands of runs, but merges only a few at a time. A closed file is reopened when it is needed again.
+ */
 const OPEN_MAX = 256;
 
 export class DiskRunStore implements RunStore {
@@ -17,10 +19,10 @@ export class DiskRunStore implements RunStore {
   /** Files that are being written. */
   readonly #written = new Set<number>();
   #count = 0;
-  /** Says how far a reduce is. */
+  /** Measures the progress of a reduce. */
   readBytes = 0;
 
-  /** `onRead` is called for each block: a merge or a group that takes minutes shows by it that it goes on. */
+  /** `onRead` is called for each block, so that a merge or group that takes minutes still shows progress. */
   constructor(folder: string, disk: TaskDisk, onRead: () => void = () => undefined) {
     mkdirSync(folder, { recursive: true });
     this.#folder = folder;
@@ -38,7 +40,7 @@ export class DiskRunStore implements RunStore {
     return { file, append: (bytes) => this.#disk.write(fd, bytes), close };
   }
 
-  /** A file that is gone reads as an empty one: the checksums notice, and say whose it was. */
+  /** A missing file reads as empty: the checksums detect that, and identify its attempt. */
   read(file: string, offset: number, target: Uint8Array): number {
     this.#onRead();
     let fd = this.#open.get(file);
@@ -73,7 +75,7 @@ export class DiskRunStore implements RunStore {
     rmSync(file, { force: true });
   }
 
-  /** Also what a failed task was writing: an open file takes its place on the disk although it was removed. */
+  /** Also closes what a failed task was writing: an open file occupies disk space even after it is removed. */
   close(): void {
     for (const fd of [...this.#open.values(), ...this.#written]) closeSync(fd);
     this.#open.clear();
@@ -81,7 +83,7 @@ export class DiskRunStore implements RunStore {
   }
 }
 
-/** A file that is written from its beginning to its end. */
+/** A file that is written sequentially. */
 export class OutputFile {
   readonly path: string;
   readonly #fd: number;

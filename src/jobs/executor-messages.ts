@@ -1,4 +1,7 @@
-/** What a process with the functions of a job is told and reports: its first order, and then those of `mapreduce/master/task-messages.ts`. */
+/**
+ * The messages to and from an executor process: its initial order, and then those of
+ * `mapreduce/master/task-messages.ts`.
+ */
 import type { RunKeeping } from "./kept-runs.ts";
 import type { StageDescription, TaskOrder, TaskReport } from "../mapreduce/master/task-messages.ts";
 import type { PackedProgram, StreamingCommands } from "./shipped-commands.ts";
@@ -7,7 +10,10 @@ import type { ClusterAccess } from "./storages.ts";
 
 export type { StreamingCommands };
 
-/** Below the folder of a job that runs on this machine: the folders of its attempts, and all else that outlives its processes. */
+/**
+ * The subdirectory of a local job that holds the directories of its attempts, and everything else that outlives its
+ * processes.
+ */
 export const WORK = "work";
 
 export interface LoadOrder {
@@ -16,9 +22,9 @@ export interface LoadOrder {
   readonly program: string | StreamingCommands | ShippedProgram;
   readonly folder: string;
   readonly access: ClusterAccess;
-  /** On a node: where it keeps what maps emit. */
+  /** On a node: where it stores map output. */
   readonly keeping?: RunKeeping | undefined;
-  /** Whether `ready` shall bring the modules of the job, for other machines. */
+  /** Whether `ready` should include the job's modules, for other machines. */
   readonly packs: boolean;
 }
 
@@ -27,9 +33,9 @@ export type ExecutorOrder = LoadOrder | TaskOrder;
 export interface ReadyReport {
   readonly type: "ready";
   readonly stages: readonly StageDescription[];
-  /** Of the job's file, if it is one of this machine: somebody may edit it while the job runs. */
+  /** The hash of the job's file if it is local, because a user may edit it while the job runs. */
   readonly fileHash: string | undefined;
-  /** The text of `ImportRecorder.pack`, or why there is none. Undefined: nobody has asked for it. */
+  /** The result of `ImportRecorder.pack`, or why there is none. Undefined if it was not requested. */
   readonly packed: PackedProgram | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** The executors of a job: starts as many as there is work for, and replaces those that end. */
+/** The executors of a job: starts as many as there is work for, and replaces those that exit. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Executors, ExecutorUser, StageDescription, TaskOrder } from "../mapreduce/master/task-messages.ts";
@@ -6,17 +6,20 @@ import type { ExecutorReport, LoadOrder, ReadyReport } from "./executor-messages
 import { ExecutorProcess } from "./executor-process.ts";
 
 export interface PoolOptions extends Pick<LoadOrder, "program" | "folder" | "access" | "keeping"> {
-  /** Whether the modules of the job are wanted: then `packed` has them. */
+  /** Whether to collect the job's modules in `packed`. */
   readonly packs?: boolean;
   readonly heapMb: number;
-  /** The processes give way to everything else on the machine. */
+  /** Runs the processes at a lower CPU priority. */
   readonly isNice?: boolean;
   readonly onLine: (line: string) => void;
-  /** The job was loaded once, but now no process is left and no new one can load it. Absent: the user of the pool counts those that fail. */
+  /**
+   * Called if the job was loaded once, but now no process is left and no new one can load it. Absent: the pool's user
+   * counts the failures.
+   */
   readonly onStuck?: (reason: string) => void;
 }
 
-/** If so many end before one is ready, no more are started. */
+/** If this many exit before one is ready, no more are started. */
 const EARLY_ENDS_MAX = 3;
 const WATCH_MS = 1_000;
 const HERE = "here";
@@ -42,7 +45,7 @@ export class ExecutorPool implements Executors {
     }, WATCH_MS);
   }
 
-  /** What the job's file describes. Known when the first executor has joined. */
+  /** The stages that the job's file describes. Known once the first executor has joined. */
   get stages(): readonly StageDescription[] {
     return this.#stages;
   }
@@ -103,7 +106,7 @@ export class ExecutorPool implements Executors {
     if (!this.#executors.has(name)) return; // it was stopped
     const isSuccessor = this.#options.onStuck !== undefined && this.#stages.length > 0 && !this.#ready.has(name);
     if (isSuccessor && (report.type !== "ready" || report.fileHash !== this.#fileHash)) {
-      // Its tasks would have other functions than those before.
+      // Its tasks would run different functions than earlier tasks did.
       this.#executors.get(name)?.kill(report.type === "failed" ? report.reason : "its file has changed since it began");
     } else if (report.type === "ready") {
       this.#fileHash = report.fileHash;
@@ -116,7 +119,8 @@ export class ExecutorPool implements Executors {
   }
 
   #onExit(name: string, folder: string, reason: string): void {
-    void rm(folder, { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined); // the end of the job removes what is left
+    // Anything left is removed when the job ends
+    void rm(folder, { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined);
     if (!this.#executors.delete(name)) return;
     const wasReady = this.#ready.delete(name);
     this.#user?.onLost(name, reason);

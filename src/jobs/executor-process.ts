@@ -1,8 +1,8 @@
 /**
- * An executor as the master's process sees it: a child process with the user's functions.
+ * The master's handle for an executor: a child process that runs the user's functions.
  *
- * X1. It gets none of our environment but where programs are and how text is written: there may be passwords in the rest.
- * X2. `kill` ends it with all processes that it has started.
+ * X1. It inherits only the PATH, time zone and locale variables: the rest may contain passwords.
+ * X2. `kill` ends it and all processes that it has started.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { mkdirSync } from "node:fs";
@@ -16,29 +16,32 @@ import type { ExecutorOrder, ExecutorReport } from "./executor-messages.ts";
 
 export interface ExecutorHandlers {
   readonly onReport: (report: ExecutorReport) => void;
-  /** What the functions print. */
+  /** Called for each line that the functions print. */
   readonly onLine: (line: string) => void;
   readonly onExit: (reason: string) => void;
 }
 
 export interface ExecutorOptions {
   readonly name: string;
-  /** Its working folder, which is created. */
+  /** Its working directory, which is created. */
   readonly folder: string;
   readonly heapMb: number;
   readonly isNice: boolean;
 }
 
-/** So many lines of an executor are shown. A map that prints each record would drown everything else. */
+/** The maximum number of lines shown per executor. A map that prints every record would flood the output. */
 const LINES_MAX = 200;
-/** Of a longer line the rest is dropped: a node keeps lines for all jobs in one process. */
+/** Longer lines are truncated: a node buffers the lines of all jobs in one process. */
 const LINE_CHARACTERS = 10_000;
-/** After the end of a process, for what is still in its pipes. */
+/** How long to wait for the pipes to drain after a process exits. */
 const LAST_LINES_MS = 1_000;
 const PAGE_BYTES = 4096;
-/** A third of the share of others while they need the processor. */
+/** Under CPU contention, this gives a third of the share of other processes. */
 const NICENESS = 5;
-/** For new objects, in MiB. Node.js begins with one, and would collect garbage each time when a map has read 200 KB. */
+/**
+ * The size of the young generation, in MiB. Node.js starts with one, and would collect garbage after every 200 KB that
+ * a map reads.
+ */
 const YOUNG_MB = 16;
 
 export class ExecutorProcess {
@@ -47,7 +50,7 @@ export class ExecutorProcess {
   readonly #heapMb: number;
   #lastLine = "";
   #lines = 0;
-  /** Why we have killed it. */
+  /** Why we killed it. */
   #reason: string | undefined;
 
   constructor({ name, folder, heapMb, isNice }: ExecutorOptions, { onReport, onLine, onExit }: ExecutorHandlers) {
@@ -65,7 +68,7 @@ export class ExecutorProcess {
       ],
       serialization: "advanced",
       stdio: ["ignore", "pipe", "pipe", "ipc"],
-      detached: true, // a process group of its own: X2, and Ctrl-C does not end it before its master
+      detached: true, // its own process group: for X2, and so that Ctrl-C does not end it before its master
     });
     if (isNice) giveWay(this.#child.pid);
     const lines = (stream: Readable | null): void => {
@@ -92,7 +95,7 @@ export class ExecutorProcess {
     };
     this.#child.on("close", end);
     this.#child.on("exit", () => {
-      this.#killGroup(); // X2: what a function has started and left behind
+      this.#killGroup(); // X2: processes that a function started and left running
       // A program that has left the group may keep the pipes open, and `close` would wait for it.
       const closePipes = (): void => {
         for (const stream of [this.#child.stdout, this.#child.stderr]) stream?.destroy();
@@ -103,7 +106,7 @@ export class ExecutorProcess {
   }
 
   send(order: ExecutorOrder): void {
-    if (this.#child.connected) this.#child.send(order, () => undefined); // if it has ended, `onExit` says so
+    if (this.#child.connected) this.#child.send(order, () => undefined); // if it has exited, `onExit` reports that
   }
 
   kill(reason: string): void {
@@ -111,7 +114,7 @@ export class ExecutorProcess {
     this.#killGroup();
   }
 
-  /** Buffers are not a part of the heap that Node.js limits. Only Linux tells what a process uses. */
+  /** Buffers do not count toward the Node.js heap limit. Only Linux reports a process's memory usage. */
   async checkMemory(): Promise<void> {
     const { pid } = this.#child;
     if (pid === undefined || process.platform !== "linux") return;
@@ -121,7 +124,7 @@ export class ExecutorProcess {
       if (pages * PAGE_BYTES > limitMb * 2 ** 20)
         this.kill(`It needs more than ${limitMb} MiB of memory, with its buffers`);
     } catch {
-      // It has just ended, and `onExit` tells.
+      // It has just exited, and `onExit` reports that.
     }
   }
 
@@ -131,7 +134,7 @@ export class ExecutorProcess {
     try {
       process.kill(-pid, "SIGKILL");
     } catch {
-      this.#child.kill("SIGKILL"); // the group is gone, or this system has none
+      this.#child.kill("SIGKILL"); // the group is gone, or this system has no process groups
     }
   }
 
@@ -157,6 +160,6 @@ function giveWay(pid: number | undefined): void {
   try {
     if (pid !== undefined) setPriority(pid, NICENESS);
   } catch {
-    // It has just ended, and `onExit` tells.
+    // It has just exited, and `onExit` reports that.
   }
 }

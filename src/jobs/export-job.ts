@@ -8,7 +8,10 @@ import type { Plugin } from "vite";
 import { AlthingError, messageOf } from "../base/errors.ts";
 import { mapreduceModule } from "./mapreduce-module.ts";
 
-/** The first that has rolldown. `package.json` accepts any, or npm would refuse to install Althing beside an older one. */
+/**
+ * The first version with rolldown. `package.json` accepts any, or npm would refuse to install Althing with an older
+ * one.
+ */
 const VITE_MIN = 8;
 
 /**
@@ -55,7 +58,7 @@ export async function exportJob(file: string, output: string): Promise<void> {
         write: false, // vite reports an unresolved import only after it has written the bundle
         minify: false,
         rolldownOptions: {
-          // `run()` for whole jobs is not needed there, and would bring the cluster's client along.
+          // `run()` for whole jobs is not needed there, and would pull in the cluster client.
           external: [/client[/\\]jobs[/\\]run-job/],
           output: { entryFileNames: basename(output), codeSplitting: false },
         },

@@ -1,10 +1,11 @@
 /**
- * A job as a program of its own, for Hadoop Streaming, Spark's `pipe`, or a shell:
+ * A job as a standalone program, for Hadoop Streaming, Spark's `pipe`, or a shell:
  *
  *     node job.mjs map < input | LC_ALL=C sort | node job.mjs reduce
  *
- * `combine` may stand between them. Lines are key, TAB, value. Keys of text and values that are numbers stay as they are. All others are written in hexadecimal
- * digits, which sort as their bytes do. With `groupBy` the key has two fields, the group and the rest, so that Hadoop can partition by the first and sort by both.
+ * `combine` may run between them. Lines are key, TAB, value. String keys and numeric values are written as they are.
+ * All others are hex-encoded, which preserves their byte order. With `groupBy` the key has two fields, the group and
+ * the rest, so that Hadoop can partition by the first and sort by both.
  */
 import { existsSync, readSync, writeSync } from "node:fs";
 import { runToEnd } from "../base/slices.ts";
@@ -27,7 +28,10 @@ import { patternOf } from "../mapreduce/job-storage.ts";
 const PAGE_BYTES = 256 * 1024;
 const commands = ["map", "combine", "reduce", "describe"] as const;
 
-/** `argv`: the command, the number of the stage if the file exports several, and for `map` that of the input if it has several. Sets the exit code. */
+/**
+ * `argv`: the command, the number of the stage if the file exports several, and for `map` that of the input if it has
+ * several. Sets the exit code.
+ */
 export function runExported(exported: AnyJob | readonly AnyJob[], argv: readonly string[]): void {
   try {
     const [command, stage = "0", input] = argv;
@@ -44,19 +48,19 @@ export function runExported(exported: AnyJob | readonly AnyJob[], argv: readonly
     else if (command === "reduce") report(reduce(job));
     else writeAll(1, utf8(`${JSON.stringify(jobs.map(descriptionOf))}\n`));
   } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "EPIPE") return; // nobody reads on
+    if (error instanceof Error && "code" in error && error.code === "EPIPE") return; // the reader has closed the pipe
     writeAll(2, utf8(`${error instanceof AlthingError ? error.message : reasonOf(error)}\n`));
     process.exitCode = 1;
   }
 }
 
 const stdout = { append: (bytes: Uint8Array) => writeAll(1, bytes) };
-/** What Hadoop and Spark tell a program is in its environment. */
+/** Hadoop and Spark pass task information in environment variables. */
 const identityOf = ({ sideFiles }: AnyJob): TaskIdentity => ({
   taskKey: process.env["mapreduce_task_id"] ?? "task",
   attempt: "0",
   params: definedOf(process.env),
-  // `-files lists/stop.txt#stop` puts a file of that name beside the task.
+  // `-files lists/stop.txt#stop` puts a file of that name next to the task.
   sidePaths: Object.fromEntries(
     Object.entries(sideFiles).map(([name, path]) => [name, existsSync(name) ? name : path]),
   ),
@@ -73,9 +77,12 @@ const descriptionOf = ({ name, reduce: last, groupBy }: AnyJob): object => ({
   hadoopOptions: groupBy === undefined ? "" : GROUP_OPTIONS,
 });
 
-/** The one that the command line names, or the one whose path ends as that of the file which Hadoop reads. */
+/**
+ * Returns the input that the command line names, or the one whose path ends like that of the file that Hadoop is
+ * reading.
+ */
 function inputOf({ input: inputs }: AnyJob, given: string | undefined, file: string): number {
-  if (given !== undefined) return Number(given); // the task refuses one that is not there
+  if (given !== undefined) return Number(given); // the task rejects an input that does not exist
   if (inputs.length === 1) return 0;
   const isIn = (path: string): boolean =>
     [path, `${path}/**`].some((one) =>
@@ -135,7 +142,7 @@ function reduce(job: AnyJob): Counters {
   return runToEnd(reduceRecords(job, plan, new LineRecords(plan, new KeyOrder()), stdout, identityOf(job), {}));
 }
 
-/** As Hadoop Streaming wants it; in a shell the lines are for people. */
+/** Prints counters in the format of Hadoop Streaming. In a shell the lines are informational. */
 function report(counters: Counters): void {
   for (const [name, amount] of Object.entries(counters))
     writeAll(2, utf8(`reporter:counter:althing,${name.replaceAll(",", " ")},${amount}\n`));
@@ -158,7 +165,7 @@ class LineWriter {
           "REQUEST_INVALID",
           `Cannot print the key ${JSON.stringify(key)}: lines have no place for TABs and line ends`,
         );
-      this.#text += `${key as string}\t`; // `str` has text
+      this.#text += `${key as string}\t`; // `str` keys are strings
     } else {
       const digits = this.#hex((arena) => plan.key.write(arena, key, true));
       if (plan.groupBy === undefined) this.#text += `${digits}\t`;
@@ -256,7 +263,7 @@ class LineRecords implements SortedRecords {
     this.valueEnd = arena.length;
     this.bytes = arena.bytes;
     this.view = arena.view;
-    // Fails here, and not in a function of the user, if the lines are of another job.
+    // Fail here, and not in a user function, if the lines belong to another job.
     this.#plan.key.read(new Cursor(arena.bytes, 0, this.keyEnd), true);
     return true;
   }
@@ -302,7 +309,7 @@ function writeAll(fd: number, bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length; ) at += patiently(() => writeSync(fd, bytes, at));
 }
 
-/** A pipe that another program has made non-blocking answers "try again". */
+/** Retries EAGAIN, which a pipe returns if another program has made it non-blocking. */
 function patiently(action: () => number): number {
   for (;;) {
     try {

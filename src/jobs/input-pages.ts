@@ -1,4 +1,4 @@
-/** The bytes of an input file, unpacked if it is compressed. */
+/** The bytes of an input file, decompressed if necessary. */
 import { pipeline, Readable, type Transform } from "node:stream";
 import { createGunzip, createZstdDecompress } from "node:zlib";
 import { AlthingError } from "../base/errors.ts";
@@ -10,7 +10,7 @@ type Reading = Pick<JobStorage, "read">;
 
 const BEGINNING: FrameStart = { from: 0, unpacked: 0 };
 
-/** A page is valid until the next one. `from` counts unpacked bytes, and `frame` is not behind it. */
+/** A page is valid until the next one. `from` counts decompressed bytes, and `frame` must not start after it. */
 export function pagesOf(
   storage: Reading,
   file: StoredFile,
@@ -42,7 +42,10 @@ async function* unpacked(
   }
 }
 
-/** For each of the ascending places of a file of zstd, the first frame that begins there or behind it. Places behind the last frame are missing. */
+/**
+ * For each of the ascending offsets in a zstd file, finds the first frame that starts at or after it. Offsets after the
+ * last frame are omitted.
+ */
 export async function framesAt(
   storage: Reading,
   file: StoredFile,
@@ -60,12 +63,13 @@ export async function framesAt(
         length += piece.length;
         onPiece();
       }
-      before += size ?? (unpacks ? length : Number.NaN); // the task that unpacks a frame fails if it has another size than it says
+      // The task that decompresses a frame fails if its declared size is wrong
+      before += size ?? (unpacks ? length : Number.NaN);
     }
     return found;
   };
   try {
-    // Most files are one frame, or their frames tell their sizes. Then nothing has to be unpacked.
+    // Most files are one frame, or their frames declare their sizes. Then nothing has to be decompressed.
     const found = await walk(false, places);
     return found.some((frame) => Number.isNaN(frame.unpacked))
       ? await walk(true, places.slice(0, found.length))
@@ -81,11 +85,11 @@ function unpackError(path: string, error: unknown): AlthingError {
   return new AlthingError("JOB_FAILED", `Cannot unpack ${path}: ${why}`, { cause: error });
 }
 
-/** An error of the pieces reaches the reader as well. */
+/** Errors from the source also reach the reader. */
 const through = (unpacker: Transform, pieces: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> =>
   pipeline(Readable.from(pieces), unpacker, () => undefined);
 
-/** The unpacker works on in another thread while the storage fills its page again. */
+/** Copies pages, because the decompressor keeps reading on another thread while the storage refills its page. */
 async function* copiesOf(pages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
   for await (const page of pages) yield page.slice();
 }

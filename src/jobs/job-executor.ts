@@ -1,9 +1,11 @@
 /**
- * The process in which the functions of a job run. It does one task at a time, as the master's process tells it, and ends with it.
+ * The process in which the functions of a job run. It executes one task at a time for the master's process, and exits
+ * with it.
  *
- * E1. It does not outlive the process that started it, even if a function of the user never returns. Programs that functions have started end with it.
- * E2. Beside a node, an attempt leaves nothing on the disk but the runs that the node keeps, however it ends. Elsewhere its folder has the runs, and the
- *     master removes it.
+ * E1. It does not outlive the process that started it, even if a user function never returns. Programs that functions
+ *     have started exit with it.
+ * E2. On a node, an attempt leaves nothing on disk except the runs that the node stores, however it ends. Elsewhere its
+ *     directory holds the runs, and the master removes it.
  */
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { flushCompileCache, registerHooks } from "node:module";
@@ -61,10 +63,10 @@ import { TaskDisk } from "./task-disk.ts";
 
 type Order<Type extends TaskOrder["type"]> = TaskOrder & { readonly type: Type };
 
-/** For a sample, so much of each split is read. */
+/** The number of bytes read from each split for a sample. */
 const SAMPLE_BYTES = 256 * 1024;
 const nowhere = { append: () => undefined };
-/** Before a function of the user goes somewhere else. */
+/** Saved before a user function can change the working directory. */
 const ownFolder = process.cwd();
 
 class Executor {
@@ -74,7 +76,7 @@ class Executor {
   #storages = new Storages({ urls: [] });
   #keeping: RunKeeping | undefined;
   #sides = new SideFolder(this.#storages, "");
-  /** Of the task that runs. */
+  /** The files of the running task. */
   #files: EngineFiles | undefined;
 
   async do(order: ExecutorOrder): Promise<void> {
@@ -93,7 +95,7 @@ class Executor {
           return await this.#reduce(order);
       }
     } catch (caught) {
-      const error = this.#files?.disk.failure ?? caught; // the user's function may have made another error of it
+      const error = this.#files?.disk.failure ?? caught; // the user's function may have replaced the disk error
       report({
         type: "failed",
         attempt,
@@ -131,14 +133,17 @@ class Executor {
       flushCompileCache(); // Node.js does it when a process exits, but executors are killed
     } else if ("unpackedIn" in program) {
       await import(mapreduceModule);
-      flushCompileCache(); // without the job's modules: each job has its own folder, so nobody would use and remove them
+      // Before the job's modules load: each job has its own directory, so their cache entries would never be used or
+      // removed
+      flushCompileCache();
       this.#stages = await loadStages(useShipped(program, mapreduceModule));
     } else {
       this.#commands = program;
       this.#stages = [streamingJob(program)];
       flushCompileCache();
     }
-    for (const stage of this.#stages) if (stage.reduce !== undefined) shufflePlan(stage); // fails now, and not in each task
+    // Fails now, and not in each task
+    for (const stage of this.#stages) if (stage.reduce !== undefined) shufflePlan(stage);
     report({ type: "ready", stages: this.#stages.map(descriptionOf), fileHash, packed });
   }
 
@@ -285,7 +290,7 @@ class Executor {
     return this.#keeping;
   }
 
-  /** Hands the pages of a split to the task. */
+  /** Pushes the pages of a split to the task. */
   async #read(
     task: MapTask,
     { input, type, file, start, end = Number.POSITIVE_INFINITY, frames }: Split,
@@ -302,12 +307,12 @@ class Executor {
       length += page.length;
       onBytes(page.length);
       if (!reader.push(length > bytesMax ? page.subarray(0, page.length - (length - bytesMax)) : page)) break;
-      if (length >= bytesMax) return; // the record at the cut is not whole, so the reader does not hear of an end
+      if (length >= bytesMax) return; // the record at the cut is incomplete, so do not signal the end to the reader
     }
     reader.end();
   }
 
-  /** The order has its files already. */
+  /** The order already names its side files. */
   async #identityOf(
     { taskKey, attempt, params, sideFiles }: TaskOrder,
     { disk, folder, options }: EngineFiles,
@@ -326,7 +331,7 @@ class Executor {
   #engine(order: TaskOrder, pulse: Pulse): EngineFiles {
     const { attempt, memoryBytes } = order;
     const codec = zstdCodec(order.type === "map" && order.compress);
-    // E2: whoever started this process removes its own folder when it has ended.
+    // E2: the parent removes this process's own directory after it exits.
     const folder = join(this.#keeping === undefined ? join(this.#folder, WORK) : ownFolder, attempt);
     const disk = new TaskDisk(this.#folder, this.#keeping?.reserveBytes ?? 0);
     const store = new DiskRunStore(folder, disk, () => pulse.beatNow());
@@ -352,7 +357,7 @@ interface EngineFiles {
   readonly disk: TaskDisk;
 }
 
-/** What an attempt writes for the output, in its own folder. */
+/** The output files of an attempt, in its own directory. */
 class AttemptFiles {
   readonly #folder: string;
   readonly #disk: TaskDisk;
@@ -370,7 +375,7 @@ class AttemptFiles {
     return file;
   }
 
-  /** Returns the names of those that were open. */
+  /** Returns the names of the files that were open. */
   close(): readonly string[] {
     const names = [...this.#open.keys()];
     for (const file of this.#open.values()) file.close();
@@ -379,7 +384,7 @@ class AttemptFiles {
   }
 }
 
-/** Whose output the master has to have made again. */
+/** Returns the lost map output that the master must regenerate. */
 function lostBy(error: unknown): LostRuns | undefined {
   if (!hasCode(error, "DATA_CORRUPT")) return undefined;
   const { name, node } = error.details;
@@ -387,7 +392,7 @@ function lostBy(error: unknown): LostRuns | undefined {
   return typeof name === "string" ? { type: "attempt", attempt: name.split("/")[0] ?? name } : undefined;
 }
 
-/** What cannot be sent can still run here. */
+/** A job that cannot be shipped can still run locally. */
 function packedBy(imports: ImportRecorder, program: string): ReadyReport["packed"] {
   try {
     return { text: imports.pack(pathToFileURL(program).href) };
@@ -444,7 +449,7 @@ function descriptionOf(job: AnyJob): StageDescription {
     suffix: output.suffix,
     outputs: Object.fromEntries(Object.entries(outputs).map(([key, { suffix }]) => [key, suffix])),
     badRecordsMax: badRecords.max,
-    // The caller finds out where they are.
+    // The caller resolves their locations.
     sideFiles: Object.fromEntries(
       sides.map(([key, path]) => [key, { type: "local", file: { path, size: 0, version: "" } }]),
     ),
@@ -467,7 +472,10 @@ function report(message: ExecutorReport): void {
   process.send?.(message);
 }
 
-/** A user's file may say `althing/mapreduce` although nobody has installed the package beside it: it gets this program's own. */
+/**
+ * A user's file may import `althing/mapreduce` without the package being installed next to it. It gets this program's
+ * copy.
+ */
 function offerOwnModule(): void {
   registerHooks({
     resolve: (specifier, context, next) =>
@@ -475,7 +483,7 @@ function offerOwnModule(): void {
   });
 }
 
-/** E1. A thread of its own, because a loop in a user's function keeps this one from hearing anything. */
+/** E1. Uses a separate thread, because a loop in a user function blocks the main event loop. */
 function endWithParent(): void {
   const code = `const parent = ${process.ppid};
     setInterval(() => {
@@ -486,12 +494,12 @@ function endWithParent(): void {
   new Worker(code, { eval: true, stdout: false, stderr: false }).unref();
 }
 
-/** With what functions have started. `ExecutorProcess` has made this process the head of a group. */
+/** Also ends the processes that functions have started. `ExecutorProcess` has made this process a group leader. */
 function endWithGroup(): void {
   try {
     process.kill(-process.pid, "SIGKILL");
   } catch {
-    process.exit(); // this system has no groups
+    process.exit(); // this system has no process groups
   }
 }
 

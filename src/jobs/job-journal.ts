@@ -1,10 +1,11 @@
 /**
- * The log of a job whose master is the command itself, as lines of JSON beside what its maps have emitted. If the command is killed, the next one with the
- * same output takes the folder over, and goes on as a new master of the cluster would.
+ * The log of a job whose master is the command itself, as JSON lines next to its map output. If the command is killed,
+ * the next one with the same output takes over the directory, and resumes as a new master in a cluster would.
  *
- * L1. One process gets what a dead one has left, because it takes the folder by renaming it.
- * L2. A line that is not whole, and all that was to follow it, has not happened: nothing is done before its line is written.
- * L3. Nothing is synced, so a journal does not count after its machine has started again (A2 of `abandoned-folders.ts`).
+ * L1. Only one process inherits a dead one's state, because it takes the directory by renaming it.
+ * L2. An incomplete line, and everything that would have followed it, has not happened: nothing is done before its line
+ *     is written.
+ * L3. Nothing is synced, so a journal is invalid after a reboot (A2 of `abandoned-folders.ts`).
  */
 import { appendFileSync, mkdirSync, rmSync } from "node:fs";
 import { readFile, rename, rm } from "node:fs/promises";
@@ -18,7 +19,7 @@ import { WORK } from "./executor-messages.ts";
 
 export interface JournalHead {
   readonly id: string;
-  /** Of all that decides the output, but for the contents of the input. */
+  /** A fingerprint of everything that determines the output, except the contents of the input. */
   readonly fingerprint: string;
 }
 
@@ -32,18 +33,18 @@ const JOURNAL = "journal";
 export class JobJournal {
   readonly #folder: string;
   readonly #output: string;
-  /** What an earlier run has written. */
+  /** The lines of an earlier run. */
   #lines: readonly Line[] = [];
-  /** Undefined: nothing is written. */
+  /** Undefined while the journal is not being written. */
   #kept: readonly string[] | undefined;
 
-  /** `folder`: of this process. */
+  /** `folder`: this process's directory. */
   constructor(folder: string, output: string) {
     this.#folder = folder;
     this.#output = output;
   }
 
-  /** L1. `prefix`: of the names of such folders. Undefined: no run with this output has left a journal. */
+  /** L1. `prefix`: the name prefix of such directories. Undefined if no run with this output has left a journal. */
   async takeOver(prefix: string): Promise<JournalHead | undefined> {
     const work = join(this.#folder, WORK);
     for (const other of await keptFolders(dirname(this.#folder), prefix, this.#output)) {
@@ -66,13 +67,13 @@ export class JobJournal {
     return undefined;
   }
 
-  /** Forgets the earlier run, with what its maps have emitted. */
+  /** Discards the earlier run and its map output. */
   async clear(): Promise<void> {
     this.#lines = [];
     await rm(join(this.#folder, WORK), { recursive: true, force: true, maxRetries: 5 });
   }
 
-  /** From now on it is written. `others`: folders of this machine that the next run needs as well. */
+  /** Starts writing the journal. `others`: local directories that the next run also needs. */
   begin(head: JournalHead, others: readonly string[]): void {
     mkdirSync(join(this.#folder, WORK), { recursive: true });
     this.end();
@@ -80,13 +81,13 @@ export class JobJournal {
     this.#write([{ type: "job", ...head }, ...this.#lines.slice(1)]);
   }
 
-  /** Nobody can go on with the job any more. To be called before anything else of it is removed. */
+  /** Makes the job impossible to resume. Call it before removing any of the job's other data. */
   end(): void {
     this.#kept = undefined;
     rmSync(join(this.#folder, WORK, JOURNAL), { force: true });
   }
 
-  /** As the earlier run has made it. */
+  /** Returns the plan of the earlier run. */
   planOf(stage: number): PlannedStage | undefined {
     return this.#lines.flatMap((line) => (line.type === "plan" && line.stage === stage ? line.plan : []))[0];
   }
@@ -106,7 +107,7 @@ export class JobJournal {
     if (this.#kept === undefined) return;
     try {
       appendFileSync(join(this.#folder, WORK, JOURNAL), lines.map((line) => `${pack(line)}\n`).join(""));
-      // Second, so that nobody goes on with a part of what `begin` writes.
+      // After the append, so that no job resumes from a partial write of `begin`.
       for (const folder of this.#kept) keepFolder(folder, this.#output);
     } catch {
       this.end(); // the disk is full, and the job may still succeed

@@ -1,4 +1,4 @@
-/** Where a job reads and writes: what its file names, or else what the caller does. */
+/** Where a job reads and writes: the paths in its file, or else the caller's. */
 import { AlthingError } from "../base/errors.ts";
 import { type Place, TABLE } from "../mapreduce/job-storage.ts";
 import type { StageDescription } from "../mapreduce/master/task-messages.ts";
@@ -24,7 +24,7 @@ async function placesOf(
   );
 }
 
-/** For each stage, what each of its inputs reads. Null: the output of the stage before. */
+/** For each stage, what each of its inputs reads. Null: the output of the previous stage. */
 export type JobInputs = readonly (readonly (readonly Place[] | null)[])[];
 
 export async function inputsOf(
@@ -35,7 +35,7 @@ export async function inputsOf(
   return await Promise.all(stages.map((stage, i) => placesOf(storages, stage, given, i > 0)));
 }
 
-/** If the output are rows, the last stage writes them as lines of JSON. */
+/** If the output is rows, the last stage writes them as JSON lines. */
 export const lastAsRows = (stages: readonly StageDescription[], isRows: boolean): readonly StageDescription[] =>
   stages.map((stage, i) => (isRows && i === stages.length - 1 ? { ...stage, asRows: true } : stage));
 
@@ -73,7 +73,7 @@ export async function outputPlace(
   return output;
 }
 
-/** Fails with ALREADY_EXISTS if something is there. */
+/** Fails with ALREADY_EXISTS if the output exists. */
 export async function checkFree(storages: Storages, output: Place): Promise<void> {
   if (await (await storages.at(output.type)).exists(output.path))
     throw new AlthingError(

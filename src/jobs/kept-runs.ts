@@ -1,8 +1,9 @@
 /**
- * What maps leave for reduces on the nodes of a cluster: files in a folder of the node that made them. They outlive the process that wrote them, and go
- * away with the job. A reduce reads those of its own node where they lie, and fetches its part of the others (`run-fetcher.ts`).
+ * Map output on the nodes of a cluster: files in a directory of the node that produced them. They outlive the process
+ * that wrote them, and are removed with the job. A reduce reads those of its own node in place, and fetches its part of
+ * the others (`run-fetcher.ts`).
  *
- * D1. A run is in the folder as a whole, or the attempt is not done: the index comes last.
+ * D1. A run is complete in the directory, or the attempt is not done: the index is written last.
  */
 import { closeSync, mkdirSync, openSync, readSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -23,28 +24,28 @@ import { codeOf } from "./local-storage.ts";
 import type { RunFetcher, WantedRange } from "./run-fetcher.ts";
 import type { TaskDisk } from "./task-disk.ts";
 
-/** Where the node beside a task keeps the runs of its job. */
+/** Where a task's local node stores the runs of its job. */
 export interface RunKeeping {
   readonly job: string;
   readonly node: string;
   readonly folder: string;
-  /** How to reach that node. */
+  /** The URL of that node. */
   readonly url: string;
-  /** So much of its disk tasks leave free. */
+  /** The disk space that tasks must leave free. */
   readonly reserveBytes: number;
 }
 
 export interface GatherPorts {
   readonly fetcher: RunFetcher;
   readonly disk: TaskDisk;
-  /** For what comes from other nodes. */
+  /** The directory for runs fetched from other nodes. */
   readonly folder: string;
 }
 
-/** Requests of a reduce at the same time. Each has credit of its own at the node. */
+/** Concurrent requests per reduce. Each has its own credit at the node. */
 const FETCHES_MAX = 4;
 
-/** Moves the runs to where the node keeps them. Returns their names. */
+/** Moves the runs into the node's directory. Returns their names. */
 export function keepRuns(
   { folder }: RunKeeping,
   attempt: string,
@@ -98,7 +99,7 @@ export async function gatherRuns(
   return kept.flatMap((one) => found.get(one) ?? []);
 }
 
-/** Of maps of one node: first where the partition lies in all their runs, and then those bytes. */
+/** Fetches from the maps of one node: first the partition's offsets in all their runs, then those bytes. */
 async function fetchRuns(
   fetcher: RunFetcher,
   maps: readonly KeptRuns[],

@@ -1,6 +1,6 @@
 /**
- * Rows of the transactional keyspace. As input each is a line of JSON, `{"key":…,"value":…}`, or the columns of an SQL table. All come from one snapshot (`database/held-snapshot.ts`), which
- * tasks read in as many ranges as there are tablets.
+ * Rows of the transactional keyspace. As input, each is a JSON line: `{"key":…,"value":…}`, or the columns of an SQL
+ * table. All come from one snapshot (`database/held-snapshot.ts`), which tasks read in one range per tablet.
  */
 import * as v from "valibot";
 import { fromBase64, toBase64 } from "../base/base64.ts";
@@ -39,16 +39,19 @@ export class KeyspaceStorage implements JobStorage {
   readonly #accessKey: AccessKey | undefined;
   readonly #clock = new NodeClock({ keepsAlive: true });
   #opened: Promise<Opened> | undefined;
-  /** Snapshots that are held here, and how often: all their parts have one hold. */
+  /** The snapshots held here, with reference counts: all parts of a snapshot share one hold. */
   readonly #held = new Map<string, { count: number; readonly holding: Holding }>();
 
-  /** `accessKey`: an administrator's, for tables from another machine. */
+  /** `accessKey`: an administrator's key, to read tables from another machine. */
   constructor(urls: readonly string[], accessKey?: AccessKey) {
     this.#accessKey = accessKey;
     this.#urls = urls;
   }
 
-  /** The path is the beginning of the keys, as JSON: `["user"]`, or `table:orders`. Each tablet is a file of its own, and all are one snapshot. */
+  /**
+   * The path is a key prefix as JSON, such as `["user"]`, or `table:orders`. Each tablet is listed as one file, and all
+   * share one snapshot.
+   */
   async list(path: string, like?: StoredFile): Promise<readonly StoredFile[]> {
     const { db, service, random } = await this.#database();
     const tablets = await this.#tablets();
@@ -82,7 +85,7 @@ export class KeyspaceStorage implements JobStorage {
     };
   }
 
-  /** Tries to reach the cluster until it answers, because a job may go on for hours. */
+  /** Retries until the cluster responds, because a job may run for hours. */
   #keep(snapshot: HeldSnapshot): Holding {
     const ending = new AbortController();
     const { signal } = ending;
@@ -132,7 +135,7 @@ export class KeyspaceStorage implements JobStorage {
     throw noFiles();
   }
 
-  /** Whether there is a row whose key begins so. */
+  /** Whether a row with this key prefix exists. */
   async exists(path: string): Promise<boolean> {
     const prefix = keyPrefix(path);
     if (prefix.length === 0)
@@ -168,13 +171,13 @@ export class KeyspaceStorage implements JobStorage {
   }
 
   close(): void {
-    void this.#opened?.then((opened) => opened.close()).catch(() => undefined); // a failure was seen by whoever read
+    void this.#opened?.then((opened) => opened.close()).catch(() => undefined); // readers have already seen any failure
   }
 
   async #sourceOf(path: string, { at }: HeldSnapshot): Promise<RowSource> {
     const { service, random } = await this.#database();
     if (path.startsWith(TABLE)) {
-      const { tableLines } = await import("../sql/catalog/table-lines.ts"); // with all types of SQL
+      const { tableLines } = await import("../sql/catalog/table-lines.ts"); // it loads all SQL types
       const scan = (range: KeyRange) => rowsAt(service, range, at);
       return await tableLines(
         { scan, random, kernels: nodeKernels, timeZones: nodeTimeZones },
@@ -189,7 +192,7 @@ export class KeyspaceStorage implements JobStorage {
     };
   }
 
-  /** As any node knows them. Tablets that are split meanwhile are read through the same ranges. */
+  /** Returns the tablets as any node knows them. Tablets that split meanwhile are read through the same ranges. */
   async #tablets(): Promise<readonly { readonly range: KeyRange; readonly bytes: number }[]> {
     const transport = new HttpTransport({ idleTimeoutMs: IDLE_TIMEOUT_MS });
     try {
@@ -209,7 +212,7 @@ export class KeyspaceStorage implements JobStorage {
     }
   }
 
-  /** A failure is not remembered: the next call tries again. */
+  /** A failure is not cached: the next call retries. */
   async #database(): Promise<Opened> {
     const opened = (this.#opened ??= this.#open());
     try {
@@ -246,7 +249,7 @@ interface TabletJson {
   readonly leader: { readonly sizeBytes: number } | null;
 }
 
-/** Of the keyspace only the rows of programs. */
+/** Reads only the application rows of the keyspace. */
 async function* pagesIn(
   service: TransactionService,
   path: string,
@@ -256,7 +259,7 @@ async function* pagesIn(
   for (const part of partsIn(path.startsWith(TABLE) ? "own" : "programs", range)) yield* rowsAt(service, part, at);
 }
 
-/** A part of a snapshot travels in the version of its file. */
+/** A snapshot and key range are encoded in the version of their file. */
 const versionOf = (snapshot: HeldSnapshot, { from, to }: KeyRange): string =>
   JSON.stringify([snapshot, toBase64(from), to === undefined ? null : toBase64(to)]);
 
@@ -265,7 +268,7 @@ function partIn(version: string): { readonly snapshot: HeldSnapshot; readonly ra
   return { snapshot, range: { from: fromBase64(from), to: to === null ? undefined : fromBase64(to) } };
 }
 
-/** What JSON has no form for: large integers as text, bytes as base64. */
+/** Encodes what JSON cannot represent: large integers as strings, bytes as base64. */
 function plain(_: string, field: unknown): unknown {
   if (typeof field === "bigint") return String(field);
   return field instanceof Uint8Array ? Buffer.from(field).toString("base64") : field;

@@ -1,4 +1,4 @@
-/** Files of this machine. Reads are synchronous: a task has nothing else to do, and a page from the cache takes less time than a promise. */
+/** Local files. Reads are synchronous: a task has nothing else to do, and a cached page costs less than a promise. */
 import { closeSync, createReadStream, fstatSync, openSync, readSync } from "node:fs";
 import { copyFile, mkdir, open, readdir, realpath, rename, rm, stat, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -27,7 +27,7 @@ export class LocalStorage implements JobStorage {
       const page = new Uint8Array(PAGE_BYTES);
       for (let at = from; ; ) {
         const length = readSync(fd, page, 0, page.length, at);
-        // Behind each read, because most splits end before their file does.
+        // Check after each read, because most splits end before their file does.
         if (versionOf(fstatSync(fd)) !== file.version) throw changed(file);
         if (length === 0) break;
         at += length;
@@ -53,7 +53,7 @@ export class LocalStorage implements JobStorage {
       await rename(localFile, path);
     } catch (error) {
       if (codeOf(error) !== "EXDEV") throw error;
-      await copyFile(localFile, path); // the task's folder is on another disk
+      await copyFile(localFile, path); // the task's directory is on another disk
       await unlink(localFile);
     }
     await sync(path);
@@ -68,7 +68,7 @@ export class LocalStorage implements JobStorage {
     await mkdir(dirname(to), { recursive: true });
     await sync(from);
     try {
-      await rename(from, to); // replaces an empty folder, and no other
+      await rename(from, to); // replaces only an empty directory
     } catch (error) {
       const isThere = ["ENOTEMPTY", "EEXIST", "ENOTDIR"].includes(codeOf(error) ?? "");
       if (isThere) throw new AlthingError("ALREADY_EXISTS", `Cannot write ${to}: it exists`, { cause: error });

@@ -1,4 +1,4 @@
-/** A job outlives the node that its user has named, so it asks that node for the others. */
+/** A job can outlive the node that the user named, so it queries that node for the other members. */
 import * as v from "valibot";
 import { AlthingError } from "../base/errors.ts";
 import { urlsOf } from "../client/endpoint-url.ts";
@@ -9,8 +9,8 @@ const IDLE_TIMEOUT_MS = 2_000;
 const memberList = v.object({ members: v.array(v.object({ clientURLs: v.optional(v.array(v.string()), []) })) });
 
 /**
- * The endpoints, and behind a single one those of the other members. Only if it is itself an address that a member has published: behind a tunnel or a proxy
- * the addresses of the others may lead to another cluster.
+ * Returns the endpoints. A single endpoint is followed by those of the other members, but only if it is itself a
+ * member's published address: behind a tunnel or proxy, the other addresses may lead to another cluster.
  */
 export async function withOtherNodes(endpoints: readonly string[]): Promise<readonly string[]> {
   if (endpoints.length !== 1) return endpoints;
@@ -22,7 +22,7 @@ export async function withOtherNodes(endpoints: readonly string[]): Promise<read
     const all = answer.success ? answer.output.members.flatMap(({ clientURLs }) => clientURLs) : [];
     return all.includes(url) ? [...new Set([url, ...all])] : endpoints;
   } catch (error) {
-    if (error instanceof AlthingError) return endpoints; // whoever needs the cluster says what is wrong with it
+    if (error instanceof AlthingError) return endpoints; // code that needs the cluster reports the error
     throw error;
   } finally {
     http.close();

@@ -1,4 +1,7 @@
-/** Calls a function about four times a second, from a loop that asks after each record. It looks at the clock only as often as that needs. */
+/**
+ * Calls a function about four times a second, from a loop that polls after each record. It reads the clock only as
+ * often as necessary.
+ */
 const INTERVAL_MS = 250;
 const LOOK_MS = 10;
 
@@ -6,7 +9,7 @@ export class Pulse {
   readonly #beat: () => void;
   #beatMs = performance.now();
   #lookMs = this.#beatMs;
-  /** So many records between two looks at the clock. */
+  /** The number of records between two clock reads. */
   #stride = 1;
   #left = 1;
 
@@ -14,7 +17,7 @@ export class Pulse {
     this.#beat = beat;
   }
 
-  /** For something that takes longer than a look at the clock. */
+  /** For operations that take longer than a clock read. */
   beatNow(): void {
     const now = performance.now();
     if (now - this.#beatMs < INTERVAL_MS) return;

@@ -1,4 +1,7 @@
-/** Where each split begins, if its reader cannot find that in the middle of a file: at a frame of zstd, or at a row of CSV. Everything before it is read. */
+/**
+ * Finds where each split starts if its reader cannot do that mid-file: at a zstd frame or a CSV row. Everything before
+ * that point is read.
+ */
 import { RECORD_BYTES_MAX } from "../mapreduce/formats/format.ts";
 import type { AnyJob } from "../mapreduce/job.ts";
 import { hasFrames, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
@@ -20,7 +23,7 @@ export async function recordStarts(
     if (first === undefined) continue; // no group is empty
     const { input, type, file } = first;
     const storage = await storages.at(type);
-    // In order and once, because a job may read the same file twice.
+    // Sorted and deduplicated, because a job may read the same file twice.
     const wanted = [...new Set(ofFile.map(({ start }) => start))].sort((a, b) => a - b);
     const cuts = hasFrames(file.path)
       ? await frameCuts(storage, file, wanted, onPage)
@@ -43,7 +46,10 @@ export async function recordStarts(
   return splits.map((split) => starts.get(split) ?? null);
 }
 
-/** A split begins one byte into its first frame, because a reader of lines wants the byte before its split (L1 of `line-blocks.ts`). */
+/**
+ * A split starts one byte into its first frame, because a line reader needs the byte before its split (L1 of
+ * `line-blocks.ts`).
+ */
 async function frameCuts(
   storage: JobStorage,
   file: StoredFile,

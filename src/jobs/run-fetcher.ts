@@ -1,4 +1,4 @@
-/** Reads what maps have left on other nodes, through the node beside this process. */
+/** Reads map output from other nodes, through this process's local node. */
 import { constantDelay } from "../base/backoff.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { HttpTransport } from "../client/http/transport.ts";
@@ -16,7 +16,7 @@ export interface WantedRange {
   readonly to: number;
 }
 
-/** The node waits for another one for a while before it answers. */
+/** The node may wait for another node before it responds. */
 const IDLE_TIMEOUT_MS = 60_000;
 /** The attempts are counted from the last progress. */
 const RETRY_POLICY = { ...constantDelay(500), maxAttempts: 5 };
@@ -28,7 +28,7 @@ export class RunFetcher {
   readonly #pulse: () => void;
   readonly #transport = new HttpTransport({ idleTimeoutMs: IDLE_TIMEOUT_MS });
 
-  /** `url`: of the node beside this process. `pulse` is called with each piece, so that a slow task is not taken for one that hangs. */
+  /** `url`: the local node. `pulse` is called for each chunk, so that a slow task is not mistaken for a hung one. */
   constructor(url: string, job: string, pulse: () => void) {
     this.#url = url;
     this.#job = job;
@@ -39,7 +39,10 @@ export class RunFetcher {
     this.#transport.close();
   }
 
-  /** Appends the ranges, one after the other. A broken connection goes on behind the last piece. Fails with DATA_CORRUPT if a run is gone, or its node. */
+  /**
+   * Appends the ranges in order. After a broken connection it resumes after the last chunk. Fails with DATA_CORRUPT if
+   * a run or its node is gone.
+   */
   async copy(node: string, ranges: readonly WantedRange[], target: ByteTarget): Promise<void> {
     let left = behind(ranges, 0);
     let most = RUN_RANGES_MAX;
@@ -62,7 +65,7 @@ export class RunFetcher {
       } catch (error) {
         if (hasCode(error, "NOT_FOUND")) {
           if (asked.length === 1) throw lostRuns(attempt, error.message, error);
-          most = 1; // the master must hear whose run it is
+          most = 1; // the master must be told which attempt's run failed
           continue;
         }
         if (hasCode(error, "UNREACHABLE") && error.details["reason"] === NODE_AWAY)
@@ -75,7 +78,7 @@ export class RunFetcher {
   }
 }
 
-/** What is left of the ranges when so many bytes are there. */
+/** Returns what remains of the ranges after `length` bytes. */
 function behind(ranges: readonly WantedRange[], length: number): readonly WantedRange[] {
   let rest = length;
   return ranges.flatMap((range) => {

@@ -1,8 +1,9 @@
 /**
- * Runs the job in a file: reads what it is, plans its tasks, runs its stages one after the other, and removes what is left. The functions of the job run in
- * other processes, so this one loads none of the user's code.
+ * Runs the job in a file: loads its description, plans its tasks, runs its stages in sequence, and cleans up. The job's
+ * functions run in other processes, so this one loads no user code.
  *
- * R1. A run goes on with the tasks of one that was killed only if program, parameters and input are the same. So its output is that of one run.
+ * R1. A run resumes the tasks of a killed one only if the program, parameters and input are the same. So its output
+ *     equals that of a single run.
  */
 import { randomBytes } from "node:crypto";
 import { mkdtemp, rm, statfs, writeFile } from "node:fs/promises";
@@ -49,12 +50,15 @@ const PROGRESS_MS = 200;
 const TEMPORARY = "althing-job-";
 const STAGING = ".althing-job-";
 const EXECUTORS_MAX = 64;
-/** For the output of a map, before it is written to the disk. */
+/** The buffer for map output before it spills to disk. */
 const MEMORY_BYTES = 64 * 1024 * 1024;
-/** A job that keeps all it reads, as a sort does, writes so many times its input: runs and output. */
+/** A job that outputs all that it reads, such as a sort, writes this multiple of its input: runs and output. */
 const DISK_FACTOR = 2.1;
 
-/** Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, ALREADY_EXISTS for the output, or ABORTED. Then there is no output, but for rows that the message names. */
+/**
+ * Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, ALREADY_EXISTS for the output, or ABORTED. There is
+ * then no output, except for rows that the message names.
+ */
 export async function runJobFile(program: string | StreamingCommands, options: RunJobOptions = {}): Promise<JobResult> {
   const { endpoints: named = [], memoryMb = 512, splitMb = 1, onEvent = () => undefined } = options;
   if (!(splitMb > 0))
@@ -133,7 +137,7 @@ class JobRun {
       return { output: `${KEYSPACE}${job.output.path}`, counters };
     } finally {
       journal.end();
-      this.#pool.close(); // nobody may write into the folder while it is being removed
+      this.#pool.close(); // no executor may write to the directory while it is being removed
       await hold.end();
       await release(await this.#remove(staging));
     }
@@ -154,18 +158,22 @@ class JobRun {
   #placesOf(output: Place, id: string): { readonly target: Place; readonly staging: Place } {
     const target: Place =
       output.type === "keyspace" ? { type: "local", path: join(this.#folder, WORK, "rows") } : output;
-    // Beside the output, so that it can be renamed. Jobs that list the folder leave it out, because its name begins with a dot.
+    // Next to the output, so that it can be renamed. Jobs that list the parent skip it, because its name starts with a
+    // dot.
     return { target, staging: { ...target, path: target.path.replace(/[^/]*$/, `${STAGING}${id}`) } };
   }
 
-  /** R1. Undefined: nobody could tell whether the next run is the same. Rows never are, because each run reads them in a snapshot of its own. */
+  /**
+   * R1. Undefined if it is impossible to tell whether the next run is the same. Row input never is, because each run
+   *     reads its own snapshot.
+   */
   #fingerprintOf({ stages, inputs, packed }: LoadedJob): string | undefined {
     if ("refusal" in packed || inputs.flat(2).some((place) => place?.type === "keyspace")) return undefined;
     const { params, partitions, splitMb, pointer } = this.#options;
     return hashOf(JSON.stringify([packed.text, stages, inputs, params ?? {}, partitions, splitMb, pointer]));
   }
 
-  /** Resolves with the id of the run with which this one goes on. If one was killed and is of no use, what it has left is removed. */
+  /** Resolves with the id of the run that this one resumes. Removes the data of a killed run that cannot be resumed. */
   async #takeOver(job: LoadedJob, journal: JobJournal, fingerprint: string | undefined): Promise<string | undefined> {
     const head = await journal.takeOver(TEMPORARY);
     if (head === undefined) return undefined;
@@ -202,7 +210,7 @@ class JobRun {
     return true;
   }
 
-  /** Whether nobody has removed what an earlier run has written for the output, and nobody will. */
+  /** Whether an earlier run's staged output still exists, and will not be removed. */
   async #isThere({ type, path }: Place, id: string): Promise<boolean> {
     if (type === "local") return await isKept(path);
     const { withJobBook } = await import("./cluster/submitted-job.ts");
@@ -211,8 +219,8 @@ class JobRun {
   }
 
   /**
-   * If this process is killed, somebody else removes the folder: the next job here, or a worker of the cluster. Resolves with how to let it go, which they
-   * also do if it could not be removed.
+   * If this process is killed, the next local job or a worker of the cluster removes the folder. Resolves with a
+   * function that releases it. They also remove it if this process could not.
    */
   async #claim({ type, path }: Place, id: string): Promise<(isRemoved: boolean) => Promise<void>> {
     if (type === "local") {
@@ -233,7 +241,7 @@ class JobRun {
     }
   }
 
-  /** What is left changes nothing in how the job has ended. */
+  /** A failed removal does not change the job's outcome. */
   async #remove({ type, path }: Place): Promise<boolean> {
     try {
       await (await this.#storages.at(type)).removeFolder(path);
@@ -303,7 +311,7 @@ class JobRun {
       const named = namedPlaceOf(stages, stage, staging);
       const plan = { ...planned, stage, description, output: place, staging: `${staging}/work-${stage}`, named };
       counters = await this.#stage(plan, journal);
-      // What its maps have emitted would otherwise stay until the last stage has ended.
+      // Its map output would otherwise stay until the last stage has ended.
       await new RunsFolder(this.#folder).removeStages(WORK, stage + 1);
     }
     return counters;
@@ -315,7 +323,7 @@ class JobRun {
     assert(transact !== undefined, "the keyspace has transactions");
     const target = { job, prefix, pointer: this.#options.pointer };
     const forget = (): Promise<void> => transact((tx) => Promise.resolve(tx.delete(receiptOf(job))));
-    if (!(await keyspace.exists(prefix))) await forget(); // somebody may have removed the rows of a run that was killed
+    if (!(await keyspace.exists(prefix))) await forget(); // a user may have removed the rows of a killed run
     try {
       await storeRows(await this.#storages.at(from.type), from.path, target, transact);
     } catch (cause) {
@@ -323,7 +331,7 @@ class JobRun {
       if (reason !== undefined) throw new AlthingError("JOB_FAILED", reason, { cause });
     } finally {
       journal.end();
-      await forget().catch(() => undefined); // a receipt that is left misleads nobody
+      await forget().catch(() => undefined); // a leftover receipt is harmless
     }
   }
 
@@ -365,6 +373,6 @@ class JobRun {
   }
 }
 
-/** How the stage has ended in an earlier run. */
+/** The outcome of the stage in an earlier run. */
 const outcomeOf = (journal: JobJournal, stage: number): JobOutcome | undefined =>
   journal.logOf(stage).entries.find((entry) => entry.type === "ended")?.outcome;

@@ -1,8 +1,10 @@
 /**
- * Objects of any S3 as the input of a job: `s3://bucket/folder`. It has no outputs, because S3 cannot make a folder appear at once.
+ * Objects in any S3 as job input: `s3://bucket/folder`. It cannot be an output, because S3 cannot publish a folder
+ * atomically.
  * Source  Amazon S3 API Reference: ListObjectsV2, GetObject; "Best practices design patterns" (timeouts and retries).
  *
- * S1. All bytes of an object come from the version that was listed. A download that breaks off goes on where it was, with the same condition.
+ * S1. All bytes of an object come from the version that was listed. An interrupted download resumes at its offset, with
+ *     the same precondition.
  */
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { type HttpResponse, HttpTransport } from "../client/http/transport.ts";
@@ -20,7 +22,7 @@ export interface S3Access {
   readonly region?: string | undefined;
   /** Default: requests are not signed, which is enough for public buckets. */
   readonly accessKey?: AccessKey | undefined;
-  /** Of a temporary key. */
+  /** The session token of temporary credentials. */
   readonly sessionToken?: string | undefined;
 }
 
@@ -28,7 +30,7 @@ interface S3Request {
   /** For messages. */
   readonly path: string;
   readonly bucket: string;
-  /** Behind the bucket, percent-encoded. */
+  /** The part after the bucket, percent-encoded. */
   readonly target: string;
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -57,7 +59,7 @@ export class S3Storage implements JobStorage {
       return (await this.#below(folder)).filter((file) => pattern.test(file.path));
     }
     if (!path.endsWith("/") && partsOf(path).key !== "") {
-      // An object is the first of all whose names begin as its own does.
+      // An object sorts first among all that have its name as a prefix.
       for await (const file of this.#objects(path, 1)) {
         if (file.path === path) return [file];
         break;
@@ -131,7 +133,7 @@ export class S3Storage implements JobStorage {
     return found;
   }
 
-  /** Those whose paths begin so. */
+  /** Lists the objects with this path prefix. */
   async *#objects(path: string, pageSize: number): AsyncGenerator<StoredFile, void, undefined> {
     const { bucket, key } = partsOf(path);
     const first = `/?list-type=2&encoding-type=url&max-keys=${pageSize}&prefix=${encode(key)}`;
@@ -157,7 +159,7 @@ export class S3Storage implements JobStorage {
     }
   }
 
-  /** Resolves with an answer that is no error. Fails with JOB_FAILED, or with TIMEOUT if it may pass. */
+  /** Resolves with a successful response. Fails with JOB_FAILED, or with TIMEOUT if the error may be transient. */
   async #get({ path, bucket, target, headers = {} }: S3Request): Promise<HttpResponse> {
     const { sessionToken } = this.#access;
     const { url, front } = addressOf(this.#access, bucket);
@@ -192,7 +194,7 @@ export class S3Storage implements JobStorage {
     for await (const piece of answer.chunks()) {
       pieces.push(piece);
       length += piece.length;
-      if (length > ANSWER_BYTES_MAX) break; // what is cut off is no XML
+      if (length > ANSWER_BYTES_MAX) break; // a truncated response is not valid XML
     }
     return Buffer.concat(pieces).toString();
   }
@@ -200,7 +202,10 @@ export class S3Storage implements JobStorage {
 
 const NEXT = "Check the path, and AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
 
-/** Amazon has the bucket in the name of the host, unless it has a dot, which its certificate does not cover. Other servers have it in the path. */
+/**
+ * Amazon puts the bucket in the hostname, unless it contains a dot, which the certificate does not cover. Other servers
+ * have it in the path.
+ */
 export function addressOf(
   { endpoint, region = "us-east-1" }: S3Access,
   bucket: string,

@@ -1,6 +1,7 @@
 /**
- * The programs of a streaming job as one text, so that other machines can run them: the commands, and the files of the user's folder that they need. Those
- * are the files that a command names, and what `--file` adds, as `-files` of Hadoop Streaming does. All other programs must be installed on the nodes.
+ * Packs the programs of a streaming job into one string, so that other machines can run them: the commands, and the
+ * files in the user's directory that they need. These are the files that a command names, plus those added with
+ * `--file`, like `-files` in Hadoop Streaming. All other programs must be installed on the nodes.
  */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, isAbsolute, join, relative, resolve } from "node:path";
@@ -15,26 +16,31 @@ export interface StreamingCommands {
   readonly combiner?: string | undefined;
   /** Where the programs run, so that `./map.py` means what it does in the shell. */
   readonly folder: string;
-  /** Files and folders there that the programs need, and that no command names. */
+  /** Files and directories there that the programs need, and that no command names. */
   readonly files?: readonly string[] | undefined;
 }
 
-/** A program for other machines, or why it cannot travel. */
+/** A program for other machines, or why it cannot be shipped. */
 export type PackedProgram = { readonly text: string } | { readonly refusal: string };
 
 export interface ShippedCommands {
   readonly commands: Pick<StreamingCommands, "mapper" | "reducer" | "combiner">;
   readonly files: readonly { readonly name: string; readonly mode: number; readonly base64: string }[];
-  /** When the files with absolute paths or in `PATH` were changed. They do not travel, but a job that was killed must not go on with others. */
+  /**
+   * The modification times of files with absolute paths or in `PATH`. They are not shipped, but a killed job must not
+   * resume with different ones.
+   */
   readonly installed: readonly number[];
 }
 
 export const PROGRAM_BYTES_MAX: number = 32 * 1024 * 1024;
 
-/** Fails with NOT_FOUND if a file that the user has added is not there, and with REQUEST_INVALID for an open quote. */
+/**
+ * Fails with NOT_FOUND if a file that the user added does not exist, and with REQUEST_INVALID for an unclosed quote.
+ */
 export function packCommands(streaming: StreamingCommands): PackedProgram {
   const { mapper, reducer, combiner, folder, files: added = [] } = streaming;
-  // Also in the command of a shell, and behind `--flag=`.
+  // Also look inside a shell's command, and after `--flag=`.
   const words = [mapper, reducer, combiner].flatMap((command = "") => [
     ...splitCommand(command),
     ...command.split(/[\s"'|;&<>()=]+/),
@@ -62,7 +68,7 @@ export function packCommands(streaming: StreamingCommands): PackedProgram {
   return { text: JSON.stringify(shipped) };
 }
 
-/** Writes the files into the folder, in which the programs then run. */
+/** Writes the files into the directory in which the programs then run. */
 export function unpackCommands({ commands, files }: ShippedCommands, folder: string): StreamingCommands {
   mkdirSync(folder, { recursive: true });
   for (const { name, mode, base64 } of files) {
@@ -73,7 +79,9 @@ export function unpackCommands({ commands, files }: ShippedCommands, folder: str
   return { ...commands, folder };
 }
 
-/** Splits at spaces, with quotes and backslashes as in a shell, but without a shell: `|`, `*` and `$` mean themselves. */
+/**
+ * Splits at spaces, with quotes and backslashes as in a shell, but without a shell: `|`, `*` and `$` mean themselves.
+ */
 export function splitCommand(command: string): readonly string[] {
   const words: string[] = [];
   let word: string | undefined;
@@ -96,7 +104,7 @@ export function splitCommand(command: string): readonly string[] {
   return word === undefined ? words : [...words, word];
 }
 
-/** The file, or all below the folder. */
+/** Returns the file, or all files below the directory. */
 function filesOf(folder: string, added: string): readonly string[] {
   const path = resolve(folder, added);
   if (isFile(path)) return [path];
@@ -114,6 +122,6 @@ function isFile(path: string): boolean {
   try {
     return statSync(path).isFile();
   } catch {
-    return false; // most words are no paths, and some are too long for one
+    return false; // most words are not paths, and some are too long for one
   }
 }

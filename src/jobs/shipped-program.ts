@@ -1,10 +1,12 @@
 /**
- * The modules of a job as one text, so that other machines can run its functions: the user's file, and every file that it has imported. `althing/mapreduce`
- * and the modules of Node.js are there already.
+ * Packs the modules of a job into one string, so that other machines can run its functions: the user's file, and every
+ * file that it has imported. `althing/mapreduce` and the built-in modules of Node.js are already there.
  *
- * An import is answered from a table, not from the disk: packages need no `node_modules` on the nodes, and nothing there can take the place of a module.
+ * Imports are resolved from a table, not from disk: packages need no `node_modules` on the nodes, and nothing there can
+ * shadow a module.
  *
- * D1. A node runs only the program that was submitted. Users of S3 may write to the bucket in which it lies, and must not run code on the nodes.
+ * D1. A node runs only the program that was submitted. S3 users may write to the bucket that holds it, but must not be
+ *     able to run code on the nodes.
  */
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -14,7 +16,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { AlthingError } from "../base/errors.ts";
 import { PROGRAM_BYTES_MAX, type ShippedCommands, type StreamingCommands, unpackCommands } from "./shipped-commands.ts";
 
-/** Where the modules lie that `unpackProgram` has written. */
+/** The location of the modules that `unpackProgram` has written. */
 export interface ShippedProgram {
   readonly unpackedIn: string;
 }
@@ -24,13 +26,13 @@ interface ShippedModule {
   readonly source: string;
   /** The `type` of the module's package, which decides whether a `.js` or `.ts` file is CommonJS or an ES module. */
   readonly packageType?: string | undefined;
-  /** What its imports mean: the number of another module, or null for `althing/mapreduce`. */
+  /** The targets of its imports: the index of another module, or null for `althing/mapreduce`. */
   readonly imports: Readonly<Record<string, number | null>>;
 }
 
 const TABLE = "modules.json";
 
-/** Notes what modules import, from now on. */
+/** Records the imports of modules that are loaded from now on. */
 export class ImportRecorder {
   readonly #imports = new Map<string, Map<string, string>>();
   /** The files that `require` has resolved, by directory and specifier. */
@@ -57,7 +59,7 @@ export class ImportRecorder {
     });
   }
 
-  /** The module `main`, with all that it has imported, as text. Fails with REQUEST_INVALID. */
+  /** Serializes the module `main` and everything that it has imported. Fails with REQUEST_INVALID. */
   pack(main: string): string {
     const numbers = new Map<string, number>();
     const modules: (ShippedModule & { readonly imports: Record<string, number | null> })[] = [];
@@ -130,9 +132,13 @@ function packageTypeOf(url: string): string | undefined {
 
 export const hashOf = (program: string): string => createHash("sha256").update(program).digest("hex");
 
-/** Writes the modules of `ImportRecorder.pack` into a folder, each into one of its own, so that stacks show their names; or the files of `packCommands`. Fails with DATA_CORRUPT. */
+/**
+ * Writes the modules of `ImportRecorder.pack`, or the files of `packCommands`, into a directory. Each module gets its
+ * own subdirectory, so that stack traces show its name. Fails with DATA_CORRUPT.
+ */
 export function unpackProgram(text: string, hash: string, folder: string): ShippedProgram | StreamingCommands {
-  if (hashOf(text) !== hash) throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program was changed"); // D1
+  // D1
+  if (hashOf(text) !== hash) throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program was changed");
   const modules = JSON.parse(text) as readonly ShippedModule[] | ShippedCommands; // written by one of them
   if ("commands" in modules) return unpackCommands(modules, folder);
   const files = modules.map(({ name }, i) => join(folder, String(i), basename(name)));
@@ -151,7 +157,7 @@ export function unpackProgram(text: string, hash: string, folder: string): Shipp
   return { unpackedIn: folder };
 }
 
-/** Answers the imports of these modules from their table. Returns the file with the job. */
+/** Resolves the imports of these modules from their table. Returns the job's file. */
 export function useShipped({ unpackedIn }: ShippedProgram, own: string): string {
   const { main, imports } = JSON.parse(readFileSync(join(unpackedIn, TABLE), "utf8")) as {
     readonly main: string;

@@ -1,8 +1,8 @@
 /**
- * Files that the functions of a job need besides their input, as `sideFiles` of the job names them. A task opens them as files of its machine: those of the
- * cluster are copied once to each node.
+ * Side files: the files in a job's `sideFiles`, which its functions need besides their input. A task opens them as
+ * local files. Those in the cluster are copied once to each node.
  *
- * S1. All tasks see the same bytes. If a file has changed since the job began, it fails.
+ * S1. All tasks see the same bytes. If a file has changed since the job started, the job fails.
  */
 import { existsSync, renameSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
@@ -17,12 +17,15 @@ import type { TaskDisk } from "./task-disk.ts";
 /** The attempt that needs the files first. */
 export interface SideCopy {
   readonly disk: TaskDisk;
-  /** Its own, which goes away with it. */
+  /** The attempt's own directory, which is removed with it. */
   readonly folder: string;
   readonly pulse: (() => void) | undefined;
 }
 
-/** The same stages, with side files as they are now. Fails with NOT_FOUND, and with REQUEST_INVALID for a folder. */
+/**
+ * Returns the stages with the current versions of their side files. Fails with NOT_FOUND, and with REQUEST_INVALID for
+ * a directory.
+ */
 export async function withSideFiles(
   storages: Storages,
   stages: readonly StageDescription[],
@@ -48,7 +51,7 @@ export async function withSideFiles(
   );
 }
 
-/** Finds out where the files are on this machine, and copies those of the cluster into `folder`. */
+/** Resolves side files to local paths, and copies those of the cluster into `folder`. */
 export class SideFolder {
   readonly #storages: Pick<Storages, "at">;
   readonly #folder: string;
@@ -59,7 +62,7 @@ export class SideFolder {
     this.#folder = folder;
   }
 
-  /** Fails with DISK_FULL as all that tasks write. */
+  /** Fails with DISK_FULL, like all task writes. */
   async pathsOf(files: Readonly<Record<string, SideFile>>, copy: SideCopy): Promise<Readonly<Record<string, string>>> {
     const paths: Record<string, string> = {};
     for (const [name, file] of Object.entries(files)) paths[name] = await this.#pathOf(file, copy);
@@ -80,7 +83,8 @@ export class SideFolder {
       path = join(this.#folder, hashOf(id));
       if (!existsSync(path)) {
         await mkdir(this.#folder, { recursive: true });
-        const own = new OutputFile(join(folder, "side"), disk); // other tasks of this node copy it as well, and the last one wins
+        // Other tasks of this node copy it as well, and the last one wins
+        const own = new OutputFile(join(folder, "side"), disk);
         try {
           for await (const piece of storage.read(file, 0)) {
             own.append(piece);

@@ -1,8 +1,9 @@
 /**
- * The storages of a job. A path whose first part is a bucket of the cluster is there; every other path is on this machine. `./`, `../` and `/` at its
- * beginning always mean this machine, `keyspace:["user"]` means the rows whose keys begin so, `table:orders` those of an SQL table, and `s3://` any S3.
+ * The storages of a job. A path whose first part is a bucket of the cluster refers to the cluster; every other path is
+ * local. A leading `./`, `../` or `/` always means local, `keyspace:["user"]` means the rows with that key prefix,
+ * `table:orders` those of an SQL table, and `s3://` any S3.
  *
- * What talks to a cluster is loaded when it is needed: most tasks read local files, and their processes start twice as fast without it.
+ * The cluster client is loaded lazily: most tasks read local files, and their processes start twice as fast without it.
  */
 import { resolve } from "node:path";
 import { AlthingError } from "../base/errors.ts";
@@ -31,13 +32,13 @@ export class Storages {
   readonly #remote = new Map<Place["type"], Promise<JobStorage>>();
   #buckets: Promise<ReadonlySet<string>> | undefined;
 
-  /** `mayBeDown`: the user has not named the cluster, so it is no error if it does not run. */
+  /** `mayBeDown`: the user did not name the cluster, so it is not an error if it is down. */
   constructor(access: ClusterAccess, mayBeDown = false) {
     this.#access = access;
     this.#mayBeDown = mayBeDown;
   }
 
-  /** Paths of this machine become absolute, because executors have working folders of their own. */
+  /** Local paths become absolute, because executors have their own working directories. */
   async placeOf(path: string): Promise<Place> {
     if (path.startsWith(KEYSPACE)) return { type: "keyspace", path: path.slice(KEYSPACE.length) };
     if (path.startsWith(TABLE)) return { type: "keyspace", path };
@@ -55,7 +56,7 @@ export class Storages {
     return await opened;
   }
 
-  /** A file of the cluster. */
+  /** Reads a file of the cluster. */
   async text(path: string): Promise<string> {
     const files = await this.#files();
     try {
@@ -66,7 +67,7 @@ export class Storages {
   }
 
   close(): void {
-    // What could not be opened has told whoever wanted it.
+    // A failure to open has already been reported to its caller.
     for (const opened of this.#remote.values()) void opened.then((storage) => storage.close()).catch(() => undefined);
   }
 

@@ -1,12 +1,15 @@
 /**
- * Programs in any language as map and reduce, by the protocol of Hadoop Streaming: lines on stdin and stdout, a TAB behind the key.
+ * Programs in any language as map and reduce, using the Hadoop Streaming protocol: lines on stdin and stdout, with a
+ * TAB after the key.
  * Source  "Hadoop Streaming", Apache Hadoop 3 (How Streaming Works; reporter lines; names of variables).
  *
- * - A mapper gets the lines of its split. A line that it prints is a key, a TAB and a value; without a TAB it is all key.
- * - A combiner gets what a mapper has printed, sorted, and prints fewer lines of the same kind, in any order.
- * - A reducer gets `key TAB value`, sorted by the bytes of the key, and finds out by itself where the next key begins.
- * - A line `reporter:counter:group,name,amount` on stderr counts, and `reporter:status:text` says that the program is alive.
- * - An exit code other than 0 is a failure. A program need not read all of its input.
+ * - A mapper gets the lines of its split. Each line that it prints is a key, a TAB and a value; without a TAB the whole
+ *   line is the key.
+ * - A combiner gets a mapper's sorted output, and prints fewer lines of the same kind, in any order.
+ * - A reducer gets `key TAB value`, sorted by key bytes, and must detect itself where the next key starts.
+ * - On stderr, `reporter:counter:group,name,amount` increments a counter, and `reporter:status:text` shows that the
+ *   program is alive.
+ * - A nonzero exit code is a failure. A program need not read all of its input.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
@@ -40,7 +43,7 @@ const startErrors: ReadonlyMap<string, string> = new Map([
   ["ENOENT", "there is no such program where the task runs, or the one that its first line names is missing"],
 ]);
 
-/** The job around the programs. Its map is never called. */
+/** The job that wraps the programs. Its map is never called. */
 export function streamingJob({ reducer }: StreamingCommands): AnyJob {
   const common = { name: "streaming", input: byteLines(), key: slice, value: slice, map: () => undefined };
   return (reducer === undefined ? job(common) : job({ ...common, reduce: () => undefined })) as unknown as AnyJob;
@@ -105,7 +108,7 @@ class Program {
     });
   }
 
-  /** Resolves when the program can take more. The bytes must not change any more. */
+  /** Resolves when the program can accept more input. The bytes must not be modified afterwards. */
   async write(bytes: Uint8Array): Promise<void> {
     const { stdin } = this.#child;
     if (stdin === null || stdin.destroyed || stdin.write(bytes)) return;
@@ -208,7 +211,7 @@ export async function streamMap(
     pulse,
     onLine: (line) => addLine(combined, line),
   });
-  // One program for all partitions: each key is in one of them, so its records still follow each other.
+  // One program for all partitions: each key is in one of them, so its records are still adjacent.
   await feed(combiner, new Merge(runs.map((run) => new RunCursor(host, run))));
   await combiner.end();
   for (const { file } of runs) host.runs.remove(file);
@@ -218,7 +221,7 @@ export async function streamMap(
 /** Key, TAB, value. Without a TAB the whole line is the key. */
 function addLine(output: MapOutput, { bytes, from, to }: Slice): void {
   let tab = from;
-  while (tab < to && bytes[tab] !== TAB) tab++; // `indexOf` would look through the rest of the page
+  while (tab < to && bytes[tab] !== TAB) tab++; // `indexOf` would scan the rest of the page
   output.add(new Slice(bytes, from, tab), new Slice(bytes, Math.min(tab + 1, to), to));
 }
 
@@ -250,7 +253,7 @@ export async function streamReduce(
   return counters.all;
 }
 
-/** Sorted records as lines. */
+/** Writes sorted records to the program as lines. */
 async function feed(program: Program, records: SortedRecords): Promise<void> {
   const out = new Arena(2 * PIECE_BYTES);
   while (records.next()) {
@@ -267,7 +270,7 @@ async function feed(program: Program, records: SortedRecords): Promise<void> {
   await program.write(out.bytes.slice(0, out.length));
 }
 
-/** The names of Hadoop, with `_` for each character that a shell would not take; and those of its first version. */
+/** Hadoop's variable names, with `_` for each character that a shell rejects, and the names of its first version. */
 function variablesOf({ taskKey, attempt, params }: TaskOrder, isMap: boolean): Record<string, string> {
   const partition = String(Number(/\d+$/.exec(taskKey)?.[0] ?? 0));
   const own = Object.entries(params).map(([name, value]) => [name.replace(/[^0-9A-Za-z]/g, "_"), value]);

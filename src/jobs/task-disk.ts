@@ -1,22 +1,22 @@
 /**
- * What a task writes on the disk of its machine, with a limit.
+ * A task's writes to the local disk, with a limit.
  *
- * D2. On a node, tasks leave some of the disk free: without it the node's log could not be written, and the node would take no writes. A task that
- *     would need more fails, and is tried on another node.
- * D3. A failed write fails the attempt, also if a function of the user has caught the error: a part of what it has emitted is not there.
+ * D2. On a node, tasks leave some disk space free: without it the node could not write its log, and would accept no
+ *     writes. A task that needs more fails, and is retried on another node.
+ * D3. A failed write fails the attempt, even if a user function has caught the error: part of its output is missing.
  */
 import { statfsSync, writeSync } from "node:fs";
 import { AlthingError } from "../base/errors.ts";
 import { diskError } from "../host/disk-error.ts";
 
-/** So much is written between two looks at the disk. */
+/** The number of bytes written between two checks of free space. */
 const STEP_BYTES: number = 16 * 1024 * 1024;
 const MIB = 1024 * 1024;
 
 export class TaskDisk {
   readonly #folder: string;
   readonly #reserveBytes: number;
-  /** Can be written before the next look. */
+  /** The bytes that may be written before the next check. */
   #left = 0;
   /** D3 */
   failure: AlthingError | undefined;

@@ -1,4 +1,7 @@
-/** Packed blocks of runs. Level 1 takes a core about as long as a link of 1 Gbit/s, so it pays on such links and slower ones. */
+/**
+ * Compression for the blocks of runs. Level 1 on one core is about as fast as a 1 Gbit/s link, so it pays off on such
+ * links and slower ones.
+ */
 import { constants, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import type { BlockCodec } from "../mapreduce/engine/run-file.ts";
 

@@ -1,10 +1,10 @@
 /**
- * Cuts a file of zstd into its frames. Node.js unpacks the first frame and drops the rest without a word, and `pzstd`, `cat a.zst b.zst` and most writers of
- * logs make many.
+ * Splits a zstd file into its frames. Node.js decompresses the first frame and silently drops the rest, but `pzstd`,
+ * `cat a.zst b.zst` and most log writers produce many frames.
  * Source  RFC 8878, section 3.1.
  */
 const MAGIC = 0xfd2f_b528;
-/** With any last four bits. */
+/** The low four bits may have any value. */
 const SKIPPABLE = 0x184d_2a50;
 const SKIP_BYTES = 1024 * 1024;
 const RLE_BLOCK = 1;
@@ -12,14 +12,14 @@ const RLE_BLOCK = 1;
 export interface ZstdFrame {
   /** Where it begins in the file. */
   readonly from: number;
-  /** Of its contents. Undefined: its writer did not know it. */
+  /** The decompressed size, or undefined if the writer did not know it. */
   readonly size: number | undefined;
   readonly pieces: AsyncIterable<Uint8Array>;
 }
 
 /**
- * Each frame must be read to its end before the next one. `offset`: where the pages begin in the file. Fails if the file is cut off, or has something else
- * between frames.
+ * Each frame must be read to its end before the next one. `offset`: the file offset at which the pages start. Fails if
+ * the file is truncated, or has other data between frames.
  */
 export async function* zstdFrames(
   pages: AsyncIterable<Uint8Array>,
@@ -56,7 +56,7 @@ async function frameOf(input: Input, magic: Buffer): Promise<ZstdFrame> {
   return { from, size: sizeBytes === 0 ? undefined : size, pieces };
 }
 
-/** The header, and then a block a piece. */
+/** Yields the header, and then one block at a time. */
 async function* piecesOf(input: Input, head: Buffer, flags: number): AsyncGenerator<Uint8Array, void, undefined> {
   yield head;
   for (let isLast = false; !isLast; ) {

@@ -139,7 +139,7 @@ export function json<T = unknown>(): Codec<T> {
   return jsonCodec as Codec<T>; // `T` is an unchecked assertion by the caller
 }
 
-/** What `JSON.stringify` writes for a non-finite number, a Map, Set or Promise, a Uint8Array and a Buffer. */
+/** Matches the output of `JSON.stringify` for a non-finite number, a Map, Set or Promise, a Uint8Array and a Buffer. */
 const MAYBE_LOSSY = /null|\{\}|\{"0":|"Buffer"/;
 /**
  * Begins JSON in which the first character of each string is its type: `s` string, `n` number, `b` bytes.

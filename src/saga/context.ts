@@ -69,7 +69,7 @@ export interface SqlPool {
   connect(): Promise<SqlClient>;
 }
 
-/** What `ctx.tx` needs of `node.sql` or `connect().sql`. */
+/** The part of `node.sql` or `connect().sql` that `ctx.tx` uses. */
 export interface SqlHandle {
   query(text: string, parameters?: readonly never[]): Promise<readonly unknown[]>;
   exec(script: string): Promise<void>;

@@ -1,6 +1,7 @@
 /**
- * Jobs on a node, as the node's own process sees them: it looks for open jobs, and starts a worker (`worker-process.ts`) when there are some. The worker and the
- * processes with user code are others, so nothing of them can delay consensus, and none of them has the node's memory.
+ * The job host in a node's own process: polls for open jobs, and starts a worker (`worker-process.ts`) when there are
+ * any. The worker and the user code run in separate processes, so they cannot delay consensus or access the node's
+ * memory.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { mkdirSync, rmSync } from "node:fs";
@@ -19,17 +20,17 @@ import { RunsFolder } from "./runs-folder.ts";
 export interface JobHostOptions {
   readonly node: number;
   readonly slots: number;
-  /** Of this node, for its worker. */
+  /** This node's URL, for its worker. */
   readonly url: string;
-  /** For what tasks write before it is in the cluster. It is emptied at the start. */
+  /** The directory for task output before it is stored in the cluster. It is emptied at startup. */
   readonly folder: string;
-  /** For what maps emit. It is on the same disk, and outlives all processes. */
+  /** The directory for map output. It is on the same disk, and outlives all processes. */
   readonly runsFolder: string;
-  /** So much of the disk tasks leave free. */
+  /** The disk space that tasks must leave free. */
   readonly reserveBytes: number;
   readonly keyspace: {
     readonly database: Database;
-    /** Empty: nobody has used it, and a question would create it. */
+    /** Empty if the keyspace has never been used, in which case a query would create it. */
     readonly descriptors: readonly object[];
   };
   readonly observer: Observer;
@@ -44,7 +45,9 @@ export interface WorkerStart {
   readonly reserveBytes: number;
 }
 
-/** The URL under which a process of this machine reaches a node that listens on `address`. Files ask for no key there. */
+/**
+ * The URL at which a local process reaches a node that listens on `address`. File requests need no access key there.
+ */
 export function urlFromHere(address: string): string {
   const { host, port } = parseAddress(address);
   return `http://${formatAddress({ host: host === "0.0.0.0" || host === "::" ? "127.0.0.1" : host, port })}`;
@@ -67,7 +70,7 @@ export class JobHost {
     void this.#watch();
   }
 
-  /** The worker hands its jobs over, and ends. */
+  /** The worker hands over its jobs and exits. */
   async close(): Promise<void> {
     this.#over.abort();
     this.#jobs.close();
@@ -85,13 +88,13 @@ export class JobHost {
         const isNeeded = mayBeOpen && ((await this.#jobs.exist()) || (await this.#hasRuns()));
         if (isNeeded && !signal.aborted) this.#start();
       } catch {
-        pauseMs = RESTART_MS; // there is no majority, and nobody can submit a job either
+        pauseMs = RESTART_MS; // there is no quorum, so no job can be submitted either
       }
       await sleep(this.#clock, pauseMs, signal);
     }
   }
 
-  /** Of jobs that have ended while this node did not run. A worker removes them. */
+  /** Whether runs remain of jobs that ended while this node was down. A worker removes them. */
   async #hasRuns(): Promise<boolean> {
     return (await new RunsFolder(this.#options.runsFolder).jobs()).length > 0;
   }
@@ -115,7 +118,7 @@ export class JobHost {
     this.#ended = promise;
     const end = (): void => {
       resolve();
-      // If it has failed, it would fail again at once.
+      // If it has failed, an immediate restart would fail again.
       const timer = setTimeout(
         () => {
           this.#worker = undefined;
@@ -126,6 +129,6 @@ export class JobHost {
     };
     worker.on("error", end).on("exit", end);
     const start: WorkerStart = { node: String(node), slots, url, folder, runsFolder, reserveBytes };
-    worker.send(start, () => undefined); // if it has ended, `exit` says so
+    worker.send(start, () => undefined); // if it has exited, `exit` reports that
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The runs on this node's disk, as the node's worker manages them. Tasks write them, and `node/jobs/job-runs.ts` reads them. What cannot be listed or removed
- * now is tried again when the worker looks the next time.
+ * The runs on this node's disk, as managed by the node's worker. Tasks write them, and `node/jobs/job-runs.ts` reads
+ * them. Failed listings and removals are retried at the worker's next poll.
  */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -32,7 +32,7 @@ async function namesIn(folder: string): Promise<readonly string[]> {
   try {
     return await readdir(folder);
   } catch {
-    return []; // nobody has written anything yet
+    return []; // nothing has been written yet
   }
 }
 

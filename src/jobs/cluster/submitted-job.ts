@@ -1,4 +1,4 @@
-/** A job that runs on the nodes of a cluster, as its submitter sees it. */
+/** The submitter's side of a job that runs on the nodes of a cluster. */
 
 import { randomBytes } from "node:crypto";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
@@ -29,7 +29,7 @@ export interface JobToSubmit {
   readonly stages: readonly StageDescription[];
   readonly inputs: JobInputs;
   readonly output: Place;
-  /** Its modules or commands, as text. */
+  /** Its modules or commands, as a string. */
   readonly program: string;
   /** Undefined: it reads no `s3://`. */
   readonly s3: S3Access | undefined;
@@ -37,10 +37,10 @@ export interface JobToSubmit {
 
 const LOOK_MS = 250;
 const ANSWER_MS = 5_000;
-/** Workers wait for an hour. */
+/** Workers consider an upload abandoned after an hour. */
 const RENEW_MS = 300_000;
 export const PRIORITY_MAX = 100;
-/** For so long nobody may answer before the submitter gives up looking. The job goes on. */
+/** How long the cluster may be unresponsive before the submitter stops polling. The job continues. */
 const PATIENCE_MS = 60_000;
 
 export const programPath = (staging: string): string => `${staging}/program.json`;
@@ -55,7 +55,9 @@ export async function withJobBook<T>(endpoints: readonly string[], work: (book: 
   }
 }
 
-/** For a job that runs here and writes to the cluster (K2 of `job-book.ts`). Resolves with how to let the folder go. */
+/**
+ * For a local job that writes to the cluster (K2 of `job-book.ts`). Resolves with a function that releases the folder.
+ */
 export async function holdStaging(
   endpoints: readonly string[],
   { id, staging }: Pick<JobHeader, "id" | "staging">,
@@ -83,7 +85,7 @@ export async function areJobsRun(endpoints: readonly string[]): Promise<boolean>
   return responses.some((one) => one.status === "fulfilled" && Number(fieldOf(jsonOf(one.value), "jobSlots")) > 0);
 }
 
-/** Puts the program beside the output, and then the job where workers find it. Returns its id. */
+/** Uploads the program next to the output, and then submits the job to the workers. Returns its id. */
 export async function submitJob(
   book: JobBook,
   storage: JobStorage,
@@ -134,7 +136,7 @@ export async function submitJob(
     await book.submit(own, s3 && pack(s3));
     return id;
   } catch (error) {
-    // The first error counts, and what is left now is removed by a worker (K2 of `job-book.ts`).
+    // The first error is reported. A worker removes whatever remains (K2 of `job-book.ts`).
     if (!hasCode(error, "OUTCOME_UNKNOWN")) {
       await storage
         .removeFolder(staging)
@@ -147,7 +149,7 @@ export async function submitJob(
   }
 }
 
-/** Side files of this machine travel with the program. */
+/** Uploads local side files with the program. */
 async function uploadSideFiles(
   storage: JobStorage,
   { stages, staging }: Pick<JobHeader, "stages" | "staging">,
@@ -168,7 +170,10 @@ async function uploadSideFiles(
   return sent;
 }
 
-/** Waits for the end, and tells what happens. If the signal aborts, the job is cancelled. Fails as `runJobFile` does. */
+/**
+ * Waits for the job to end, and emits its events. If the signal aborts, the job is cancelled. Fails as `runJobFile`
+ * does.
+ */
 export async function followJob(
   book: JobBook,
   id: string,
@@ -182,7 +187,7 @@ export async function followJob(
         await book.cancel(id).catch((error: unknown) => {
           if (!hasCode(error, "CONFLICT")) throw error; // it has just ended
         });
-        isCancelled = true; // not before: a call that has failed is made again
+        isCancelled = true; // not earlier: a failed call is retried
       }
       const result = await follower.look();
       if (result !== undefined) return result;
@@ -210,7 +215,7 @@ class Follower {
     this.#tell = tell;
   }
 
-  /** Undefined: it runs. */
+  /** Undefined while the job is running. */
   async look(): Promise<JobResult | undefined> {
     const view = await this.#book.look(this.#id);
     if (view === undefined) throw unknownJob(this.#id);

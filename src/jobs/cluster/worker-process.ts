@@ -1,7 +1,8 @@
 /**
- * The process beside a node that runs tasks of jobs. It speaks to the cluster through its node, as any client does, and ends with it.
+ * The worker process of a node, which runs the tasks of jobs. It accesses the cluster through its node like any client,
+ * and exits with the node.
  *
- * V1. When the node has ended, for whatever reason, no process with user code is left after a moment.
+ * V1. When the node exits, for whatever reason, all processes with user code exit shortly afterwards.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -44,7 +45,7 @@ async function work({ node, slots, url, folder, runsFolder, reserveBytes }: Work
     if (type !== "s3") return await storages.at(type);
     const s3 = await s3Of(job);
     if (s3 === undefined) throw unknownJob(job);
-    return await new Storages({ urls: [], s3 }).at(type); // a master only lists, and the server closes what is idle
+    return await new Storages({ urls: [], s3 }).at(type); // a master only lists, and the server closes idle connections
   };
   const openProcesses = async (job: JobHeader, print: (line: string) => void): Promise<JobProcesses> => {
     const own = join(folder, job.id);
@@ -69,7 +70,7 @@ async function work({ node, slots, url, folder, runsFolder, reserveBytes }: Work
   );
   process.on("disconnect", () => {
     worker.close();
-    setTimeout(() => process.exit(), 3_000).unref(); // V1: the node may not answer any more
+    setTimeout(() => process.exit(), 3_000).unref(); // V1: the node may no longer respond
   });
   await worker.run();
   process.exit();

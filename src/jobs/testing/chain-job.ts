@@ -1,4 +1,4 @@
-/** Two stages: how often each word occurs, and then how many words occur so often. */
+/** Two stages: how often each word occurs, and then how many words have each count. */
 import { job, jsonl, jsonlOutput, lines, sum, text, u32, words } from "../../mapreduce.ts";
 
 export default [

@@ -1,4 +1,4 @@
-/** Counts words, and does what some of them say: for tests of what user code may do to a task. */
+/** Counts words, and executes some of them as commands, to test what user code can do to a task. */
 import { spawn } from "node:child_process";
 import { appendFileSync, existsSync, rmSync, writeFileSync } from "node:fs";
 import { job, lines, sum, words } from "../../mapreduce.ts";

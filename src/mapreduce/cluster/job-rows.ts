@@ -151,7 +151,7 @@ export async function rowsOfJob(
 }
 
 export interface Row {
-  /** What follows the prefix. The parts may have other types until `isValidKey` has checked them. */
+  /** The key parts after the prefix. They may have other types until `isValidKey` has checked them. */
   readonly rest: readonly (string | number)[];
   readonly value: string;
 }

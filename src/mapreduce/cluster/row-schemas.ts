@@ -1,5 +1,5 @@
 /**
- * What the rows of jobs must contain (`job-rows.ts`). Any client can write them, so workers and the console validate
+ * The schemas of the rows of jobs (`job-rows.ts`). Any client can write them, so workers and the console validate
  * them as input.
  *
  * Q1. An invalid row fails at most the job that it belongs to. A row that belongs to no job is removed.
@@ -156,7 +156,7 @@ const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
   worker: v.object({ node: text, slots: v.pipe(count, v.maxValue(SLOTS_MAX)) }),
 };
 
-/** What follows the kind in a key, for the kinds that are scanned. */
+/** The key parts after the kind, for the kinds that are scanned. */
 const keys: Readonly<Record<KeyKind, v.GenericSchema>> = {
   open: v.strictTuple([id]),
   ended: v.strictTuple([count, id]),

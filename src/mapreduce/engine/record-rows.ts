@@ -3,7 +3,7 @@ import { type Arena, prefixAt } from "./arena.ts";
 import { END, KEY_AT, KEY_LENGTH, PARTITION, sortRecords } from "./sort.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
-/** What the columns and the sort need for a record, besides its bytes. */
+/** The memory that the columns and the sort need per record, besides its bytes. */
 export const ROW_BYTES = 44;
 
 export class RecordRows {

@@ -1,7 +1,4 @@
-/**
- * What map and reduce tasks have in common: counters, the context of user functions, errors that say where they come
- * from.
- */
+/** Code shared by map and reduce tasks: counters, the context of user functions, and errors that name their origin. */
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { TaskContext } from "../job.ts";
 import type { OutputFormat } from "../outputs.ts";
@@ -19,7 +16,7 @@ export const counterNames = {
 } as const;
 
 export interface TaskIdentity {
-  /** The same in each attempt. */
+  /** The task's key, which is the same in every attempt. */
   readonly taskKey: string;
   /** Different in each attempt. */
   readonly attempt: string;

@@ -133,7 +133,7 @@ class ByteCsvReader implements RecordReader, LineTarget, ByteRow {
     return field;
   }
 
-  /** The same row as in the first split: the first one that is not blank. */
+  /** Reads the same row as the first split does: the first one that is not blank. */
   #readHead(head: Uint8Array): void {
     this.#isHead = true;
     for (let at = 0; this.#width === 0; ) {

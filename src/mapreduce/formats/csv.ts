@@ -90,7 +90,7 @@ class CsvReader implements RecordReader {
     this.#lines.end();
   }
 
-  /** The same row as in the first split. */
+  /** Reads the same header row as the first split does. */
   #readNames(head: Uint8Array, path: string): void {
     const nobody = { record: () => undefined, bad: () => undefined };
     const first = new CsvReader({ start: 0, end: Number.POSITIVE_INFINITY }, nobody, this.#options);

@@ -15,7 +15,7 @@ export interface JobInput {
   readonly needsStarts?: boolean;
 }
 
-/** What the master needs to know of a job. The functions stay in the executors. */
+/** The master's description of a job. The functions stay in the executors. */
 export interface StageDescription {
   readonly name: string;
   readonly inputs: readonly JobInput[];
@@ -148,7 +148,7 @@ export type TaskReport =
       readonly lost: LostRuns | undefined;
     };
 
-/** What a reduce could not read: the runs of one attempt, or all runs of an unresponsive node. */
+/** The runs that a reduce could not read: those of one attempt, or all those of an unresponsive node. */
 export type LostRuns =
   | { readonly type: "attempt"; readonly attempt: string }
   | { readonly type: "node"; readonly node: string };

@@ -7,11 +7,11 @@
  * run has survived: its replay and the attempts that followed it have ended. An attempt that times out has
  * ended only when its code returns, or `LINGER_MS` later. Until then the run has a level.
  *
- *     level 1     one crash: it resumes at once, without an additional write
+ *     level 1     one crash: it resumes immediately, without an additional write
  *     level 2     at most 256 suspects execute at a time in a worker
  *     level 3     at most 16
  *     level 4     it executes alone, and the attempts of all other runs wait for up to 30 s; a crash parks it
- *     level 5     that time was too short, and other runs execute beside it; a crash leads to level 6
+ *     level 5     that time was too short, and other runs execute concurrently; a crash leads to level 6
  *     level 6     it executes alone without a time limit; a crash parks it
  *
  * O6. From level 2 on, a crash raises the level only if the run was executing: the level is durable (`isolation`)

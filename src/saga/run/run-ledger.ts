@@ -15,7 +15,7 @@ const STUCK_AFTER = 10;
 
 export class RunLedger {
   readonly record: RunRecord;
-  /** What earlier executions delivered to the program, by path and in their order. */
+  /** The outcomes that earlier executions delivered to the program, by path and in order. */
   readonly outcomes: Map<string, Outcome>;
   status: RunStatus = "running";
   /** Entries of the run so far, those before its last checkpoint included. */

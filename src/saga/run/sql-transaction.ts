@@ -1,6 +1,6 @@
 /**
  * A transaction on a connection of the user's pool.
- * Source  PostgreSQL's documentation of COMMIT: after a failed statement it answers ROLLBACK, and that is no error.
+ * Source  PostgreSQL's documentation of COMMIT: after a failed statement it returns ROLLBACK, not an error.
  */
 import type { SqlClient, SqlPool } from "../context.ts";
 
