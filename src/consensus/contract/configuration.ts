@@ -2,9 +2,10 @@
  * The members of a group and their roles.
  * Source  Ongaro 2014, sections 4.1 and 4.3 (Raft's joint consensus); Lamport 2001, section 2.1 (acceptors).
  *
- * In Raft a configuration counts as soon as its entry is appended, and is rolled back when that entry is cut off. Every
- * change of voters, even of a single one, goes through a joint configuration (`raft/configuration-change.ts`). Paxos
- * has no joint configurations: there a change begins a new era (`paxos/configuration-change.ts`).
+ * In Raft a configuration takes effect as soon as its entry is appended, and is rolled back when that entry is
+ * truncated. Every change of voters, even of a single one, goes through a joint configuration
+ * (`raft/configuration-change.ts`). Paxos has no joint configurations: there a change begins a new era
+ * (`paxos/configuration-change.ts`).
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
@@ -19,15 +20,15 @@ export type MemberRole = "voter" | "learner";
 
 export interface Member {
   readonly id: NodeId;
-  /** The data directory of the node. 0 until the leader has connected to the member and recorded its folder here. */
+  /** Identifies the node's data directory. 0 until the leader has connected to the member and recorded it here. */
   readonly incarnation: number;
   readonly role: MemberRole;
-  /** The leader makes this learner a voter as soon as it has caught up. */
+  /** The leader promotes this learner to voter as soon as it has caught up. */
   readonly promote: boolean;
   /**
-   * The node keeps the log but no copy of the state machine (Paxos only). It may vote, but it never leads and never
-   * serves reads. This describes the node and not its present role: it stays set while the member has lost its vote for
-   * a while. Absent: the node keeps the state.
+   * The node stores the log but no copy of the state machine (Paxos only). It may vote, but never leads and never
+   * serves reads. This describes the node and not its current role: it stays set while the member is temporarily
+   * demoted. Absent: the node stores the state.
    */
   readonly acceptor?: true;
   readonly name: string;
@@ -43,9 +44,9 @@ export interface Configuration {
   /** The voters of the outgoing half; empty unless the configuration is joint. */
   readonly outgoing: readonly NodeId[];
   /**
-   * Which sets of voters are a quorum; absent: majorities. Only Paxos supports others, and a joint configuration never
-   * has them. The ids in it are members. A named member without a vote counts in no quorum. Where quorums consist of
-   * named voters, every voter is named.
+   * Which sets of voters form a quorum; absent: majorities. Only Paxos supports others, and a joint configuration never
+   * has them. The ids in it are members. A named non-voter counts in no quorum. Where quorums consist of named voters,
+   * every voter is named.
    */
   readonly quorums?: CustomQuorums;
 }
@@ -60,7 +61,7 @@ export function isJoint(configuration: Configuration): boolean {
   return configuration.outgoing.length > 0;
 }
 
-/** One node decides alone, so no other one can take over from it. */
+/** True if one node decides alone, so that no other one can take over from it. */
 export function hasOneVoter(configuration: Configuration): boolean {
   return !isJoint(configuration) && incomingVoters(configuration).length === 1;
 }
@@ -71,13 +72,14 @@ export function isVoter(configuration: Configuration, id: NodeId): boolean {
 }
 
 /**
- * True if this node is a stranger: its data directory is not the one that `configuration` names for the id. Another folder
- * has voted, promised and acknowledged under this id, and this one does not know what, so it must not vote.
+ * True if this node is a stranger: its data directory is not the one that `configuration` names for the id. Another
+ * directory has voted, promised and acknowledged under this id, and this one has no record of that, so it must not
+ * vote.
  *
- * The node learns that in one of three ways: its host knows that the old folder was lost (`isReplacement`), a peer says
- * so (`isTold`), or the log that it received names another folder. The last happens when a disk came back empty and the
- * node took itself for a founder. Once a configuration names this folder, it may vote: a leader has sent it the log up
- * to that entry.
+ * The node learns this in one of three ways: its host knows that the old directory was lost (`isReplacement`), a peer
+ * reports it (`isTold`), or the log that it received names another directory. The last happens when a disk came back
+ * empty and the node assumed that it was a bootstrap member. Once a configuration names this directory, it may vote: a
+ * leader has sent it the log up to that entry.
  */
 export function isStrangerFolder(configuration: Configuration, id: NodeId, folder: number, isTold = false): boolean {
   const bound = findMember(configuration, id)?.incarnation ?? 0;
@@ -97,7 +99,7 @@ export function replicas(configuration: Configuration): readonly NodeId[] {
   return [...ids].sort((a, b) => a - b);
 }
 
-/** True if the member keeps only the log (Lamport 2001, section 2.1: an acceptor needs no more). */
+/** True if the member stores only the log (Lamport 2001, section 2.1: an acceptor needs no more). */
 export function isAcceptor(configuration: Configuration, id: NodeId): boolean {
   return findMember(configuration, id)?.acceptor === true;
 }
@@ -106,17 +108,17 @@ export function hasAcceptors(configuration: Configuration): boolean {
   return configuration.members.some((m) => m.acceptor === true);
 }
 
-/** A voter may lead only if it keeps the state. */
+/** A voter may lead only if it stores the state. */
 export function mayLead(configuration: Configuration, id: NodeId): boolean {
   return isVoter(configuration, id) && !isAcceptor(configuration, id);
 }
 
-/** The role for people to read: `acceptor` for a member that keeps only the log, whether it votes or not. */
+/** The role for display: `acceptor` for a member that stores only the log, whether it votes or not. */
 export function shownRole(member: Member): MemberRole | "acceptor" {
   return member.acceptor === true ? "acceptor" : member.role;
 }
 
-/** The proven quorum system of a configuration that is not joint, or why it has none that is safe. */
+/** The verified quorum system of a non-joint configuration, or the reason why it has no safe one. */
 export function configurationQuorums(configuration: Configuration): QuorumVerdict {
   const { members, quorums = { type: "majority" } } = configuration;
   const nonVoters = members.filter((m) => m.role !== "voter").map((m) => m.id);
@@ -130,8 +132,8 @@ const VERSION_QUORUMS = 2;
 const VOTER = 1;
 const PROMOTE = 2;
 /**
- * Software that does not know acceptors refuses this flag. Otherwise it would count on a copy of the state that is not
- * there.
+ * Versions without acceptor support reject this flag. Otherwise they would count on a copy of the state that does not
+ * exist.
  */
 const ACCEPTOR = 4;
 
@@ -152,7 +154,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
 
 /**
  * Throws `BytesError` unless the bytes are a valid configuration as `encodeConfiguration` writes it. Quorums that do
- * not fit the voters, or two of which share no voter, are invalid too.
+ * not match the voters, or two of which do not intersect, are invalid too.
  */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const configuration = readConfiguration(bytes);
@@ -162,8 +164,8 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
 }
 
 /**
- * Reads the members that a caller requests, written by `encodeConfiguration` without quorums. Their quorums are chosen
- * and checked by the leader that makes the change. Throws `BytesError`.
+ * Decodes the members that a caller requests, written by `encodeConfiguration` without quorums. The leader that
+ * executes the change chooses and checks their quorums. Throws `BytesError`.
  */
 export function decodeRequestedMembers(bytes: Uint8Array): readonly Member[] {
   const { members, outgoing, quorums } = readConfiguration(bytes);
@@ -224,7 +226,7 @@ export function checkConfiguration(configuration: Configuration): void {
   assert(fault === undefined, "a valid configuration", { fault, configuration });
 }
 
-/** What is wrong with the configuration, or undefined. */
+/** The reason why the configuration is invalid, or undefined. */
 function faultOf(configuration: Configuration): string | undefined {
   const { members, outgoing, quorums } = configuration;
   const fault = faultOfMembers(members, outgoing);

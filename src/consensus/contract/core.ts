@@ -3,17 +3,17 @@
  *
  * A core is a deterministic state machine: the same inputs at the same times give the same effects. It has no clock,
  * does no I/O and returns no promise. The host has these duties:
- *  1. Pass inputs one at a time, with a monotonic time that never goes back.
+ *  1. Pass inputs one at a time, with a monotonic time that never decreases.
  *  2. Call `step({ type: "tick" })` at `deadlineMs` or shortly after.
- *  3. Send the messages in `send` at once. They may be lost, repeated, delayed and reordered, but not altered. Messages
- *     with entries that go to one peer should arrive in order, because a gap is repaired by sending again. If some of
- *     them need long, pass `sending` before each message and tick, so that the core does not take them for lost.
+ *  3. Send the messages in `send` immediately. They may be lost, duplicated, delayed and reordered, but not altered.
+ *     Messages with entries for one peer should arrive in order, because a gap is repaired by resending. If some of
+ *     them are slow, pass `sending` before each message and tick, so that the core does not consider them lost.
  *  4. Append `persist.records` to the WAL in the order in which the steps returned them. When they are durable, pass a
  *     `durable` input with their ticket. The effects of that step contain the messages that had to wait for the write.
  *     If a write fails, the process must stop.
- *  5. Apply the entries in `committed` in order and once, and only after the records of the same effects were given to
- *     the WAL.
- *  6. Answer a granted read from a state that has applied at least the granted index.
+ *  5. Apply the entries in `committed` in order and once, and only after the records of the same effects were appended
+ *     to the WAL.
+ *  6. Serve a granted read from a state that has applied at least the granted index.
  */
 import type { LogIndex, NodeId, Term } from "../../base/ids.ts";
 import type { QuorumSpec } from "../quorum/quorum-spec.ts";
@@ -30,11 +30,13 @@ export interface LogStart {
 
 export type Input =
   | { readonly type: "tick" }
-  /** `isStranger`: the sender's data directory is not the one that the configuration names, so its votes do not count. */
+  /**
+   * `isStranger`: the sender's data directory is not the one that the configuration names, so its votes do not count.
+   */
   | { readonly type: "message"; readonly from: NodeId; readonly frame: Uint8Array; readonly isStranger?: boolean }
   /**
-   * Append one batch of commands; the answer is `Effects.outcome`. `waiting`: peers whose clients wait for this entry.
-   * They learn of the commit at once, other followers with the next message.
+   * Append one batch of commands; the result is `Effects.outcome`. `waiting`: peers whose clients are waiting for this
+   * entry. They learn of the commit immediately, other followers with the next message.
    */
   | {
       readonly type: "propose";
@@ -42,22 +44,25 @@ export type Input =
       readonly bodyCrc: number;
       readonly waiting?: readonly NodeId[];
     }
-  /** Ask for a read index. The grant repeats `context`, which the caller chooses. */
+  /** Request a read index. The grant echoes `context`, which the caller chooses. */
   | { readonly type: "read"; readonly context: number }
   | { readonly type: "durable"; readonly ticket: number }
   /**
-   * Change the members. `quorums`: the new quorum specification; absent: the present one stays, without the members
-   * that leave. The answer is `Effects.outcome`. The change is complete when a committed `configuration` event without
-   * an outgoing half comes.
+   * Change the members. `quorums`: the new quorum specification; if absent, the current one stays, minus the members
+   * that leave. The result is `Effects.outcome`. The change is complete when a committed `configuration` event without
+   * an outgoing half is emitted.
    */
   | { readonly type: "change"; readonly members: readonly Member[]; readonly quorums?: QuorumSpec | undefined }
   | { readonly type: "transfer"; readonly to: NodeId }
   /** The connection to a peer broke. The peer may be dead, but need not be. */
   | { readonly type: "peer-lost"; readonly peer: NodeId }
-  /** A peer knows this node's id with another data directory (see `isStrangerFolder`). One such input is enough. */
+  /**
+   * A peer has a different data directory on record for this node's id (see `isStrangerFolder`). One such input is
+   * enough.
+   */
   | { readonly type: "replaced" }
   /**
-   * The oldest unfinished disk write takes longer than the host's limit. A leader resigns; nobody campaigns until
+   * The oldest pending disk write has exceeded the host's limit. A leader resigns, and the node does not campaign until
    * `stalled: false`.
    */
   | { readonly type: "disk"; readonly stalled: boolean }
@@ -66,9 +71,9 @@ export type Input =
   /** A snapshot from a peer, which ends at `start`, has replaced the state machine. */
   | { readonly type: "installed"; readonly start: LogStart }
   /**
-   * Messages with entries are still on their way to these peers. The list replaces the one before. Example: an entry of
-   * 16 MB needs 16 s on a link of 1 MB/s. Heartbeats overtake it, and their answers say that the entry is missing. If
-   * the leader sent it again each time, it would never arrive.
+   * Messages with entries are still in flight to these peers. The list replaces the previous one. Example: an entry of
+   * 16 MB needs 16 s on a link of 1 MB/s. Heartbeats overtake it, and their responses report the entry as missing. If
+   * the leader resent it each time, it would never arrive.
    */
   | { readonly type: "sending"; readonly to: readonly NodeId[] }
   /** A transfer of a snapshot to `peer` ended. */
@@ -82,7 +87,7 @@ export interface Outgoing {
 }
 
 export interface Persist {
-  /** Rises by one with each persist of this core. */
+  /** Increases by one with each persist of this core. */
   readonly ticket: number;
   readonly records: readonly LogRecord[];
 }
@@ -90,7 +95,7 @@ export interface Persist {
 export interface ReadGrant {
   readonly context: number;
   /**
-   * A state that has applied this index may answer the read. Undefined: ask again, because the leader changed or is not
+   * A state that has applied this index may serve the read. Undefined: retry, because the leader changed or is not
    * ready.
    */
   readonly index: LogIndex | undefined;
@@ -134,7 +139,7 @@ export type CoreEvent =
   | { readonly type: "need-snapshot"; readonly peer: NodeId }
   | { readonly type: "stuck"; readonly peer: NodeId; readonly why: string }
   | { readonly type: "ignored"; readonly from: NodeId; readonly message: string; readonly why: string }
-  /** A message's term is so far above this node's that it cannot be right (T1 of `term-leap.ts`). */
+  /** A message's term is implausibly far above this node's (T1 of `term-leap.ts`). */
   | { readonly type: "term-refused"; readonly from: NodeId; readonly term: Term; readonly own: Term }
   | { readonly type: "truncated"; readonly from: LogIndex; readonly to: LogIndex }
   | { readonly type: "repaired"; readonly upTo: LogIndex }
@@ -157,8 +162,8 @@ export interface PeerStatus {
   readonly match: LogIndex;
   readonly state: "probe" | "replicate" | "snapshot";
   /**
-   * When this peer last answered the present leader, from the data directory that the configuration names; -Infinity:
-   * never.
+   * When this peer last responded to the current leader, from the data directory that the configuration names;
+   * -Infinity: never.
    */
   readonly lastHeardMs: number;
 }
@@ -172,12 +177,10 @@ export interface CoreStatus {
   readonly first: LogIndex;
   readonly configuration: Configuration;
   readonly configurationIndex: LogIndex;
-  /** What this node has proposed and is not committed yet, in entries and bytes. */
+  /** This node's uncommitted proposals, in entries and bytes. */
   readonly uncommitted: { readonly entries: number; readonly bytes: number };
   readonly peers: readonly PeerStatus[];
-  /**
-   * True while this node is missing entries that it acknowledged. It does not vote until a leader has sent them again.
-   */
+  /** True while this node is missing entries that it acknowledged. It does not vote until a leader has resent them. */
   readonly damaged: boolean;
 }
 
@@ -189,34 +192,34 @@ export interface ConsensusCore {
   readonly term: Term;
   readonly leader: NodeId | undefined;
   readonly commit: LogIndex;
-  /** False while this node leads but a proposal would have to wait, as in Paxos during a change of members. */
+  /** False while this node is the leader but a proposal would have to wait, as in Paxos during a membership change. */
   readonly takesProposals: boolean;
   /**
-   * Whose snapshots a replica installs, if they go beyond its commit index: only the present leader's, or any
+   * Whose snapshots a replica installs, if they go beyond its commit index: only the current leader's, or any
    * replica's.
    */
   readonly snapshotsFrom: "leader" | "anyone";
   status(): CoreStatus;
   /**
-   * True if the leader may answer reads up to its commit index without asking its followers, because it has a lease at
-   * `nowMs`, or is a quorum by itself.
+   * True if the leader may serve reads up to its commit index without contacting its followers, because it holds a
+   * lease at `nowMs`, or is a quorum on its own.
    */
   leaseHolds(nowMs: number): boolean;
   /**
-   * True if this node leads in `term`, and is a quorum together with `peer`. Then no later leader was elected before a moment at which `peer` was in
-   * that term. Absent: a round is always needed.
+   * True if this node is the leader in `term`, and forms a quorum with `peer`. Then no later leader was elected before
+   * any time at which `peer` was in that term. If absent, a heartbeat round is always needed.
    */
   leadsWith?(peer: NodeId, term: number): boolean;
   /**
-   * T1 of `term-leap.ts`: true if a log from another node cannot have this term, because it is too far above this node's.
-   * The host asks before it uses a term that came outside of a consensus message.
+   * T1 of `term-leap.ts`: true if a log from another node cannot have this term, because it is too far above this
+   * node's. The host checks this before it uses a term that arrived outside a consensus message.
    */
   isLeap(theirs: Term): boolean;
   /** Term, chain and configuration at an index that is in the log or at its start; undefined if it was trimmed. */
   startAt(index: LogIndex): LogStart | undefined;
 }
 
-/** What the host has read from its disk when it creates a core. */
+/** The state that the host has read from disk when it creates a core. */
 export interface Recovered {
   /** The newest log start that the checkpoint of the state machine covers. */
   readonly start: LogStart;
@@ -229,10 +232,10 @@ export interface Recovered {
    */
   readonly damagedUpTo: LogIndex | undefined;
   /**
-   * The term of a vote (in Paxos: the ballot of a promise) that was durable here and that can no longer be read, if no
-   * newer one can. The lost vote still binds this node. If even its term is unknown, because the record's header is
-   * lost too and no later vote follows, the host must not start a core under the old incarnation: the node comes back
-   * as a stranger, as after the loss of its disk. Absent: no vote was lost.
+   * The term of a vote (in Paxos: the ballot of a promise) that was durable here and can no longer be read, if no newer
+   * one can. The lost vote still binds this node. If even its term is unknown, because the record's header is lost too
+   * and no later vote follows, the host must not start a core under the old incarnation: the node returns as a
+   * stranger, as after the loss of its disk. Absent: no vote was lost.
    */
   readonly lostVoteTerm?: Term | undefined;
 }
@@ -240,22 +243,22 @@ export interface Recovered {
 export interface CoreOptions {
   readonly id: NodeId;
   /**
-   * The number of this node's data directory; 0 or absent: unknown. If the configuration names another folder for `id`, it
-   * has no vote.
+   * Identifies this node's data directory; 0 or absent: unknown. If the configuration names another directory for `id`,
+   * the node has no vote.
    */
   readonly incarnation?: number;
   readonly heartbeatMs: number;
-  /** The least election timeout. Each timeout is drawn from [1, 2) times this value. */
+  /** The minimum election timeout. Each timeout is drawn from [1, 2) times this value. */
   readonly electionMs: number;
   /** How long a lease lasts after a quorum confirmed it; 0: no lease reads. Must be less than `electionMs`. */
   readonly leaseMs: number;
-  /** A higher priority campaigns earlier; 0 is usual. */
+  /** A higher priority campaigns earlier; 0 is normal. */
   readonly priority: number;
   readonly uncommittedEntriesMax: number;
   readonly uncommittedBytesMax: number;
   readonly inflightMessagesMax: number;
   readonly inflightBytesMax: number;
-  /** The most bytes of entries in one message. */
+  /** The maximum bytes of entries in one message. */
   readonly messageBytesMax: number;
   /** Uniform in [0, 1), from the seeded port. */
   readonly random: () => number;

@@ -29,7 +29,7 @@ export const RecordKind = {
   acceptedConfiguration: 11,
   /** Sticky. Raft's durable vote: `term` is the current term; the body names the candidate that got the vote. */
   vote: 16,
-  /** Sticky. The log begins after `index`; the body is the configuration in force there. */
+  /** Sticky. The log begins after `index`; the body is the active configuration there. */
   start: 17,
   /** Sticky. The promise of a Paxos acceptor: `term` is the ballot. */
   promise: 18,
@@ -82,13 +82,13 @@ export interface LogRecord {
   readonly index: LogIndex;
   readonly term: Term;
   /**
-   * A hash over the whole log up to this entry (`chainHash`). Two logs with the same chain at an index are the same log
-   * up to there. Every append checks it, so a replica whose log differs stops at once instead of spreading the
-   * difference. In a slot the engine uses this field for its own purpose (`paxos/value.ts`). 0 in sticky records.
+   * A hash over the whole log up to this entry (`chainHash`). Two logs with the same chain at an index are identical up
+   * to there. Every append checks it, so a replica whose log diverges stops immediately instead of spreading the
+   * divergence. In a slot the engine uses this field for its own purpose (`paxos/value.ts`). 0 in sticky records.
    */
   readonly chain: number;
   readonly body: Uint8Array;
-  /** CRC-32 of the body, made once by the proposer. */
+  /** CRC-32 of the body, computed once by the proposer. */
   readonly bodyCrc: number;
 }
 

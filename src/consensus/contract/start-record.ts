@@ -1,5 +1,5 @@
 /**
- * The record that says where a log begins. The state up to there is in a checkpoint; a node that keeps no state drops
+ * The record that says where a log begins. The state up to there is in a checkpoint; a node that stores no state drops
  * it.
  */
 
@@ -7,7 +7,7 @@ import { encodeConfiguration } from "./configuration.ts";
 import type { LogStart } from "./core.ts";
 import { type LogRecord, RecordKind } from "./record.ts";
 
-/** Sticky. `start.configuration` is in force for the entries that follow. */
+/** Sticky. `start.configuration` is active for the entries that follow. */
 export function startRecord(start: LogStart, crc32: (bytes: Uint8Array) => number): LogRecord {
   const { index, term, chain, configuration } = start;
   const body = encodeConfiguration(configuration);

@@ -1,11 +1,10 @@
 /**
- * What a single replica can say about the log of its group, when it is the only one left. No quorum can be asked any
- * more, so nobody knows which of the last entries were committed. `backup/survivor/` makes a new cluster from it.
+ * Reconstructs a group's log from its only surviving replica. No quorum is available, so it is unknown which of the
+ * last entries were committed. `backup/survivor/` creates a new cluster from the result.
  *
- * U1. Every entry that may have been acknowledged, and that this replica has, is kept. So entries at the end may be among
- *     them that were never committed.
- * U2. The entries are a log that the group could have had: they follow each other without a gap, and each was proposed by
- *     some leader.
+ * U1. Every entry that may have been acknowledged, and that this replica has, is retained. So the tail may include
+ *     entries that were never committed.
+ * U2. The entries form a log that the group could have had: they have no gaps, and each was proposed by some leader.
  */
 import type { LogIndex } from "../../base/ids.ts";
 import type { Configuration } from "./configuration.ts";

@@ -1,6 +1,6 @@
 /**
- * A leader's duties towards acceptors, the members that keep only a log: it tells them where their logs may begin, and
- * it delays a change of members until the state is safe with the next configuration.
+ * A leader's duties towards acceptors, the members that store only a log: it notifies them of where their logs may
+ * begin, and it delays a membership change until the state is safe under the next configuration.
  * Source  Lamport & Massa 2004, "Cheap Paxos", section 3; the rules are P16 and P17 of `acceptor-trim.ts`.
  */
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
@@ -10,7 +10,7 @@ import type { Ballot } from "./ballot.ts";
 import type { Peer } from "./peer.ts";
 import type { Replica } from "./replica.ts";
 
-/** How long proposals wait for a requested change. Its caller asks again with every heartbeat. */
+/** How long proposals pause for a requested change. Its caller retries on every heartbeat. */
 const PAUSE_HEARTBEATS = 5;
 
 export class AcceptorLogs {
@@ -26,24 +26,21 @@ export class AcceptorLogs {
     this.#recentChosen = [replica.log.chosen, replica.log.chosen];
   }
 
-  /**
-   * P17: a change waits until everything that was proposed is chosen. So for a short time nothing more may be proposed.
-   */
+  /** P17: a change waits until all proposals are chosen. So new proposals are paused briefly. */
   get pausesProposals(): boolean {
     return this.#replica.nowMs < this.#pausedUntilMs;
   }
 
   /**
-   * P17: what a change to `next` has to wait for; undefined: it may be proposed now. `isIdle`: everything that was
-   * proposed is chosen.
+   * P17: the condition that a change to `next` is waiting for; undefined: it may be proposed now. `isIdle`: all
+   * proposals are chosen.
    */
   waitsFor(next: Configuration, isIdle: boolean): string | undefined {
     const { configuration, log, nowMs, options } = this.#replica;
     if (!this.#replica.hasAcceptors && !hasAcceptors(next)) return undefined;
     if (hasSameVoting(configuration, next)) return undefined;
     if (isIdle && isStateKept(configuration, next, log.chosen, this.#holds)) return undefined;
-    // A voter that has what was chosen two heartbeats ago is up to date, except for messages that are still on their
-    // way.
+    // A voter that has what was chosen two heartbeats ago is up to date, except for messages still in flight.
     if (!isStateKept(configuration, next, this.#recentChosen[0], this.#holds)) {
       return "too few members with a state are up to date; start the missing ones again, or remove them";
     }
@@ -59,7 +56,7 @@ export class AcceptorLogs {
     this.#moveStarts(ballot);
   }
 
-  /** P16: tells the acceptors where their logs may begin. */
+  /** P16: notifies the acceptors of where their logs may begin. */
   #moveStarts(ballot: Ballot): void {
     const { configuration, log, quorums, out } = this.#replica;
     const trimIndex = acceptorTrimIndex(quorums, configuration, this.#holds);

@@ -1,35 +1,35 @@
 /**
- * When acceptors that keep no state may drop entries, and which configurations may follow.
- * Source  Howard, Malkhi & Spiegelman 2016, section 3 (phase 1 must meet every phase-2 quorum); acceptors without a
- *         state, as the auxiliary processors of Lamport & Massa 2004, "Cheap Paxos", section 3, which remember commands
- *         until all main processors know them.
+ * When stateless acceptors may drop entries, and which configurations may follow.
+ * Source  Howard, Malkhi & Spiegelman 2016, section 3 (phase 1 must intersect every phase-2 quorum); stateless
+ *         acceptors, as the auxiliary processors of Lamport & Massa 2004, "Cheap Paxos", section 3, which retain
+ *         commands until all main processors know them.
  *
- * An acceptor keeps a log but no state machine. If it drops an entry, a new leader must still find the entry's effect
- * somewhere. And a change of members must not create a quorum in which nobody knows it. "Full voter" below means a
- * voter with a state.
+ * An acceptor stores a log but no state machine. If it drops an entry, a new leader must still find the entry's effect
+ * somewhere. And a membership change must not create a quorum in which no node has it. "Full voter" below means a voter
+ * with state.
  *
- * P16. An acceptor drops slots up to an index only if every phase-1 quorum of the configuration in force contains a
- *      full voter whose disk holds all slots up to there (in its state or its log), and also the record that they are
- *      chosen (`provenChosen`). Without that record a voter could not say after a restart that the slots are chosen. So
- *      every phase-1 quorum finds each chosen value: from an acceptor or voter that still has it, or in the state of a
- *      full voter. A candidate without the dropped slots learns of them (P9), gives up, and gets the state.
- * P17. Some stop entries change who votes, which voters keep the state, or the quorums. Such an entry is proposed only
- *      when nothing else is in progress, in the slot right after the last chosen one. And every phase-1 quorum of the
- *      *next* configuration must either have a full voter with everything that is chosen, or contain a phase-1 quorum
- *      of the present configuration. The latter has such a voter by P16, as long as this era lasts. Until the entry is
- *      chosen, no acceptor can drop more than this check has seen: a later leader of the era proposes either the same
- *      entry in that slot, or another value, and then the entry is dead.
+ * P16. An acceptor drops slots up to an index only if every phase-1 quorum of the active configuration contains a full
+ *      voter whose disk holds all slots up to there (in its state or its log), and also the record that they are chosen
+ *      (`recoverableChosen`). Without that record a voter could not confirm after a restart that the slots are chosen.
+ *      So every phase-1 quorum finds each chosen value: at an acceptor or voter that still has it, or in the state of a
+ *      full voter. A candidate without the dropped slots learns of them (P9), gives up, and fetches the state.
+ * P17. Some stop entries change the voters, which voters store the state, or the quorums. Such an entry is proposed
+ *      only when nothing else is in progress, in the slot right after the last chosen one. And every phase-1 quorum of
+ *      the *next* configuration must either have a full voter with everything that is chosen, or contain a phase-1
+ *      quorum of the current configuration. The latter has such a voter by P16, as long as this era lasts. Until the
+ *      entry is chosen, no acceptor can drop more than this check has seen: a later leader of the era proposes either
+ *      the same entry in that slot, or another value, which supersedes the entry.
  *
- * Example of P16. Voters 1 and 2 keep the state, voter 3 is an acceptor. Entry 9 is chosen by nodes 1 and 3; node 2 is
+ * Example of P16. Voters 1 and 2 store the state, voter 3 is an acceptor. Entry 9 is chosen by nodes 1 and 3; node 2 is
  * down.
  *   If node 3 dropped entry 9 and node 1 failed, nodes 2 and 3 would be a quorum that has lost the entry.
- *   So node 3 keeps entry 9 until node 2 holds it too.
+ *   So node 3 retains entry 9 until node 2 holds it too.
  */
 import type { LogIndex, NodeId } from "../../base/ids.ts";
 import { type Configuration, configurationQuorums, findMember, isAcceptor } from "../contract/configuration.ts";
 import { PROVEN_VOTERS_MAX, type QuorumSystem } from "../quorum/quorum-system.ts";
 
-/** What a voter has said of its `provenChosen`; 0: it has said nothing. */
+/** The `recoverableChosen` that a voter has reported; 0: none. */
 export type RecoverableChosen = (id: NodeId) => LogIndex;
 
 /** P16: the highest index up to which acceptors may drop slots; undefined: none. */
@@ -88,7 +88,7 @@ function sameVoters(
 }
 
 /**
- * P17: true if both have the same voters, of which the same keep the state, and the same quorums (compared as
+ * P17: true if both have the same voters, of which the same ones store the state, and the same quorums (compared as
  * `planChange` writes them).
  */
 export function hasSameVoting(a: Configuration, b: Configuration): boolean {
@@ -98,7 +98,7 @@ export function hasSameVoting(a: Configuration, b: Configuration): boolean {
 const votingText = ({ members, quorums }: Configuration): string =>
   JSON.stringify([members.filter((m) => m.role === "voter").map((m) => [m.id, m.acceptor === true]), quorums ?? 0]);
 
-/** A voter whose data directory is not recorded yet does not count: another folder could take its place unnoticed. */
+/** A voter whose data directory is not recorded yet does not count: another directory could replace it undetected. */
 function keepsState(configuration: Configuration, id: NodeId): boolean {
   const member = findMember(configuration, id);
   return member?.acceptor === undefined && (member?.incarnation ?? 0) !== 0;

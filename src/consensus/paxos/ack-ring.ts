@@ -1,6 +1,6 @@
 /**
- * Who has acknowledged which slot: one bit mask for each slot that is not chosen yet, in a ring buffer.
- * Acknowledgements may come in any order. (Lamport 2001, section 3: any number of instances at the same time.)
+ * Acknowledgements per slot: one bit mask for each slot that is not chosen yet, in a ring buffer. Acknowledgements may
+ * arrive in any order. (Lamport 2001, section 3: any number of concurrent instances.)
  */
 import { assert } from "../../base/assert.ts";
 

@@ -1,8 +1,8 @@
 /**
- * A replica without a vote may be the only one that knows who has a vote. That happens when an era begins while its new
- * voters are cut off: they do not know yet that they vote. So a replica that has no vote and hears no leader sends its
- * chosen watermark to the voters, less and less often, until it hears a leader. (Nodes that a change leaves behind:
- * Ongaro 2014, section 4.2.3.)
+ * A non-voting replica may be the only one that knows who the voters are. That happens when an era begins while its new
+ * voters are partitioned away: they do not know yet that they vote. So a non-voter with no leader contact sends its
+ * chosen watermark to the voters, with backoff, until a leader contacts it. (Nodes that a change leaves behind: Ongaro
+ * 2014, section 4.2.3.)
  */
 import { electionTimeoutMs } from "../contract/election.ts";
 import type { Replica } from "./replica.ts";
@@ -25,7 +25,7 @@ export class Announcer {
     this.#doublings = 0;
   }
 
-  /** Sends the watermark to the voters. Returns when to do it again. */
+  /** Sends the watermark to the voters. Returns the time of the next announcement. */
   announce(): number {
     const { log, nowMs, options, otherVoters, out } = this.#replica;
     const { chosen, start } = log;

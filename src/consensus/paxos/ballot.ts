@@ -11,7 +11,7 @@
  * Example: 2.7.3 is a ballot of node 3 in era 2. It is above 2.6.9 (a lower round) and above 1.900.5 (an earlier era).
  *
  * Two rounds are special. Round 0 belongs to the proposer of the stop entry that began the era (`leadership.ts`).
- * `ROUND_SETTLED` is above all rounds that proposers use: a replica stores values under it that it has learned to be
+ * `ROUND_CHOSEN` is above all rounds that proposers use: a replica stores values under it that it has learned to be
  * chosen.
  */
 import { assert } from "../../base/assert.ts";
@@ -67,13 +67,13 @@ export function ballotAbove(seen: Ballot, era: number, node: NodeId): Ballot | u
 
 /** Half of an era's rounds. */
 const ROUND_LEAP_MAX = ROUND_RANGE / 2;
-/** An eighth of all eras: more changes of members than a group sees while a node is switched off. */
+/** An eighth of all eras: more membership changes than a group sees while a node is switched off. */
 export const ERA_LEAP_MAX: number = (ERA_MAX + 1) / 8;
 
 /**
- * T1 of `contract/term-leap.ts`, for ballots: an era ends when its rounds are used up, so a ballot may be ahead by half of
- * them at most. Eras may be skipped, because a node can be switched off during many changes of members, but not most of
- * those that there are.
+ * T1 of `contract/term-leap.ts`, for ballots: an era ends when its rounds are exhausted, so a ballot may be ahead by at
+ * most half of them. Eras may be skipped, because a node can be switched off during many membership changes, but not
+ * most of the era range.
  */
 export function isBallotLeap(theirs: Ballot, own: Ballot): boolean {
   if (eraOf(theirs) - eraOf(own) > ERA_LEAP_MAX) return true;
@@ -82,5 +82,5 @@ export function isBallotLeap(theirs: Ballot, own: Ballot): boolean {
   return roundOf(theirs) - ownRound > ROUND_LEAP_MAX;
 }
 
-/** `era.round.node`, for people to read. */
+/** `era.round.node`, for display. */
 export const ballotText = (ballot: Ballot): string => `${eraOf(ballot)}.${roundOf(ballot)}.${nodeOf(ballot)}`;

@@ -1,10 +1,10 @@
 /**
  * One candidate's phase 1: from its prepare messages to the plan of what it will propose as leader.
  * Source  Lamport 2001, section 3.
- * Owns    repeating requests, finding out what is still missing, and deciding when the answers are enough.
+ * Owns    retrying requests, determining what is still missing, and deciding when the responses suffice.
  * Leaves  the rules for values to `phase-one.ts`; becoming the leader, or giving up, to `paxos.ts`.
  *
- * P3. The candidate needs promises of a phase-1 quorum of the configuration in force. Its own promise counts when it is
+ * P3. The candidate needs promises from a phase-1 quorum of the active configuration. Its own promise counts once it is
  *     durable.
  */
 import type { LogIndex, NodeId } from "../../base/ids.ts";
@@ -39,7 +39,7 @@ export class Candidacy {
   #progressMs = 0;
   #known = -1;
 
-  /** Promises `ballot` to itself. The prepare messages leave when that promise is durable. */
+  /** Promises `ballot` to itself. The prepare messages are sent once that promise is durable. */
   constructor(replica: Replica, catchUp: CatchUp, ballot: Ballot, transfer: boolean) {
     this.ballot = ballot;
     this.#replica = replica;
@@ -63,10 +63,7 @@ export class Candidacy {
     return this.#hasQuorum;
   }
 
-  /**
-   * Repeats the request to nodes that have not answered. Those that have answered learn that this candidate is still
-   * alive.
-   */
+  /** Resends the request to nodes that have not responded. Those that have responded get a keep-alive. */
   tick(): void {
     const { out, nowMs, options, otherVoters } = this.#replica;
     if (nowMs < this.#resendDueMs) return;
@@ -88,7 +85,7 @@ export class Candidacy {
     for (const { index, value } of message.values) this.#phaseOne.addFetched(index, value);
   }
 
-  /** Says what to do now. Called after every input that may have changed the answer. */
+  /** Returns the next action. Called after every input that may have changed it. */
   evaluate(): Step {
     const replica = this.#replica;
     const { log } = replica;
@@ -116,7 +113,7 @@ export class Candidacy {
   }
 
   /**
-   * True if the node with the missing values may have died. Then a new ballot asks the others, which are enough without
+   * True if the node with the missing values may have died. A new ballot then queries the others, which suffice without
    * it.
    */
   get #isStuck(): boolean {

@@ -1,14 +1,13 @@
 /**
  * Fetches chosen values that this replica lacks. Any replica can send them, because a chosen value never changes.
- * Source  Lamport 2001, section 2.3 (learning a chosen value); Lamport & Massa 2004, section 3 (acceptors without a
- *         state).
- * Owns    the request that is under way, the answers to such requests, and the offers that an acceptor collects (P16).
+ * Source  Lamport 2001, section 2.3 (learning a chosen value); Lamport & Massa 2004, section 3 (stateless acceptors).
+ * Owns    the request in flight, the responses to such requests, and the offers that an acceptor collects (P16).
  * Leaves  the slots to `replica.ts`; snapshots, if values were trimmed, to `responder.ts` and the host.
  *
- * Example. This node accepted slots 1 and 2 under ballot 1. Then it was cut off, and slot 2 was chosen with another
- * value.
- *   It hears that slots up to 2 are chosen. It sends the digests of both values to a replica that knows more.
- *   The answer says "held" for slot 1, because the digest is that of the chosen value, and contains the value of slot 2.
+ * Example. This node accepted slots 1 and 2 under ballot 1. Then it was partitioned away, and another value was chosen
+ * in slot 2.
+ *   It learns that slots up to 2 are chosen. It sends the digests of both values to a replica that is further ahead.
+ *   The response says "held" for slot 1, because the digest matches the chosen value, and contains the value of slot 2.
  */
 import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
@@ -18,17 +17,17 @@ import { Offers } from "./offers.ts";
 import type { Replica } from "./replica.ts";
 import { type Digest, digestOf, sameValue, slotEra } from "./value.ts";
 
-/** The most digests in one request. */
+/** The maximum number of digests in one request. */
 const DIGESTS_MAX = 256;
 
 export class CatchUp {
   readonly #replica: Replica;
-  /** When the last request was sent, if it is unanswered. */
+  /** When the last request was sent, if it is still pending. */
   #requestedMs = Number.NEGATIVE_INFINITY;
-  /** The replica to ask next, because the one that was asked has trimmed the missing values. */
+  /** The replica to query next, because the previous one has trimmed the missing values. */
   #nextPeer: NodeId | undefined;
   readonly #offers = new Offers();
-  /** What each node was last sent: the slots after this one. */
+  /** Per node, the slot after which the last response to it began. */
   readonly #answered = new Map<NodeId, LogIndex>();
 
   constructor(replica: Replica) {
@@ -36,8 +35,8 @@ export class CatchUp {
   }
 
   /**
-   * `peer` knows that the slots up to `chosen` are chosen. Asks it for those that are missing here, unless a request is
-   * under way.
+   * `peer` knows that the slots up to `chosen` are chosen. Requests the missing ones from it, unless a request is in
+   * flight.
    */
   fetch(peer: NodeId, chosen: LogIndex): void {
     const { log, nowMs, options, out } = this.#replica;
@@ -53,14 +52,14 @@ export class CatchUp {
     out.send(to, { type: "fetch-chosen", after: log.chosen, held });
   }
 
-  /** The log has moved past what was requested: the next request may be sent at once. */
+  /** The log has moved past what was requested: the next request may be sent immediately. */
   restart(): void {
     this.#requestedMs = Number.NEGATIVE_INFINITY;
   }
 
   /**
-   * Answers another replica. Returns false if the values that it needs first are trimmed here. A replica repeats its
-   * request until it has an answer. While the first answer is on its way, it does not get a second one.
+   * Responds to another replica. Returns false if the first values that it needs are trimmed here. A replica retries
+   * its request until it has a response. While the first response is in flight, no second one is sent.
    */
   answer(to: NodeId, message: FetchChosen): boolean {
     const { after } = message;
@@ -92,7 +91,7 @@ export class CatchUp {
     return after >= start.index;
   }
 
-  /** Stores chosen values that another replica sent, and asks for more if there are any. */
+  /** Stores chosen values that another replica sent, and requests more if there are any. */
   learn(from: NodeId, message: ChosenValues): void {
     const replica = this.#replica;
     const { log } = replica;
@@ -127,7 +126,7 @@ export class CatchUp {
     this.fetch(from, message.chosen);
   }
 
-  /** P16, acceptors only: another member has trimmed the missing values, and says where its log begins. */
+  /** P16, acceptors only: another member has trimmed the missing values, and reports where its log begins. */
   offered(from: NodeId, offer: OfferStart): void {
     const replica = this.#replica;
     if (!replica.keepsLogOnly || offer.start.index <= replica.log.chosen) return;

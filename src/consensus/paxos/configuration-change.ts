@@ -9,12 +9,12 @@
  * it and chooses another change in slot 8; leader 3 finds slot 9 and chooses it. Of two stop entries in one era only
  * one is ever chosen (P10), so that cannot happen with stop entries.
  *
- * A voter is a data directory, not only an id. So recording a member's folder ends an era too. Every node that has
- * accepted anything after that entry knows the folder, and gives no promise to an empty disk under the old id.
+ * A voter is a data directory, not only an id. So recording a member's directory ends an era too. Every node that has
+ * accepted anything after that entry knows the directory, and gives no promise to an empty disk under the old id.
  *
- * P15. The quorums of two eras need not overlap, only those of the two phases of one era. For nothing is decided in an
- *      era before it is known that the entry which began it is chosen (P5), and the quorums of the previous era have
- *      chosen that entry (P10). So each configuration is proven by itself, before it is proposed.
+ * P15. The quorums of two eras need not intersect, only those of the two phases of one era. This is because nothing is
+ *      decided in an era before the entry that began it is known to be chosen (P5), and the quorums of the previous era
+ *      have chosen that entry (P10). So each configuration is verified on its own, before it is proposed.
  */
 import { type Configuration, configurationQuorums, incomingVoters, type Member } from "../contract/configuration.ts";
 import { type QuorumSpec, restrictedTo } from "../quorum/quorum-spec.ts";
@@ -25,8 +25,8 @@ export type ChangePlan =
   | { readonly type: "refused"; readonly why: string };
 
 /**
- * Refuses a set of members that is not valid (no voter, an id twice, an id too large for a ballot), and quorums that
- * are not safe. Without `quorums` the present ones stay, without the names of members that leave.
+ * Rejects an invalid set of members (no voter, a duplicate id, an id too large for a ballot), and unsafe quorums.
+ * Without `quorums` the current ones stay, minus the members that leave.
  */
 export function planChange(now: Configuration, wanted: readonly Member[], quorums?: QuorumSpec): ChangePlan {
   const members = [...wanted].sort((a, b) => a.id - b.id);

@@ -1,7 +1,7 @@
 /**
- * Reads a message from another node, and refuses those that no honest node can have sent.
- * Source  Lamport 2001, section 2.2: ballots grow, and a node answers only the highest one that it has seen. So a ballot
- *         at the end of the range would silence all others.
+ * Decodes a message from another node, and rejects those that no correct node can have sent.
+ * Source  Lamport 2001, section 2.2: ballots grow, and a node responds only to the highest one that it has seen. So a
+ *         ballot at the end of the range would block all others.
  */
 import { BytesError } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -10,7 +10,7 @@ import { termRefused } from "../contract/term-leap.ts";
 import { type Ballot, isBallotLeap } from "./ballot.ts";
 import { decodePaxosMessage, type PaxosMessage } from "./messages.ts";
 
-/** Undefined: the message changes nothing, and `emit` got the reason. */
+/** Returns undefined if the message is ignored; the reason is passed to `emit`. */
 export function readIncoming(
   frame: Uint8Array,
   { from, own, emit }: { readonly from: NodeId; readonly own: Ballot; readonly emit: (event: CoreEvent) => void },

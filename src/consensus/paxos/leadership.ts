@@ -1,21 +1,21 @@
 /**
- * Phase 2 under one ballot: the leader proposes values, counts who has accepted them, and learns when they are chosen.
+ * Phase 2 under one ballot: the leader proposes values, counts acceptances, and learns when the values are chosen.
  * Source  Lamport 2001, section 3; eras after Lamport, Malkhi & Zhou 2010, section 3.
  * Owns    the slots above the chosen watermark, the windows of the other replicas, the leader's reads and heartbeats.
- * Leaves  elections and stepping down to `paxos.ts`, changes of members to `membership.ts`.
+ * Leaves  elections and stepping down to `paxos.ts`, membership changes to `membership.ts`.
  *
  * P3. A slot is chosen when a phase-2 quorum has accepted it under this ballot. Slots may be chosen in any order; the
- *     watermark rises when all slots below are chosen. The leader counts its own acceptance when it is durable.
- * P10. Nothing is proposed above a stop entry. When it is chosen, its era is over. The proposer of the stop entry leads
- *      on at once, under its opening ballot, which is round 0 of the next era. That needs no phase 1: only this node
- *      can use the ballot, and it is the lowest of its era, so no acceptor can have accepted anything before. A leader
- *      that only recovered the stop entry from another has to campaign again.
+ *     watermark advances when all slots below are chosen. The leader counts its own acceptance once it is durable.
+ * P10. Nothing is proposed above a stop entry. When it is chosen, its era is over. The proposer of the stop entry
+ *      immediately continues as leader, under its opening ballot, which is round 0 of the next era. That needs no phase
+ *      1: only this node can use the ballot, and it is the lowest of its era, so no acceptor can have accepted anything
+ *      before. A leader that only recovered the stop entry from another has to campaign again.
  *
- * Example of P10. Node 1 leads era 0 with ballot 0.4.1. It proposes a stop entry in slot 9 that replaces node 3 by node
- * 4.
+ * Example of P10. Node 1 leads era 0 with ballot 0.4.1. It proposes a stop entry in slot 9 that replaces node 3 with
+ * node 4.
  *   Two of nodes 1, 2, 3 accept slot 9 under ballot 0.4.1: the change is chosen, and era 0 ends with slot 9.
  *   Slot 10 belongs to era 1. Node 1 proposes it under ballot 1.0.1, and needs two of nodes 1, 2, 4.
- *   Node 3 may still think that era 0 goes on. It cannot choose anything: nodes 1 and 2 refuse ballots of era 0.
+ *   Node 3 may still assume that era 0 continues. It cannot choose anything: nodes 1 and 2 reject ballots of era 0.
  */
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
@@ -33,12 +33,12 @@ import { PaxosReadQueue } from "./read-queue.ts";
 import type { Replica } from "./replica.ts";
 import { type SlotValue, ValueTag } from "./value.ts";
 
-/** What happens to the core when a leadership ends or its ballot changes. */
+/** Callbacks to the core when a leadership ends or its ballot changes. */
 export interface LeadershipListener {
   stepDown(why: string, successor: NodeId | undefined): void;
   /** The era ended with a stop entry of another leader: campaign in the next one. */
   campaignAgain(): void;
-  /** The ballot changed, but this node still leads. */
+  /** The ballot changed, but this node is still the leader. */
   ballotChanged(): void;
 }
 
@@ -50,9 +50,9 @@ interface SentAccept {
   readonly frame: Uint8Array;
 }
 
-/** How long a leader waits before it tells replicas of chosen slots, if no client waits there. */
+/** How long a leader waits before it notifies a replica of chosen slots, if no client is waiting there. */
 const SEND_CHOSEN_MS = 2;
-/** After so many heartbeats without an answer a value is sent again. */
+/** A value is resent after this many heartbeats without a response. */
 const RESEND_HEARTBEATS = 4;
 
 export class Leadership {
@@ -63,7 +63,7 @@ export class Leadership {
    * ballot is chosen.
    */
   readyIndex: LogIndex;
-  /** The transfer that the host asked for. */
+  /** The transfer that the host requested. */
   transfer: { readonly to: NodeId; readonly deadlineMs: number } | undefined;
   readonly #replica: Replica;
   readonly #listener: LeadershipListener;
@@ -78,7 +78,7 @@ export class Leadership {
   #uncommittedBytes = 0;
   #heartbeatDueMs: number;
   #sendChosenDueMs = Number.POSITIVE_INFINITY;
-  /** The newest `accept` message. Most replicas get the same one, so its frame is used again. */
+  /** The newest `accept` message. Most replicas get the same one, so its frame is reused. */
   #sent: SentAccept | undefined;
   #isOver = false;
   readonly #acceptorLogs: AcceptorLogs;
@@ -121,12 +121,12 @@ export class Leadership {
     return this.#replica.log.chosen >= this.readyIndex;
   }
 
-  /** Proposals have to wait, for the end of the era or for a change of members. */
+  /** True if proposals have to wait, for the end of the era or for a membership change. */
   get isBusy(): boolean {
     return this.hasStopEntry || this.#acceptorLogs.pausesProposals;
   }
 
-  /** P17: what a change to `next` has to wait for; undefined: it may be proposed now. */
+  /** P17: the condition that a change to `next` is waiting for; undefined: it may be proposed now. */
   waitsFor(next: Configuration): string | undefined {
     return this.#acceptorLogs.waitsFor(next, this.#last === this.#replica.log.chosen);
   }
@@ -147,8 +147,8 @@ export class Leadership {
   // ---------------------------------------------------------------- proposing
 
   /**
-   * Proposes a command, within the limits. `waiting`: replicas whose clients wait for it, which learn at once when it
-   * is chosen.
+   * Proposes a command, within the limits. `waiting`: replicas whose clients are waiting for it, which are notified
+   * immediately when it is chosen.
    */
   proposeCommand(body: Uint8Array, bodyCrc: number, waiting: readonly NodeId[]): void {
     const { log, options, out, id } = this.#replica;
@@ -203,10 +203,7 @@ export class Leadership {
     return { tag: ValueTag.noop, origin: this.#ballot, body, bodyCrc: this.#replica.options.crc32(body) };
   }
 
-  /**
-   * Sends as many values as the windows of a replica allow. Values that are chosen in the meantime the replica fetches
-   * itself.
-   */
+  /** Sends as many values as a replica's windows allow. The replica itself fetches values that are chosen meanwhile. */
   #replicateTo(id: NodeId, peer: Peer): void {
     const { log, options } = this.#replica;
     if (peer.next <= log.chosen) peer.next = logIndex(log.chosen + 1);
@@ -251,9 +248,9 @@ export class Leadership {
     return slot.value;
   }
 
-  // ---------------------------------------------------------------- answers
+  // ---------------------------------------------------------------- responses
 
-  /** An answer from a replica counts only if it belongs to this ballot. */
+  /** A replica's response counts only if it belongs to this ballot. */
   answered(from: NodeId, message: PaxosAccepted | HeartbeatResponse): void {
     const peer = this.peers.get(from);
     if (peer === undefined || message.ballot !== this.#ballot) return;
@@ -261,7 +258,7 @@ export class Leadership {
     else this.#heartbeatAnswered(from, peer, message);
   }
 
-  /** A replica asks for the chosen values above `after`, so it is alive. A stranger is not the member. */
+  /** A replica requests the chosen values above `after`, so it is alive. A stranger is not the member. */
   askedForChosen(from: NodeId, after: LogIndex, isStranger: boolean): void {
     const peer = this.peers.get(from);
     if (peer === undefined) return;
@@ -345,7 +342,8 @@ export class Leadership {
   /** P10. */
   #endEra(isOwn: boolean): void {
     const replica = this.#replica;
-    for (const [id, peer] of this.peers) this.#sendHeartbeats(id, peer); // with the old ballot: who accepted the stop entry under it learns that it is chosen
+    // With the old ballot: a replica that accepted the stop entry under it learns that it is chosen
+    for (const [id, peer] of this.peers) this.#sendHeartbeats(id, peer);
     if (!isVoter(replica.configuration, replica.id)) {
       this.#isOver = true;
       this.#listener.stepDown("no longer a voter", this.successor());
@@ -410,7 +408,7 @@ export class Leadership {
     }
   }
 
-  /** Starts a new round of heartbeats. A replica that answers it had not promised a higher ballot when it answered. */
+  /** Starts a new heartbeat round. A replica that acknowledges it had not promised a higher ballot at that time. */
   beginRound(): void {
     this.reads.begin();
     for (const [id, peer] of this.peers) this.#sendHeartbeats(id, peer);
@@ -442,7 +440,7 @@ export class Leadership {
 
   // ---------------------------------------------------------------- the other replicas
 
-  /** Takes over the members of the configuration in force. `chosen`: what new members are assumed to have. */
+  /** Adopts the members of the active configuration. `chosen`: the slots that new members are assumed to have. */
   #updatePeers(chosen: LogIndex): void {
     const replica = this.#replica;
     const { voters } = replica.quorums;

@@ -1,14 +1,14 @@
 /**
- * The slots of a replica: accepted values, with slots missing in between, and a prefix that is known to be chosen.
+ * The slots of a replica: accepted values, possibly with gaps, and a prefix that is known to be chosen.
  * Source  Lamport 2001, section 3 (one instance for each slot, applied in order). The chain hash is our addition.
- * Owns    slots, the chosen watermark, the chain over chosen values, and the configuration and era in force.
- * Leaves  the decision who may accept what to `replica.ts`. Durability: each slot names the ticket that wrote it.
+ * Owns    slots, the chosen watermark, the chain over chosen values, and the active configuration and era.
+ * Leaves  the decision of what may be accepted to `replica.ts`. Durability: each slot names the ticket that wrote it.
  *
  * L1. When a slot is chosen, its value is final: nothing replaces it.
  * L2. Term and chain of an entry are computed from the chosen values in slot order, not from the ballots of
  *     acceptances. So they are the same on every replica.
  * L3. The era of a slot is the era of the previous entry's term. A chosen stop entry begins the next era.
- * L4. Terms never fall along the log: the term of an entry is the highest origin (`value.ts`) up to it.
+ * L4. Terms never decrease along the log: the term of an entry is the highest origin (`value.ts`) up to it.
  *
  * Example of L4. Leader 1 proposes a value in slot 8 and fails. Leader 2 chooses slot 7. Leader 3 finds the old value
  * in slot 8 and proposes it again. The entry in slot 8 gets the term of leader 2, not that of leader 1. So code that

@@ -1,5 +1,5 @@
 /**
- * Changes of members, learners that have caught up, and leadership transfers: what a leader does about its group.
+ * A leader's membership tasks: membership changes, promotion of caught-up learners, and leadership transfers.
  * Source  Ongaro 2014, sections 3.10 (transfer) and 4.2.1 (catching up in rounds); stop entries:
  *         `configuration-change.ts` and P10.
  *
@@ -28,7 +28,7 @@ export class Membership {
     this.#leadership = leadership;
   }
 
-  /** P12: why no change may be proposed now; undefined: it may. */
+  /** P12: the reason why no change may be proposed now; undefined: it may. */
   get objection(): RefusalReason | undefined {
     const leadership = this.#leadership;
     if (!leadership.isReady) return "not-ready";
@@ -74,7 +74,7 @@ export class Membership {
   }
 
   /**
-   * With every heartbeat: a learner with `promote` becomes a voter when a round of catching up took less than an
+   * Called on every heartbeat: a learner with `promote` becomes a voter when a catch-up round took less than an
    * election timeout.
    */
   advance(): void {
@@ -123,7 +123,7 @@ export class Membership {
     }
     leadership.transfer = { to, deadlineMs: nowMs + options.electionMs };
     out.setOutcome({ type: "accepted", index: leadership.last, term: leadership.ballot });
-    leadership.beginRound(); // the answer shows how far the target is
+    leadership.beginRound(); // the response shows the target's progress
     this.advanceTransfer(log.chosen);
   }
 

@@ -1,10 +1,10 @@
 /**
- * The messages of Multi-Paxos and their bytes. Values are sent as they are in the WAL: body and checksum do not change.
+ * The messages of Multi-Paxos and their encoding. Values are sent as they are in the WAL, with the same body and
+ * checksum.
  * Source  Lamport 2001, section 2.2 (`prepare`, `promise`, `accept`, `accepted`); Ongaro 2014, sections 6.4 (`round`: a
  *         confirmation that began after the read arrived), 9.6 (pre-vote) and 3.10 (`timeout-now`).
  *
- * Every message begins with two bytes with which no message of another engine begins. So a member that runs another
- * engine is refused.
+ * Every message has a two-byte prefix that no other engine uses. So a member that runs another engine is rejected.
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { type LogIndex, logIndex, term } from "../../base/ids.ts";
@@ -13,7 +13,7 @@ import type { LogStart } from "../contract/core.ts";
 import type { Ballot } from "./ballot.ts";
 import { type Digest, readTag, type SlotValue, ValueTag } from "./value.ts";
 
-/** Asks whether the receiver would promise a ballot. The answer does not bind it. */
+/** Asks whether the receiver would promise a ballot. The response is not binding. */
 export interface PreVoteRequest {
   readonly type: "pre-vote";
   readonly attempt: number;
@@ -43,7 +43,7 @@ export interface PaxosPrepare {
   readonly keepAlive: boolean;
 }
 
-/** What an acceptor has accepted in one slot. `value` is missing if it is large. */
+/** An acceptor's accepted value in one slot. `value` is omitted if it is large. */
 export interface Report {
   readonly index: LogIndex;
   readonly ballot: Ballot;
@@ -64,7 +64,7 @@ export interface PaxosPromise {
 
 export interface Refusal {
   readonly type: "refusal";
-  /** The ballot that was refused. */
+  /** The ballot that was rejected. */
   readonly ballot: Ballot;
   readonly promised: Ballot;
   readonly chosen: LogIndex;
@@ -103,14 +103,11 @@ export interface HeartbeatResponse {
   readonly ballot: Ballot;
   readonly round: number;
   readonly chosen: LogIndex;
-  /** The answer confirms nothing, because the sender may have lost a promise (P6). */
+  /** The response confirms nothing, because the sender may have lost a promise (P6). */
   readonly isMute: boolean;
 }
 
-/**
- * Asks for the chosen values after `after`. `held`: digests of the values that the sender has there, in order of the
- * slots.
- */
+/** Requests the chosen values after `after`. `held`: digests of the values that the sender has there, in slot order. */
 export interface FetchChosen {
   readonly type: "fetch-chosen";
   readonly after: LogIndex;
@@ -134,7 +131,7 @@ export interface ChosenValues {
   readonly values: readonly ChosenValue[];
 }
 
-/** Phase 1: asks for values that a promise contained only as digests. */
+/** Phase 1: requests values that a promise contained only as digests. */
 export interface FetchAccepted {
   readonly type: "fetch-accepted";
   readonly ballot: Ballot;
@@ -214,7 +211,7 @@ const tags = {
   "offer-start": 16,
 } as const satisfies Record<PaxosMessage["type"], number>;
 
-/** About how many bytes a message with these values needs. */
+/** The approximate size in bytes of a message with these values. */
 const roomFor = (values: readonly { readonly body: Uint8Array }[]): number => {
   let size = HEAD_BYTES;
   for (const { body } of values) size += body.length + VALUE_BYTES;
@@ -469,6 +466,6 @@ function writeValue(out: ByteWriter, value: SlotValue): void {
 function readValue(input: ByteReader): SlotValue {
   const tag = readTag(input.u8());
   const value = { tag, origin: readBallot(input), bodyCrc: input.u32(), body: input.bytes() };
-  if (tag === ValueTag.stop) decodeConfiguration(value.body); // refuse it before it is in a log
+  if (tag === ValueTag.stop) decodeConfiguration(value.body); // reject it before it reaches a log
   return value;
 }

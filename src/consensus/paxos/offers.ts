@@ -1,9 +1,9 @@
 /**
  * Finds a new log start for an acceptor whose missing slots are trimmed everywhere. While the acceptor is behind, the
- * group may have no leader that could tell it one. So the acceptor asks the members one after the other, until their
- * answers prove a safe start.
- * Source  Lamport & Massa 2004, section 3; P16 of `acceptor-trim.ts`. The log of a full voter begins only where its state, on
- *         its disk, has reached.
+ * group may have no leader to supply one. So the acceptor queries the members one by one, until their responses prove a
+ * safe start.
+ * Source  Lamport & Massa 2004, section 3; P16 of `acceptor-trim.ts`. A full voter's log never starts beyond its
+ *         durable state.
  */
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
 import { configurationQuorums, findMember, incomingVoters } from "../contract/configuration.ts";
@@ -14,7 +14,7 @@ import type { OfferStart } from "./messages.ts";
 export class Offers {
   readonly #offers = new Map<NodeId, OfferStart>();
 
-  /** Adds an answer. Returns where the log may begin; undefined: more answers are needed. */
+  /** Adds a response. Returns where the log may begin; undefined: more responses are needed. */
   add(from: NodeId, offer: OfferStart): LogStart | undefined {
     this.#offers.set(from, offer);
     let best: LogStart | undefined;
@@ -26,8 +26,8 @@ export class Offers {
   }
 
   /**
-   * The member to ask next: a voter of the newest offered configuration that has not answered, with an id above `from`
-   * if possible.
+   * The member to query next: a voter of the newest offered configuration that has not responded, with an id above
+   * `from` if possible.
    */
   nextAfter(from: NodeId): NodeId | undefined {
     let newest: LogStart | undefined;

@@ -1,9 +1,9 @@
 /**
- * Collects the effects of the present step, and holds messages that wait for a disk write.
- * Source  Lamport 2001, section 2.5 (an acceptor's state is stable before it answers).
+ * Collects the effects of the current step, and holds messages that are waiting for a disk write.
+ * Source  Lamport 2001, section 2.5 (an acceptor's state is stable before it responds).
  * Owns    tickets (one for each `persist`; they complete in order because there is one WAL) and held messages.
  *
- * D1. A message that says something about this node's disk leaves when all records of this step and of earlier ones are
+ * D1. A message that asserts something about this node's disk is sent once all records of this and earlier steps are
  *     durable.
  */
 import { assert } from "../../base/assert.ts";

@@ -2,15 +2,15 @@
  * Multi-Paxos as a deterministic state machine, with the same contract as Raft.
  * Source  Lamport 2001, "Paxos made simple"; Howard et al. 2016 (flexible quorums); Ng et al. 2023, Omni-Paxos, section
  *         4 (only a quorum-connected node leads); Ongaro 2014, sections 3.10, 6.4 and 9.6 (transfer, reads, pre-vote).
- * Owns    roles, elections, and which part handles which input.
+ * Owns    roles, elections, and dispatching inputs to components.
  * Leaves  promises and slots to `replica.ts` (P1, P4–P8), missing values to `catch-up.ts`, phase 1 to `candidacy.ts`
  *         and `phase-one.ts` (P2, P9, P10), phase 2 and reads to `leadership.ts` and `read-queue.ts` (P3, P11), members
- *         to `membership.ts` (P12), answers to `responder.ts` (P14).
+ *         to `membership.ts` (P12), responses to `responder.ts` (P14).
  *
  * The term of the contract is a ballot (`ballot.ts`).
  *
  * P13. A ballot has at most one leader. It names its proposer, which promises the ballot to itself, durably, before it
- *      asks anyone, and never uses it again.
+ *      sends any request, and never reuses it.
  */
 import { assert, unreachable } from "../../base/assert.ts";
 import type { LogIndex, NodeId, Term } from "../../base/ids.ts";
@@ -52,7 +52,7 @@ import type { PaxosTraits } from "./traits.ts";
 
 type Of<Type extends PaxosMessage["type"]> = Extract<PaxosMessage, { readonly type: Type }>;
 
-/** Phase 1 may need long for missing values. Voters that promised wait as long as the candidate is alive. */
+/** Phase 1 may take long to fetch missing values. Voters that promised wait as long as the candidate is alive. */
 const PHASE_ONE_TIMEOUTS = 10;
 const NOBODY: readonly NodeId[] = [];
 
@@ -69,7 +69,7 @@ export class Paxos implements ConsensusCore {
   #nowMs: number;
   #isStalled = false;
   #attempts = 0;
-  /** The highest ballot that this node has heard of. Its next attempt uses a higher one. */
+  /** The highest ballot that this node has seen. Its next attempt uses a higher one. */
   #seen: Ballot = NO_BALLOT;
 
   constructor(options: CoreOptions, recovered: Recovered, nowMs: number, traits: PaxosTraits) {
@@ -120,7 +120,7 @@ export class Paxos implements ConsensusCore {
 
   get deadlineMs(): number {
     const isIdle = this.#state.type === "follower" || this.#state.type === "pre-candidate";
-    return dueMs(this.#state, isIdle && !this.#mayCampaign && !this.#mayAnnounce); // asked several times a step
+    return dueMs(this.#state, isIdle && !this.#mayCampaign && !this.#mayAnnounce); // read several times per step
   }
 
   isLeap(theirs: Term): boolean {
@@ -208,7 +208,7 @@ export class Paxos implements ConsensusCore {
     }
   }
 
-  /** True if a message that waited for the disk has become pointless. */
+  /** True if a message that waited for the disk has become obsolete. */
   #isMoot(message: PaxosMessage): boolean {
     if (message.type !== "prepare") return false;
     return this.#state.type !== "candidate" || this.#state.candidacy.ballot !== message.ballot;
@@ -307,7 +307,7 @@ export class Paxos implements ConsensusCore {
     }
   }
 
-  /** Answers count only from the configured data directory, and only for the ballot of the request. */
+  /** Responses count only from the configured data directory, and only for the ballot of the request. */
   #answered(
     from: NodeId,
     message: Of<"pre-vote-response" | "promise" | "accepted-values" | "accepted" | "heartbeat-response">,
@@ -401,7 +401,7 @@ export class Paxos implements ConsensusCore {
 
   // ---------------------------------------------------------------- transitions
 
-  /** What answering other nodes may read and change of this node's role. */
+  /** The responder's read and write access to this node's role. */
   #roles(): RoleControl {
     return {
       leader: () => this.leader,
@@ -437,7 +437,7 @@ export class Paxos implements ConsensusCore {
     return { type: "follower", leader, ballot, deadlineMs };
   }
 
-  /** All changes of the role go through here. */
+  /** All role transitions go through here. */
   #enter(state: RoleState, why: string): void {
     if (this.#state.type === "leader") {
       for (const context of this.#state.leadership.reads.drain())
@@ -476,7 +476,7 @@ export class Paxos implements ConsensusCore {
     }
   }
 
-  /** A leader resigns, unless it is the only voter: nobody could take its place. */
+  /** A leader resigns, unless it is the only voter: no other node could replace it. */
   #disk(stalled: boolean): void {
     this.#isStalled = stalled;
     const state = this.#state;

@@ -1,8 +1,8 @@
 /**
- * What the leader knows about one replica, and how much it may send to it. Slots are sent once, in order, within
- * windows of messages and bytes. A message without an answer is sent again: at once if answers to later messages have
- * arrived (as in TCP: RFC 5681, section 3.2, and RFC 5827), else after a time. Chosen slots are not sent again, because
- * the replica fetches them itself.
+ * The leader's view of one replica, and its flow control. Slots are sent once, in order, within windows of messages and
+ * bytes. An unacknowledged message is resent: immediately if later messages were acknowledged (as in TCP: RFC 5681,
+ * section 3.2, and RFC 5827), otherwise after a timeout. Chosen slots are not resent, because the replica fetches them
+ * itself.
  */
 import { type LogIndex, logIndex } from "../../base/ids.ts";
 
@@ -15,10 +15,7 @@ interface InFlight {
   passed: number;
 }
 
-/**
- * After so many acknowledgements of later messages a message counts as lost. Fewer may mean that messages overtook each
- * other.
- */
+/** A message counts as lost after this many acknowledgements of later messages. Fewer may just mean reordering. */
 const PASSED_MAX = 3;
 
 export interface FlowLimits {
@@ -34,29 +31,29 @@ export class Peer {
   next: LogIndex;
   /** The data directory that the configuration names; 0: none yet. */
   readonly folder: number;
-  /** Up to here the replica's disk holds the chosen slots, as it says. */
+  /** The replica reports that its disk holds the chosen slots up to here. */
   chosen: LogIndex;
-  /** `provenChosen` of this data directory, as it has told the present leader (P16). */
+  /** `recoverableChosen` of this data directory, as reported to the current leader (P16). */
   recoverable: LogIndex = logIndex(0);
   /** Acceptors: the log start that was last sent. */
   sentStart = 0;
   /** The chosen watermark that was last sent, and the slot for which clients wait there. */
   sentChosen = 0;
   awaitedSlot = 0;
-  /** The newest heartbeat round that the replica has answered under this ballot. */
+  /** The newest heartbeat round that the replica has acknowledged under this ballot. */
   round = 0;
   /**
-   * When the replica was last heard, for check-quorum. Set to a later time at the start of a leadership and after a
+   * The last contact with the replica, for check-quorum. Advanced artificially at the start of a leadership and after a
    * pause of the leader.
    */
   lastHeardMs: number;
-  /** When the replica really last answered. */
+  /** When the replica actually last responded. */
   answeredMs: number = Number.NEGATIVE_INFINITY;
-  /** The present round of a learner's catching up (Ongaro 2014, section 4.2.1). */
+  /** The current catch-up round of a learner (Ongaro 2014, section 4.2.1). */
   catchUp: { readonly target: LogIndex; readonly startedMs: number } | undefined;
-  /** When values were last known to be on their way to the replica. Until then no message is overdue. */
+  /** When values were last known to be in flight to the replica. Until then no message is overdue. */
   underWayMs: number = Number.NEGATIVE_INFINITY;
-  /** Unanswered messages, in the order of sending. */
+  /** Unacknowledged messages, in send order. */
   #inflight: InFlight[] = [];
   #bytes = 0;
 
@@ -99,14 +96,14 @@ export class Peer {
     this.#drop(isDone);
   }
 
-  /** The slots of messages that count as lost. They are marked as sent again now. */
+  /** The slots of messages that count as lost. Marks them as resent now. */
   lost(chosen: LogIndex, nowMs: number): readonly (readonly [LogIndex, LogIndex])[] {
     if ((this.#inflight[0]?.passed ?? 0) === 0) return [];
     const isAll = this.#inflight.at(-1)?.passed !== 0;
     return this.#again((sent) => isAll || sent.passed >= PASSED_MAX, chosen, nowMs);
   }
 
-  /** The same for messages that were sent before `beforeMs`. */
+  /** Like `lost`, for messages that were sent before `beforeMs`. */
   overdue(beforeMs: number, chosen: LogIndex, nowMs: number): readonly (readonly [LogIndex, LogIndex])[] {
     if (this.underWayMs >= beforeMs || (this.#inflight[0]?.sentMs ?? Number.POSITIVE_INFINITY) >= beforeMs) return [];
     return this.#again((sent) => sent.sentMs < beforeMs, chosen, nowMs);
@@ -126,7 +123,7 @@ export class Peer {
     return due.map(({ first, last }) => [first, last]);
   }
 
-  /** The connection broke: messages on their way may be lost. */
+  /** The connection broke: messages in flight may be lost. */
   forget(chosen: LogIndex): void {
     this.#inflight = [];
     this.#bytes = 0;

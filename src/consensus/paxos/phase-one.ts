@@ -3,19 +3,19 @@
  * has accepted, and decides what the new leader proposes in each slot.
  * Source  Lamport 2001, section 3 (phase 1 for infinitely many instances, gaps filled with no-ops).
  *
- * P2. Each slot gets the value with the highest *ballot*, not the newest message. A slot for which nobody reports a
- *     value is free: it gets a no-op.
+ * P2. Each slot gets the value with the highest *ballot*, not the newest message. A slot for which no acceptor reports
+ *     a value is free: it gets a no-op.
  * P9. The candidate decides nothing for slots that any acceptor knows to be chosen. It fetches their values instead. An
- *     acceptor that has trimmed slots says where its log starts; it never reports them as "nothing accepted".
+ *     acceptor that has trimmed slots reports where its log starts; it never reports them as "nothing accepted".
  * P10. A leader that proposes a stop entry proposes nothing above it in its ballot, and its own phase 1 has shown that
  *     nothing above it was chosen before. So for a stop entry in slot s under ballot b, and values above s:
  *     - a value under a ballot above b shows that a later leader found the stop entry not chosen: slot s is free;
  *     - a value under a ballot below b was not chosen and is dropped: the era ends with s.
- * Values of other eras than the ballot's are leftovers of leaders that lost. They do not count.
+ * Values of other eras than the ballot's are leftovers of deposed leaders. They do not count.
  *
- * Example of P2. Five nodes, any three are a quorum. Node 3 led with ballot 1. Node 2 took over with ballot 2: it asked
- * nodes 1, 2 and 5, which had no value in slot 5, so it proposed B there. Now node 4 prepares ballot 3 and gets these
- * promises:
+ * Example of P2. Five nodes, any three are a quorum. Node 3 led with ballot 1. Node 2 took over with ballot 2: it
+ * queried nodes 1, 2 and 5, which had no value in slot 5, so it proposed B there. Now node 4 prepares ballot 3 and gets
+ * these promises:
  *             slot 5          slot 6          slot 7
  *   node 3    A, ballot 1     -               C, ballot 1
  *   node 4    A, ballot 1     -               -
@@ -23,7 +23,7 @@
  *   Slot 5 gets B, which may be chosen, on nodes 1, 2 and 5. Two nodes report A, but A cannot be chosen any more: nodes
  *   1, 2 and 5 have promised ballot 2. If node 4 took the value that most nodes report, it could replace a chosen one.
  *   Slot 6 gets a no-op. If a value were chosen there, one of these three nodes would have accepted it.
- *   Slot 7 gets C. It may be chosen, on nodes 1, 2 and 3, or not. To propose it again is safe in both cases.
+ *   Slot 7 gets C. It may be chosen, on nodes 1, 2 and 3, or not. Proposing it again is safe in both cases.
  */
 import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
@@ -39,7 +39,7 @@ import { digestOf, type SlotValue, sameValue, ValueTag } from "./value.ts";
  */
 const SMALL_VALUE_BYTES = 512;
 
-/** What an acceptor has accepted above its chosen watermark: the contents of a promise. */
+/** An acceptor's accepted values above its chosen watermark: the contents of a promise. */
 export function* reportsOf(log: PaxosLog, withLargeValues: boolean): Iterable<Report> {
   for (let i = log.chosen + 1; i <= log.last; i++) {
     const index = logIndex(i);
@@ -60,7 +60,7 @@ interface Promised {
   readonly reports: Report[];
 }
 
-/** What the leader proposes in the slots from `first` to `last`. A slot without a value gets a no-op. */
+/** The leader's proposals for the slots from `first` to `last`. A slot without a value gets a no-op. */
 export interface Plan {
   readonly first: LogIndex;
   readonly last: LogIndex;
@@ -139,8 +139,8 @@ export class PhaseOne {
   }
 
   /**
-   * Decides about the slots above `chosen`, which must not be below any acceptor's watermark. `own`: what this node has
-   * accepted.
+   * Decides the slots above `chosen`, which must not be below any acceptor's watermark. `own`: this node's accepted
+   * values.
    */
   conclude(chosen: LogIndex, own: Iterable<Report>): Conclusion {
     assert(this.furthest.chosen <= chosen, "P9: chosen slots are learned first", { chosen, far: this.furthest.chosen });

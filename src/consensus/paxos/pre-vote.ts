@@ -1,5 +1,5 @@
 /**
- * A pre-vote: the node asks whether it would get promises, before it uses up a ballot and disturbs a live leader.
+ * A pre-vote: the node checks whether it would get promises, before it consumes a ballot and disrupts a live leader.
  * Source  Ongaro 2014, section 9.6; Ng et al. 2023, section 4: only a node that is connected to a quorum campaigns.
  */
 import type { NodeId } from "../../base/ids.ts";
@@ -11,7 +11,7 @@ export class PreVote {
   readonly #attempt: number;
   readonly #granted = new Set<NodeId>();
 
-  /** Asks all voters. `attempt` tells the answers from those to an earlier pre-vote. */
+  /** Sends the request to all voters. `attempt` distinguishes the responses from those to an earlier pre-vote. */
   constructor(replica: Replica, attempt: number) {
     this.#replica = replica;
     this.#attempt = attempt;

@@ -1,13 +1,13 @@
 /**
- * Reads that wait until the leader is confirmed.
+ * Reads that are waiting for the leader to be confirmed.
  * Source  Ongaro 2014, section 6.4 (ReadIndex), applied to ballots and two kinds of quorum.
  *
  * P11. The index of a read is the leader's chosen watermark when the read arrived. The read waits until everything that
- *      phase 1 found is chosen, and until a phase-2 quorum has answered a round of heartbeats that began after the read
- *      arrived. Such a quorum overlaps every phase-1 quorum, so no other leader had taken over when the round began.
- *      Rounds rise while a leadership lasts, and answers name their ballot, so an old answer never confirms a new read.
- *      A read that still waits when an era ends gets the last index of that era, because the new voters confirm nothing
- *      about the old era.
+ *      phase 1 found is chosen, and until a phase-2 quorum has acknowledged a heartbeat round that began after the read
+ *      arrived. Such a quorum intersects every phase-1 quorum, so no other leader had taken over when the round began.
+ *      Rounds increase within a leadership, and responses name their ballot, so an old response never confirms a new
+ *      read. A read that is still waiting when an era ends gets the last index of that era, because the new voters
+ *      confirm nothing about the old era.
  */
 import type { LogIndex } from "../../base/ids.ts";
 import type { ReadGrant } from "../contract/core.ts";
@@ -56,7 +56,7 @@ export class PaxosReadQueue {
     this.#pending = this.#pending.map(({ context }) => ({ context, index, round: this.#round + 1 }));
   }
 
-  /** Removes and returns the reads whose round a quorum has answered. */
+  /** Removes and returns the reads whose round a quorum has acknowledged. */
   take(hasQuorum: (round: number) => boolean): readonly ReadGrant[] {
     const granted: ReadGrant[] = [];
     let known = -1;

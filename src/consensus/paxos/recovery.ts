@@ -19,7 +19,7 @@ export interface RecoveredSlots {
   readonly chosen: LogIndex;
 }
 
-/** Puts the slots on the disk into `log`, which is new. */
+/** Loads the slots from disk into `log`, which is new. */
 export function restoreSlots(log: PaxosLog, { start, records, damagedUpTo }: Recovered): RecoveredSlots {
   let promise: ReturnType<typeof readPromise> | undefined;
   let chosen: LogIndex = start.index;
@@ -41,9 +41,9 @@ export function restoreSlots(log: PaxosLog, { start, records, damagedUpTo }: Rec
     const record = newest.get(index);
     if (record !== undefined) log.put(index, record.term, readAccepted(record), 0);
   }
-  // If records are missing, the newest record of a slot may be among them, and the older one that is left may hold a
-  // value that was never chosen. Then no slot counts as chosen because of the watermark alone. The node asks for the
-  // values again, by digest.
+  // If records are missing, the newest record of a slot may be among them, and the remaining older one may hold a value
+  // that was never chosen. Then no slot counts as chosen because of the watermark alone. The node requests the values
+  // again, by digest.
   const trusted = damagedUpTo === undefined ? chosen : start.index;
   while (log.chosen < trusted && log.slot(logIndex(log.chosen + 1)) !== undefined) log.choose();
   return { promise, chosen };

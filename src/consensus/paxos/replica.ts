@@ -1,29 +1,29 @@
 /**
- * The state that every Paxos node has, leader or not: its promise, what it has accepted in each slot, and which slots
- * are chosen. So this is the node's acceptor and its learner.
+ * The state that every Paxos node has, leader or not: its promise, the accepted value in each slot, and which slots are
+ * chosen. So this is the node's acceptor and its learner.
  * Source  Lamport 2001, sections 2.2, 2.3 and 3. Damage: Alagappan et al. 2018, "PAR".
- * Owns    the promise, the accepted values, the chosen watermark, and what the configuration says of this node.
+ * Owns    the promise, the accepted values, the chosen watermark, and this node's status in the configuration.
  * Leaves  fetching missing values to `catch-up.ts`, the order of checks on a message to `responder.ts`, proposing to
  *         `leadership.ts`.
  *
- * P1. The rule of `single-decree.ts` guards prepare and accept alike, for all slots at once. Promises and accepted
- *     values are durable before the answer leaves.
+ * P1. The rule of `single-decree.ts` guards both prepare and accept, for all slots together. Promises and accepted
+ *     values are durable before the response is sent.
  * P4. This node knows that a slot is chosen in two cases: the leader of a ballot says so, and this node accepted the
- *     slot under that very ballot; or a replica that knows it has sent the value. A value accepted under an older
- *     ballot may have lost, whatever the watermark is.
+ *     slot under that same ballot; or a replica that knows it has sent the value. A value accepted under an older
+ *     ballot may have been superseded, regardless of the watermark.
  * P5. An acceptor serves only ballots of the era that it has reached. Before it serves a later one, it learns the entry
  *     that began it. So the voters of an era can always finish it, even if every other node that knows its end is gone.
  * P6. An acceptor that lost acknowledged slots is mute: it promises and acknowledges nothing until everything that it
- *     may have acknowledged is known to be chosen. If its promise is lost but the ballot is known, it keeps the
+ *     may have acknowledged is known to be chosen. If its promise is lost but the ballot is known, it honours the
  *     promise. If the ballot is unknown, it stays mute.
  * P7. Chosen entries are returned for applying in order, each once, when this node's own disk holds them.
- * P8. A founder with no slots and no promise ("blank") may have lost its disk. It answers only candidates that are
- *     blank too. And a node that holds something grants a blank candidate no pre-vote: that candidate would record a
+ * P8. A bootstrap member with no slots and no promise ("blank") may have lost its disk. It responds only to candidates
+ *     that are blank too. And a non-blank node grants a blank candidate no pre-vote: that candidate would record a
  *     promise and then look as if it had lost nothing.
  *
  * Example of P4. Node 3 accepted value A in slot 7 under ballot 1. Then node 2 became leader with ballot 2, and B was
  * chosen in slot 7.
- *   Node 2 says: "ballot 2, slots up to 7 are chosen". Node 3 must not apply A. It asks for slot 7 and gets B.
+ *   Node 2 says: "ballot 2, slots up to 7 are chosen". Node 3 must not apply A. It fetches slot 7 and gets B.
  */
 import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
@@ -48,14 +48,17 @@ import { restoreSlots } from "./recovery.ts";
 import { mayAnswer } from "./single-decree.ts";
 import { acceptedRecord, chosenRecord, promiseRecord, type SlotValue, sameValue, slotEra, ValueTag } from "./value.ts";
 
-/** Other records carry the chosen watermark along after so many slots, which saves a restart some requests. */
+/**
+ * After this many slots the chosen watermark is piggybacked on other records, which saves some requests after a
+ * restart.
+ */
 const CHOSEN_RECORD_EVERY = 32;
 const NONE: readonly never[] = [];
 
 /** The quorums of a configuration, or why it has none that are safe. */
 export type QuorumsOf = (configuration: Configuration) => QuorumVerdict;
 
-/** What a configuration says of this node. Looked up once for each configuration. */
+/** This node's status in a configuration. Computed once per configuration. */
 interface OwnMembership {
   readonly configuration: Configuration;
   readonly member: Member | undefined;
@@ -68,9 +71,9 @@ export class Replica {
   readonly log: PaxosLog;
   readonly out: Outbox = new Outbox();
   nowMs: number;
-  /** The nodes to which values are still on their way. They are not sent there again. */
+  /** The nodes to which values are still in flight. The values are not resent to them. */
   sendingTo: readonly NodeId[] = NONE;
-  /** A peer knows this id with another data directory (P6). */
+  /** A peer has a different data directory on record for this id (P6). */
   isReplaced = false;
   /** This node has no state machine: `logOnly` of `traits.ts`. */
   readonly keepsLogOnly: boolean;
@@ -91,7 +94,7 @@ export class Replica {
   /** The record of the chosen watermark that is being written. */
   #recording: { readonly ticket: number; readonly index: LogIndex } | undefined;
   #recoverable: LogIndex;
-  /** How many slots above the chosen ones are kept. Beyond them catching up later is cheaper. */
+  /** How many slots above the chosen ones are stored. Beyond that, catching up later is cheaper. */
   readonly #window: number;
 
   constructor(
@@ -156,12 +159,14 @@ export class Replica {
     return this.log.configuration;
   }
 
-  /** P6: this node gives no answers as an acceptor. */
+  /** P6: this node sends no responses as an acceptor. */
   get isMute(): boolean {
     return this.isDamaged || this.isStranger || this.isMisconfigured;
   }
 
-  /** The configuration says that this node keeps the state, but it does not: it would count for too much (P16). */
+  /**
+   * The configuration says that this node stores the state, but it does not, so others would wrongly rely on it (P16).
+   */
   get isMisconfigured(): boolean {
     return this.keepsLogOnly && this.#me !== undefined && this.#me.acceptor === undefined;
   }
@@ -177,12 +182,12 @@ export class Replica {
     return (this.#own = { configuration, member, hasAcceptors: hasAcceptors(configuration) });
   }
 
-  /** The group has a member that keeps only a log. */
+  /** The group has a member that stores only a log. */
   get hasAcceptors(): boolean {
     return this.#membership.hasAcceptors;
   }
 
-  /** This node keeps only a log, or the configuration says so. It never campaigns. */
+  /** This node stores only a log, or the configuration says so. It never campaigns. */
   get isAcceptor(): boolean {
     return this.keepsLogOnly || this.#me?.acceptor === true;
   }
@@ -199,7 +204,7 @@ export class Replica {
     return member?.role === "voter" && (own === 0 || member.incarnation === 0 || member.incarnation === own);
   }
 
-  /** The quorums of the configuration in force. */
+  /** The quorums of the active configuration. */
   get quorums(): QuorumSystem {
     const { configuration } = this.log;
     if (this.#quorums?.configuration !== configuration) {
@@ -210,7 +215,7 @@ export class Replica {
     return this.#quorums.system;
   }
 
-  /** Why a configuration must not come into force; undefined: it may. */
+  /** The reason why a configuration must not take effect; undefined: it may. */
   objectionTo(configuration: Configuration): string | undefined {
     const verdict = this.#quorumsOf(configuration);
     return verdict.type === "system" ? undefined : verdict.fault.why;
@@ -252,10 +257,10 @@ export class Replica {
     if (ballot > this.#promised) this.#recordPromise(ballot);
   }
 
-  /** In a new era the chosen watermark goes first. Otherwise a restart could know the ballot but not its era. */
+  /** In a new era the chosen watermark is written first. Otherwise a restart could know the ballot but not its era. */
   #recordPromise(ballot: Ballot): void {
     if (this.#promiseLost) {
-      this.#promised = ballot; // only in memory: a restart must not take this ballot for the promise that was lost
+      this.#promised = ballot; // only in memory: a restart must not mistake this ballot for the lost promise
       return;
     }
     if (eraOf(ballot) > eraOf(this.#promised)) this.#recordChosen();
@@ -282,9 +287,9 @@ export class Replica {
   }
 
   /**
-   * Returns false if another value was chosen in this slot. Then the message is late, from a leader that has lost the
-   * slot. The promise does not show that, because this node may have heard only what the next leader chose, and never
-   * that leader itself.
+   * Returns false if another value was chosen in this slot. The message is then stale, from a leader that has lost the
+   * slot. The promise does not reveal that, because this node may have learned only what the next leader chose, without
+   * any message from that leader itself.
    */
   #acceptOne(index: LogIndex, ballot: Ballot, value: SlotValue): boolean {
     const held = this.log.slot(index);
@@ -338,9 +343,9 @@ export class Replica {
     this.#damagedUpTo = undefined;
   }
 
-  // ---------------------------------------------------------------- what is on disk
+  // ---------------------------------------------------------------- durable state
 
-  /** Up to here this disk holds the chosen values. Others rely on it, for example to give this node a vote. */
+  /** This disk holds the chosen values up to here. Others rely on it, for example to promote this node to voter. */
   get durableChosen(): LogIndex {
     if (this.#moved !== undefined) return this.#moved.before;
     let index = this.#delivered;
@@ -351,9 +356,8 @@ export class Replica {
   }
 
   /**
-   * Up to here this disk also holds the knowledge that the slots are chosen, so the node still has it after a restart.
-   * Acceptors may drop only such slots (P16). In groups without acceptors nobody needs this, because the other replicas
-   * know it too.
+   * Up to here this disk also records that the slots are chosen, so the node still knows it after a restart. Acceptors
+   * may drop only such slots (P16). Groups without acceptors do not need this, because the other replicas know it too.
    */
   get recoverableChosen(): LogIndex {
     if (this.#recording !== undefined && this.#recording.ticket <= this.out.completed) {
@@ -364,7 +368,7 @@ export class Replica {
     return logIndex(Math.min(recoverable, this.durableChosen));
   }
 
-  /** Raises `provenChosen`. Called with every heartbeat if the group has acceptors. */
+  /** Advances `recoverableChosen`. Called on every heartbeat if the group has acceptors. */
   persistChosen(): void {
     if (this.#recording !== undefined || this.isMute || this.log.chosen <= this.#recoverable) return;
     this.#recordedChosen = this.log.chosen;
@@ -372,7 +376,7 @@ export class Replica {
     this.#recording = { ticket: this.out.ticket, index: this.log.chosen };
   }
 
-  /** Records the chosen watermark now and then, together with records that are written anyway. */
+  /** Records the chosen watermark occasionally, piggybacked on records that are written anyway. */
   appendChosenRecord(): void {
     if (this.out.hasRecords && this.log.chosen - this.#recordedChosen >= CHOSEN_RECORD_EVERY) this.#recordChosen();
   }

@@ -1,14 +1,13 @@
 /**
- * The answers of every node, leader or not, to other nodes: to candidates, to leaders, and to replicas that are
- * behind.
- * Source  Lamport 2001, sections 2.2 and 2.4 (answers to those who ask too late).
- * Owns    the order of the checks before the acceptor's rule (P1 of `single-decree.ts`), and what a refused sender is
- *         told. A candidate with a shorter log gets the promise too, and learns from it what it lacks. It is refused
- *         only if it lacks slots that were trimmed here (P9).
- * Leaves  the rule and the slots to `replica.ts`, roles and deadlines to `paxos.ts`, through `Roles`.
+ * How every node, leader or not, responds to candidates, leaders, and lagging replicas.
+ * Source  Lamport 2001, sections 2.2 and 2.4 (responses to stale requests).
+ * Owns    the order of the checks before the acceptor's rule (P1 of `single-decree.ts`), and the contents of a
+ *         rejection. A candidate with a shorter log gets the promise too, and learns from it what it lacks. It is
+ *         rejected only if it lacks slots that were trimmed here (P9).
+ * Leaves  the rule and the slots to `replica.ts`, roles and deadlines to `paxos.ts`, through `RoleControl`.
  *
- * P14. A message of an older era or with a lower ballot changes nothing. The sender is told why. A message under
- *      another node's ballot is ignored and reported.
+ * P14. A message of an older era or with a lower ballot changes nothing. The sender is notified of the reason. A
+ *      message under another node's ballot is ignored and reported.
  */
 import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
@@ -22,16 +21,16 @@ import type { Replica } from "./replica.ts";
 
 type Of<Type extends PaxosMessage["type"]> = Extract<PaxosMessage, { readonly type: Type }>;
 
-/** What the responder reads and changes of this node's role. */
+/** The responder's read and write access to this node's role. */
 export interface RoleControl {
   leader(): NodeId | undefined;
   /** The ballot under which this node leads. */
   ledBallot(): Ballot | undefined;
-  /** A leader was heard: follow it, and start the election timeout again. */
+  /** A leader made contact: follow it, and reset the election timeout. */
   followLeader(leader: NodeId, ballot: Ballot): void;
   /** This node promised a higher ballot, so its own candidacy ends. */
   endCandidacy(why: string): void;
-  /** The candidate of this ballot is still working on phase 1: start the election timeout again. */
+  /** The candidate of this ballot is still in phase 1: reset the election timeout. */
   extendTimeout(ballot: Ballot): void;
 }
 
@@ -45,7 +44,7 @@ export class Responder {
   readonly #roles: RoleControl;
   /** Replicas that are being sent a snapshot. */
   readonly #snapshots = new Set<NodeId>();
-  /** What each candidate was last sent. */
+  /** The last response sent to each candidate. */
   readonly #fetched = new Map<NodeId, { readonly ballot: Ballot; readonly first: LogIndex }>();
 
   constructor(replica: Replica, catchUp: CatchUp, watch: LeaderMonitor, roles: RoleControl) {
@@ -59,13 +58,14 @@ export class Responder {
     return this.#snapshots.has(id);
   }
 
-  /** The transfer of a snapshot ended. If the replica still lacks something, it asks again. */
+  /** A snapshot transfer ended. If the replica still lacks something, it sends another request. */
   snapshotEnded(id: NodeId): void {
     this.#snapshots.delete(id);
   }
 
   /**
-   * P14: the checks of messages that only a leader sends. True: the sender leads the ballot that this node serves now.
+   * P14: the checks for messages that only a leader sends. Returns true if the sender leads the ballot that this node
+   * now serves.
    */
   #hearLeader(from: NodeId, message: Of<"accept"> | Of<"heartbeat">): boolean {
     const { ballot, chosen } = message;
@@ -142,7 +142,7 @@ export class Responder {
     if (replica.moveStart(start)) this.#catchUp.restart();
   }
 
-  /** A candidate repeats its request, too. See `CatchUp.answer`. */
+  /** A candidate retries its request, too. See `CatchUp.answer`. */
   sendAccepted(from: NodeId, message: Of<"fetch-accepted">): void {
     const [first = NO_INDEX] = message.slots;
     const isRepeated = this.#fetched.get(from)?.ballot === message.ballot && this.#fetched.get(from)?.first === first;
@@ -160,7 +160,7 @@ export class Responder {
     this.#replica.out.send(from, { type: "accepted-values", ballot: message.ballot, values });
   }
 
-  /** E3: a live leader is protected, unless it asked for the election itself. */
+  /** E3: a live leader is protected, unless it requested the election itself. */
   #forbids(from: NodeId): boolean {
     const leader = this.#roles.leader();
     if (leader === from) return false;
@@ -190,7 +190,7 @@ export class Responder {
     if (nodeOf(ballot) !== from) return this.#ignore(from, "prepare", `the ballot ${ballotText(ballot)} is another's`);
     if (isStranger) {
       this.#ignore(from, "prepare", "another data directory under a member's id");
-      return this.#catchUp.fetch(from, message.chosen); // perhaps our configuration is too old to name that folder
+      return this.#catchUp.fetch(from, message.chosen); // our configuration may be too old to name that data directory
     }
     if (message.keepAlive) return this.#roles.extendTimeout(ballot);
     if (eraOf(ballot) > replica.log.era) return this.#catchUp.fetch(from, message.chosen); // P5

@@ -40,9 +40,9 @@ export interface Leader {
 export type RoleState = Follower | PreCandidate | Candidate | Leader;
 
 /**
- * The ballot that a node shows as its term: the ballot under which it leads or campaigns, else the one that it has
- * promised. The ballot of a leader in an era that this node has not reached is not shown: the node may still campaign
- * in its own era, and terms must not fall.
+ * The ballot that a node reports as its term: the ballot under which it leads or campaigns, otherwise the one that it
+ * has promised. The ballot of a leader in an era that this node has not reached is not reported: the node may still
+ * campaign in its own era, and terms must not decrease.
  */
 export function shownBallot(state: RoleState, promised: Ballot): Ballot {
   switch (state.type) {

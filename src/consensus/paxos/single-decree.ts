@@ -1,22 +1,21 @@
 /**
- * Single-decree Paxos: several proposers agree on one value, although nodes crash and messages are lost, repeated and
+ * Single-decree Paxos: several proposers agree on one value, although nodes crash and messages are lost, duplicated and
  * reordered. Multi-Paxos (`replica.ts`, `leadership.ts`) applies the same rules to every slot, and imports them from
  * here.
  * Source  Lamport 2001, "Paxos made simple", sections 2.2 (choosing) and 2.3 (learning).
- * Leaves  durability to the caller: an acceptor's state must be durable before its answer leaves, a proposer's ballot
- *         before its prepare.
+ * Leaves  durability to the caller: an acceptor's state must be durable before its response is sent, a proposer's
+ *         ballot before its prepare.
  *
- * P1. An acceptor answers a prepare or an accept only if it has not promised a higher ballot. The same rule guards
- *     both.
+ * P1. An acceptor grants a prepare or an accept only if it has not promised a higher ballot. The same rule guards both.
  * P2. A proposer must propose the value with the highest ballot that a phase-1 quorum reports. It proposes its own
  *     value only if there is none.
- * P3. A value is chosen when a phase-2 quorum has accepted it under one ballot. Every phase-1 quorum overlaps every
- *     phase-2 quorum, so because of P1 and P2 every higher ballot proposes the same value.
+ * P3. A value is chosen when a phase-2 quorum has accepted it under one ballot. Every phase-1 quorum intersects every
+ *     phase-2 quorum, so by P1 and P2 every higher ballot proposes the same value.
  *
  * Example. Three acceptors; two are a quorum in both phases.
  *   Proposer X prepares ballot 1 at nodes 1 and 2. Both promise. It sends accept "x" to them; only node 1 gets it.
  *   Proposer Y prepares ballot 2 at nodes 2 and 3. Both promise and report nothing. It sends accept "y" to them.
- *   The late accept "x" reaches node 2. It refuses, because it has promised ballot 2 (P1). So "x" is never chosen.
+ *   The late accept "x" reaches node 2, which rejects it, having promised ballot 2 (P1). So "x" is never chosen.
  *   Nodes 2 and 3 accept "y": it is chosen. Now X prepares ballot 3 at nodes 1 and 2. Node 1 reports "x" with ballot 1,
  *   node 2 reports "y" with ballot 2. X must propose "y" (P2).
  */
@@ -24,7 +23,7 @@ import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { type Ballot, NO_BALLOT } from "./ballot.ts";
 
-/** P1, the acceptor's rule. A repeated message with the promised ballot is answered again. */
+/** P1, the acceptor's rule. A duplicate message with the promised ballot is granted again. */
 export const mayAnswer = (promised: Ballot, asked: Ballot): boolean => asked >= promised;
 
 export interface AcceptedValue<Value> {

@@ -1,14 +1,14 @@
 /**
- * The log of a Paxos replica that is the only one left: the slots that it knows to be chosen, and then the values that it
- * has accepted.
+ * The log of the only surviving Paxos replica: the slots that it knows to be chosen, followed by the values that it has
+ * accepted.
  * Source  Lamport 2001, section 3: a new leader fills the gaps below accepted values with no-ops.
  *
- * The values above the chosen ones are decided as by a candidate whose phase 1 reached this acceptor alone
- * (`phase-one.ts`). That keeps each value that may have been chosen (U1 of `contract/surviving-log.ts`), and drops
- * leftovers of leaders that lost. A slot for which this acceptor has no value becomes a no-op, although the lost nodes may
- * have chosen a value there.
+ * The values above the chosen ones are decided as if by a candidate whose phase 1 reached only this acceptor
+ * (`phase-one.ts`). That retains each value that may have been chosen (U1 of `contract/surviving-log.ts`), and drops
+ * leftovers of deposed leaders. A slot for which this acceptor has no value becomes a no-op, although the lost nodes
+ * may have chosen a value there.
  *
- * If slots are damaged that were known to be chosen, the log ends before the first of them.
+ * If slots that were known to be chosen are damaged, the log ends before the first of them.
  */
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
@@ -33,14 +33,15 @@ export const survivingPaxosLog: SurvivingLogReader = (recovered, crc32) => {
   return { committed, entries, configuration: log.configuration };
 };
 
-/** Settles the slots of the present era. Returns true if a stop entry has begun another one. */
+/** Decides the slots of the current era. Returns true if a stop entry has begun another one. */
 function chooseEra(log: PaxosLog, emptyCrc: number): boolean {
   const { era } = log;
   const phaseOne = new PhaseOne(ballotOf({ era, round: ROUND_MAX, node: 0 }));
   const conclusion = phaseOne.conclude(log.chosen, reportsOf(log, true));
   assert(conclusion.type === "plan", "an acceptor has the values that it has accepted");
   const { first, last, values, hasStopEntry } = conclusion.plan;
-  const origin = ballotOf({ era, round: 0, node: 0 }); // the lowest of the era, so the terms of the entries do not rise
+  // The lowest of the era, so the terms of the entries do not increase
+  const origin = ballotOf({ era, round: 0, node: 0 });
   const noop: SlotValue = { tag: ValueTag.noop, origin, body: EMPTY_BYTES, bodyCrc: emptyCrc };
   for (let index: LogIndex = first; index <= last; index = logIndex(index + 1)) {
     const value = values.get(index) ?? noop;

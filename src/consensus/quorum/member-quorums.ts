@@ -1,17 +1,18 @@
 /**
  * The quorums of a group's members: checks which ids a specification may name and which it must name.
- * Source  Howard, Malkhi & Spiegelman 2016, section 3; members without a vote after Gifford 1979 (copies without
- *         votes).
+ * Source  Howard, Malkhi & Spiegelman 2016, section 3; non-voting members after Gifford 1979 (copies without votes).
  *
- * A specification may name members that have no vote at present (Q5). If its quorums are sets of named voters, it must
- * name every voter, because a voter that it leaves out would never count, and nobody would notice.
+ * A specification may name members that currently have no vote (Q5). If its quorums are sets of named voters, it must
+ * name every voter, because an omitted voter would silently never count.
  */
 import type { NodeId } from "../../base/ids.ts";
 import { namedVoters, namesVoters, type QuorumSpec } from "./quorum-spec.ts";
 import { type QuorumVerdict, quorumSystem } from "./quorum-system.ts";
 import { hasOnlyIntegers } from "./spec-codec.ts";
 
-/** The proven quorum system, or what is wrong with the specification. `nonVoters`: the members without a vote. */
+/**
+ * The verified quorum system, or the reason why the specification is invalid. `nonVoters`: the members without a vote.
+ */
 export function memberQuorums(
   spec: QuorumSpec,
   voters: readonly NodeId[],

@@ -9,7 +9,7 @@ export type QuorumSpec =
   | { readonly type: "majority" }
   /** Any `phase1` voters are a phase-1 quorum, any `phase2` voters a phase-2 quorum. */
   | { readonly type: "sizes"; readonly phase1: number; readonly phase2: number }
-  /** A quorum is a set of voters whose weights reach a sum. A voter that is not named weighs nothing. */
+  /** A quorum is a set of voters whose weights reach a threshold. An unnamed voter has weight 0. */
   | {
       readonly type: "weighted";
       readonly weights: readonly { readonly id: NodeId; readonly weight: number }[];
@@ -24,7 +24,7 @@ export type QuorumSpec =
    */
   | { readonly type: "zones"; readonly zones: readonly (readonly NodeId[])[]; readonly zonesLost: number };
 
-/** All specifications except majorities, which a configuration has when it states nothing else. */
+/** All specifications except majorities, which are the default of a configuration. */
 export type CustomQuorums = Exclude<QuorumSpec, { readonly type: "majority" }>;
 
 /** The voters that a specification names, in its order; empty if it only counts voters. */
@@ -49,7 +49,7 @@ export function namesVoters(spec: QuorumSpec): boolean {
 
 /**
  * The specification without the members that left. A grid that loses a member is no longer valid: `quorumSystem`
- * refuses it.
+ * rejects it.
  */
 export function restrictedTo<Spec extends QuorumSpec>(spec: Spec, stay: ReadonlySet<NodeId>): Spec;
 export function restrictedTo(spec: QuorumSpec, stay: ReadonlySet<NodeId>): QuorumSpec {

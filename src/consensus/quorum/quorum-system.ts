@@ -1,19 +1,19 @@
 /**
- * Quorum systems for Paxos: which sets of voters are enough for phase 1 (a new leader takes over) and for phase 2 (a
- * value is chosen). They may differ and need not be majorities. Safety needs only this: every phase-1 quorum shares a
- * voter with every phase-2 quorum.
+ * Quorum systems for Paxos: which sets of voters suffice for phase 1 (a new leader takes over) and for phase 2 (a value
+ * is chosen). They may differ and need not be majorities. Safety needs only that every phase-1 quorum intersects every
+ * phase-2 quorum.
  * Source  Howard, Malkhi & Spiegelman 2016, "Flexible Paxos" (arXiv 1608.06696), sections 3 and 4 (sizes, grids); zones
  *         after Ailijiang et al. 2017, "WPaxos", section 3; weights after Gifford 1979.
  *
- * Q4. Every system that this module returns is proven safe. For up to nine voters it tries every set: if the set
+ * Q4. Every system that this module returns is proven safe. For up to nine voters it enumerates every set: if the set
  *     contains a phase-1 quorum, the other voters must not contain a phase-2 quorum. For more voters it returns only
- *     majorities, which always overlap.
- * Q5. A specification may name members that have no vote at present, for example one that lost its disk. They count in
- *     no quorum. That only removes quorums, so the remaining ones still overlap.
+ *     majorities, which always intersect.
+ * Q5. A specification may name members that currently have no vote, for example one that lost its disk. They count in
+ *     no quorum. That only removes quorums, so the remaining ones still intersect.
  *
  * Example. Five voters, phase 1 needs 4, phase 2 needs 2: a value that two voters accepted is chosen, and a new leader
- * that asks any four voters reaches one of the two. With phase 1 = 3 it could ask exactly the other three, and lose the
- * value.
+ * that queries any four voters reaches one of the two. With phase 1 = 3 it could query exactly the other three, and
+ * lose the value.
  *
  * A set is a bit mask over `voters`: bit i stands for `voters[i]`. So a check allocates nothing.
  */
@@ -32,7 +32,7 @@ export interface QuorumSystem {
 export const PROVEN_VOTERS_MAX = 9;
 export const VOTERS_MAX = 30;
 
-/** Why a specification is unusable. If two quorums share no voter, `phase1` and `phase2` name them. */
+/** The reason why a specification is unusable. If two quorums are disjoint, `phase1` and `phase2` name them. */
 export interface QuorumFault {
   readonly why: string;
   readonly phase1?: readonly NodeId[];
@@ -65,7 +65,7 @@ export function quorumSystem(
   return fault === undefined ? { type: "system", system: made } : refused(fault);
 }
 
-/** Majorities, which a configuration has when it states nothing else. */
+/** Majorities, the default of a configuration. */
 export function majoritySystem(voters: readonly NodeId[]): QuorumSystem {
   const verdict = quorumSystem({ type: "majority" }, voters);
   assert(verdict.type === "system", "majorities of at least one voter", { voters });
@@ -73,8 +73,7 @@ export function majoritySystem(voters: readonly NodeId[]): QuorumSystem {
 }
 
 /**
- * Q4, by enumeration: finds two quorums that share no voter, or a phase that has no quorum at all. Undefined: the
- * system is safe.
+ * Q4, by enumeration: finds two disjoint quorums, or a phase that has no quorum at all. Undefined: the system is safe.
  */
 export function findQuorumFault(system: QuorumSystem): QuorumFault | undefined {
   const { voters } = system;
@@ -101,7 +100,7 @@ export function bitCount(mask: number): number {
 
 const refused = (fault: QuorumFault): QuorumVerdict => ({ type: "refused", fault });
 
-/** A smallest part of `mask` that is still a quorum: leaves out every voter that can be left out. */
+/** A minimal subset of `mask` that is still a quorum: omits every voter that can be omitted. */
 function least(mask: number, isEnough: (mask: number) => boolean): number {
   let left = mask;
   for (let bit = 1; bit <= mask; bit <<= 1) if ((left & bit) !== 0 && isEnough(left & ~bit)) left &= ~bit;

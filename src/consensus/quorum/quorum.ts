@@ -1,15 +1,15 @@
 /**
  * Quorum arithmetic over sets of voters.
  * Source  Ongaro & Ousterhout 2014, section 5.3 (commit by majority); Ongaro 2014, section 4.3 (joint consensus).
- * Owns    the one definition of "enough": votes, commits, check-quorum and read confirmations all use it.
+ * Owns    the single definition of a quorum: votes, commits, check-quorum and read confirmations all use it.
  *
- * Q1. Two majorities of one set share a voter. A joint decision needs a majority of each half.
- * Q2. Every result is computed from the current sets. No count is kept between calls, so none can become stale when the
- *     configuration changes between two votes or two acknowledgements.
+ * Q1. Two majorities of one set intersect. A joint decision needs a majority of each half.
+ * Q2. Every result is computed from the current sets. No count is cached between calls, so none can become stale when
+ *     the configuration changes between two votes or two acknowledgements.
  * Q3. A voter counts once, even if a list names it several times.
  *
- * An empty set agrees to everything. So the outgoing half of a configuration that is not joint changes no result. That
- * a configuration has at least one voter is checked where configurations are made.
+ * An empty set agrees to everything. So the outgoing half of a non-joint configuration changes no result. The code that
+ * creates configurations checks that they have at least one voter.
  */
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -22,7 +22,7 @@ export interface JointVoters {
 
 export type VoteResult = "won" | "lost" | "pending";
 
-/** The least number of voters, out of `count` (at least 1), such that any two groups of that size share a voter. */
+/** The minimum number of voters, out of `count` (at least 1), such that any two sets of that size intersect. */
 export function majority(count: number): number {
   assert(Number.isSafeInteger(count) && count >= 1, "a majority is of at least one voter", { count });
   return Math.floor(count / 2) + 1;
@@ -54,8 +54,8 @@ export function jointCommittedIndex(voters: JointVoters, match: (id: NodeId) => 
 }
 
 /**
- * The state of a vote: `won` when a majority said yes, `lost` when a majority of yes has become impossible, else
- * `pending`. `vote` returns undefined for a voter that has not answered yet.
+ * The state of a vote: `won` when a majority granted it, `lost` when that has become impossible, otherwise `pending`.
+ * `vote` returns undefined for a voter that has not responded yet.
  */
 export function voteResult(voters: readonly NodeId[], vote: (id: NodeId) => boolean | undefined): VoteResult {
   let count = 0;

@@ -8,7 +8,7 @@ import type { QuorumSpec } from "./quorum-spec.ts";
 
 const SpecTag = { majority: 0, sizes: 1, weighted: 2, grid: 3, zones: 4 } as const;
 
-/** Writes whole numbers only; `hasOnlyIntegers` says whether a specification has no others. */
+/** Writes integers only; `hasOnlyIntegers` checks that a specification has no other numbers. */
 export function encodeQuorums(out: ByteWriter, spec: QuorumSpec): ByteWriter {
   out.u8(SpecTag[spec.type]);
   switch (spec.type) {
@@ -50,7 +50,7 @@ export function decodeQuorums(input: ByteReader): QuorumSpec {
   }
 }
 
-/** True if the specification has only whole numbers, as the encoding requires. */
+/** True if the specification has only integers, as the encoding requires. */
 export function hasOnlyIntegers(spec: QuorumSpec): boolean {
   switch (spec.type) {
     case "majority":

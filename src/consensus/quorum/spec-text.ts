@@ -18,8 +18,8 @@ import type { QuorumSpec } from "./quorum-spec.ts";
 export const QUORUMS_NOTATION = "majority, sizes:P1,P2, weighted:P1,P2/ID=W,…, grid:ID,…/ID,…, zones:LOST/ID,…/ID,…";
 
 /**
- * Fails with CONFIG_INVALID if the text is not in the notation. `quorumSystem` checks whether the quorums are safe for
- * given voters.
+ * Fails with CONFIG_INVALID if the string is not in the notation. `quorumSystem` checks whether the quorums are safe
+ * for given voters.
  */
 export function parseQuorums(text: string): QuorumSpec {
   const at = text.indexOf(":");
@@ -48,7 +48,7 @@ export function formatQuorums(spec: QuorumSpec): string {
   }
 }
 
-/** The specification, or what is wrong with the text. */
+/** The specification, or a parse error message. */
 function read(kind: string, parts: readonly string[]): QuorumSpec | string {
   switch (kind) {
     case "majority":
@@ -92,7 +92,7 @@ function read(kind: string, parts: readonly string[]): QuorumSpec | string {
 
 const isWholeText = (text: string): boolean => /^\d{1,15}$/.test(text);
 
-/** The whole numbers of a list; empty if one of them is not a whole number. */
+/** The integers of a list; empty if any item is not a whole number. */
 function numbers(text: string | undefined): readonly number[] {
   const list = text?.split(",") ?? [];
   return list.every(isWholeText) ? list.map(Number) : [];

@@ -3,8 +3,8 @@
  * Source  Ongaro 2014, section 4.3 (joint consensus).
  *
  * A change of voters always goes through a joint configuration: old and new voters both have to agree until it is
- * committed. A change that leaves the voters alone (a learner, an address, a data directory) changes no quorum and needs
- * none.
+ * committed. A change that leaves the voters alone (a learner, an address, a data directory) changes no quorum and
+ * needs none.
  *
  * Example: the voters 1, 2, 3 are replaced by 3, 4, 5.
  *   index 7   joint {1 2 3} and {3 4 5}   needs two of 1, 2, 3 and two of 3, 4, 5

@@ -1,16 +1,16 @@
 /**
- * Which records of this node are on disk, and which messages wait for them.
+ * Tracks which records of this node are on disk, and which messages are waiting for them.
  * Source  Ongaro 2014, section 10.2.1 (writing in parallel); etcd-io/raft's notes on asynchronous storage writes.
  * Owns    tickets (one for each `persist`; they complete in order because there is one WAL), the durable log index,
  *         held messages.
  *
- * D1. A held message leaves when its ticket and all earlier ones are complete.
- * D2. The durable index counts only entries that are still in the log. When the log is cut, the open tickets claim
- *     less. So a write that completes late never counts for a new entry at the same index (the ABA problem of
+ * D1. A held message is sent when its ticket and all earlier ones are complete.
+ * D2. The durable index counts only entries that are still in the log. When the log is truncated, the pending tickets
+ *     claim less. So a write that completes late never counts for a new entry at the same index (the ABA problem of
  *     asynchronous writes).
  *
- * Example of D2. A follower writes entry 5 of term 1 (ticket 9). Before the disk is done, a leader of term 2 replaces
- * entry 5 (ticket 10). When ticket 9 completes, entry 5 is not durable yet: what the disk holds is the old one.
+ * Example of D2. A follower writes entry 5 of term 1 (ticket 9). Before the write completes, a leader of term 2
+ * replaces entry 5 (ticket 10). When ticket 9 completes, entry 5 is not durable yet: the disk holds the old one.
  */
 import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId, type Term } from "../../base/ids.ts";
@@ -58,8 +58,8 @@ export class Durability {
   }
 
   /**
-   * Holds a message until all open tickets are complete. Returns false if none is open, so that the message may leave
-   * at once.
+   * Holds a message until all pending tickets are complete. Returns false if none is pending, so that the message may
+   * be sent immediately.
    */
   hold(to: NodeId, message: RaftMessage): boolean {
     const newest = this.#open.at(-1);

@@ -1,20 +1,20 @@
 /**
- * Elections: answers to vote requests, and the way from follower to leader.
+ * Elections: responses to vote requests, and the transition from follower to leader.
  * Source  Ongaro & Ousterhout 2014, section 5.2 (elections) and 5.4.1 (the candidate's log); Ongaro 2014, sections 9.6
- *         (pre-vote), 4.2.3 (a live leader is not disturbed) and 3.10 (an election that the leader asked for).
+ *         (pre-vote), 4.2.3 (a live leader is not disrupted) and 3.10 (an election that the leader requested).
  * Owns    votes for others, the candidate's two rounds (pre-vote and vote), the start of a leadership.
  * Leaves  timeouts and the sticky vote to `contract/election.ts`, the durable vote to `replica.ts`.
  *
- * R7. A node that lost acknowledged entries neither votes nor campaigns until a leader has sent them again. A node that
+ * R7. A node that lost acknowledged entries neither votes nor campaigns until a leader has resent them. A node that
  *     lost its whole log does neither until the configuration names its new data directory.
  * R9. An initial member with an empty log that has never voted may have lost its disk, and with it any entries. Until a
  *     leader has sent it entries, it votes only for candidates whose log is empty too. That is enough to start a new
  *     group: at its first election all logs are empty. It also votes for a candidate whose configuration names this
- *     very data directory, because the node still has the folder with which the group took it in.
+ *     exact data directory, because the node then still has the directory with which it joined the group.
  *
- * Example of R7. Entry 5 is committed on nodes 1 and 2; node 3 does not have it. The disk of node 2 damages the entry,
+ * Example of R7. Entry 5 is committed on nodes 1 and 2; node 3 does not have it. The disk of node 2 corrupts the entry,
  * and node 1 stops.
- *   Node 3 asks node 2 for its vote. Both logs end at 4, but node 2 refuses: it may have acknowledged more.
+ *   Node 3 requests node 2's vote. Both logs end at 4, but node 2 rejects it: it may have acknowledged more.
  *   Node 1 comes back, wins the election and sends entry 5 to both. From now on node 2 votes again.
  * If node 2 had voted for node 3, the new leader would have overwritten the committed entry 5.
  */
@@ -47,7 +47,7 @@ export class Election {
     else this.#answerVote(from, request);
   }
 
-  /** Answers whether this node would vote for the candidate. The answer does not bind it. */
+  /** Responds whether this node would vote for the candidate. The response is not binding. */
   #answerPreVote(from: NodeId, request: VoteRequest): void {
     const replica = this.#replica;
     const granted = request.term > replica.term && !this.#leaderForbids() && this.#mayVoteFor(request);
@@ -85,7 +85,9 @@ export class Election {
     return replica.leaderMonitor.forbidsVote(replica.nowMs, view);
   }
 
-  /** True if this node may vote for a candidate with such a log (R7, R9; paper 5.4.1: at least as new as ours). */
+  /**
+   * True if this node may vote for a candidate with such a log (R7, R9; paper 5.4.1: at least as up to date as ours).
+   */
   #mayVoteFor(request: VoteRequest): boolean {
     const replica = this.#replica;
     if (replica.isDamaged || replica.isStranger) return false; // R7
@@ -94,7 +96,7 @@ export class Election {
     return request.lastTerm > lastTerm || (request.lastTerm === lastTerm && request.lastIndex >= lastIndex);
   }
 
-  /** R9: true if the candidate's configuration names this very data directory. */
+  /** R9: true if the candidate's configuration names this exact data directory. */
   #namesThisFolder({ boundTo }: VoteRequest): boolean {
     const own = this.#replica.options.incarnation ?? 0;
     return own !== 0 && boundTo === own;
@@ -102,7 +104,7 @@ export class Election {
 
   // ---------------------------------------------------------------- campaigning
 
-  /** A tick on a node that does not lead. */
+  /** Handles a tick on a node that is not the leader. */
   tick(): void {
     const replica = this.#replica;
     const { state, nowMs } = replica;
@@ -115,7 +117,7 @@ export class Election {
     this.#startPreVote(state.type === "follower" ? "election timeout" : "no majority in time");
   }
 
-  /** The leader asks this node to campaign at once (TimeoutNow). */
+  /** The leader requests that this node campaign immediately (TimeoutNow). */
   timeoutNow(asked: Term): void {
     const replica = this.#replica;
     if (asked === replica.term && replica.state.type === "follower" && mayCampaign(replica)) {
@@ -194,7 +196,7 @@ export class Election {
         return;
       case "lost":
       case "pending":
-        return; // wait for the deadline: a voter that refused may agree soon
+        return; // wait for the deadline: a voter that rejected may grant soon
     }
   }
 

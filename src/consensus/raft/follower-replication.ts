@@ -1,11 +1,11 @@
 /**
- * The follower's half of replication: what it accepts from a leader, and what it answers.
+ * The follower's half of replication: what it accepts from a leader, and how it responds.
  * Source  Ongaro & Ousterhout 2014, section 5.3 and figure 2 (AppendEntries, receiver); Ongaro 2014, section 3.5 (a
- *         hint in a refusal) and 5.1 (InstallSnapshot).
+ *         hint in a rejection) and 5.1 (InstallSnapshot).
  * Owns    the consistency check, conflicts with the leader's log, the end of a repair.
  *
  * R4. No committed entry is ever removed from the log; see `replica.ts`.
- * R7. A node that lost acknowledged entries neither votes nor campaigns until a leader has sent them again.
+ * R7. A node that lost acknowledged entries neither votes nor campaigns until a leader has resent them.
  */
 import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId, term } from "../../base/ids.ts";
@@ -73,7 +73,7 @@ export class FollowerReplication {
       round: beat.round,
       last: replica.log.lastIndex,
     };
-    // R2: the answer shows our term, but no entry. So it waits for a vote that is being written, but not for entries.
+    // R2: the response reveals our term, but no entry. So it waits for a pending vote write, but not for entries.
     const { effects } = replica;
     if (replica.durability.voteOpen || effects.writesVote) effects.sendAfterDurable(from, message);
     else effects.sendNow(from, message);
@@ -107,13 +107,13 @@ export class FollowerReplication {
     }
   }
 
-  /** Compares the term of a leader's message with ours. Returns false if the sender no longer leads. */
+  /** Compares the term of a leader's message with ours. Returns false if the sender is no longer the leader. */
   #hearLeader(from: NodeId, message: AppendRequest | Heartbeat): boolean {
     const replica = this.#replica;
     const { state } = replica;
     if (message.term < replica.term) {
-      // Answer anyway. Otherwise a leader that was cut off would never learn the newer term, because pre-vote does not
-      // raise terms.
+      // Respond anyway. Otherwise a leader that was partitioned away would never learn the newer term, because pre-vote
+      // does not raise terms.
       const last = replica.log.lastIndex;
       replica.effects.sendAfterDurable(from, { type: "heartbeat-response", term: replica.term, round: 0, last });
       return false;
@@ -135,7 +135,7 @@ export class FollowerReplication {
     const held = replica.log.entry(entry.index);
     if (held !== undefined && held.term === entry.term) {
       assert(held.chain === entry.chain, "log matching: same index and term, same log", { index: entry.index });
-      return; // a repeated append must not cut the entries above it
+      return; // a duplicate append must not truncate the entries above it
     }
     if (held !== undefined) replica.truncate(entry.index);
     replica.append(entry);

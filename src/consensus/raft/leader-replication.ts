@@ -1,16 +1,16 @@
 /**
- * The leader's half of replication: proposals, answers of followers, the commit index, and timers.
- * Source  Ongaro & Ousterhout 2014, sections 5.3 and 5.4.2 (figure 8); Ongaro 2014, section 6.4 (a leader that hears no
+ * The leader's half of replication: proposals, follower responses, the commit index, and timers.
+ * Source  Ongaro & Ousterhout 2014, sections 5.3 and 5.4.2 (figure 8); Ongaro 2014, section 6.4 (a leader without a
  *         quorum steps down).
- * Owns    what an answer changes, and in which order: reads, windows, commit index, and then what waits for the commit
- *         index.
+ * Owns    what a response updates, and in which order: reads, windows, commit index, and then whatever is waiting for
+ *         the commit index.
  * Leaves  sending to `replicator.ts`, read confirmations to `linearizable-reads.ts`, members to `membership.ts`.
  *
- * R3. The leader commits only entries of its own term by counting copies (paper, figure 8). Earlier entries are
+ * R3. The leader commits only entries of its own term by counting replicas (paper, figure 8). Earlier entries are
  *     committed with them.
  *
- * Example of R3. Entry 2 of term 2 is on nodes 1 and 2 of five. Node 1 leads again in term 4 and copies it to node 3: a
- * majority.
+ * Example of R3. Entry 2 of term 2 is on nodes 1 and 2 of five. Node 1 leads again in term 4 and replicates it to node
+ * 3: a majority.
  *   If node 1 committed entry 2 now and crashed, node 5 with an entry 2 of term 3 could still win an election, because
  *   its last term is higher than that of nodes 2, 3 and 4. It would replace the committed entry.
  *   So node 1 waits until an entry of term 4 is on a majority. Then node 5 cannot win any more.
@@ -28,7 +28,7 @@ import type { Replica } from "./replica.ts";
 import type { Replicator } from "./replicator.ts";
 import type { Leader } from "./roles.ts";
 
-/** How long the leader may wait before it tells followers of a commit, if no client waits there. */
+/** How long the leader may wait before it notifies a follower of a commit, if no client is waiting there. */
 const TELL_COMMIT_MS = 2;
 
 const NOBODY: readonly NodeId[] = [];
@@ -85,8 +85,8 @@ export class LeaderReplication {
   }
 
   /**
-   * True if the entry has taken the commit index to all followers. Then the timer for it must not run on: with one write
-   * after the other it would end between two of them, and send messages that the next entry makes needless.
+   * True if the entry has carried the commit index to all followers. The commit timer must then be cancelled: with
+   * sequential writes it would fire between two of them, and send messages that the next entry makes redundant.
    */
   #isCommitSent(state: Leader): boolean {
     const { commit } = this.#replica;
@@ -130,7 +130,7 @@ export class LeaderReplication {
     state.progress.get(peer)?.forget();
   }
 
-  /** Messages with entries are on their way to these followers. For the others, the time for an answer begins now. */
+  /** Messages with entries are in flight to these followers. For the others, the response timeout starts now. */
   sending(state: Leader, to: readonly NodeId[]): void {
     for (const peer of [...this.#sendingTo, ...to]) state.progress.get(peer)?.underWay(this.#replica.nowMs);
     this.#sendingTo = to;
@@ -141,10 +141,10 @@ export class LeaderReplication {
     const p = state.type === "leader" ? state.progress.get(peer) : undefined;
     if (state.type !== "leader" || p === undefined) return;
     p.snapshotEnded(ok ? index : undefined, log.firstIndex);
-    if (ok) this.#replicator.replicateTo(state, peer, p); // after a failure the next heartbeat tries again
+    if (ok) this.#replicator.replicateTo(state, peer, p); // after a failure the next heartbeat retries
   }
 
-  // ---------------------------------------------------------------- answers from followers
+  // ---------------------------------------------------------------- responses from followers
 
   appendResponse(from: NodeId, response: AppendResponse, isStranger: boolean): void {
     const state = this.#leadershipFor(response, isStranger);
@@ -163,7 +163,7 @@ export class LeaderReplication {
     assert(match <= log.lastIndex, "R4: a follower in our term holds no more than we do", { from, match });
     p.accepted(match);
     this.advanceCommit(state);
-    if (replica.state !== state) return; // we may have stepped down because a change of members was committed
+    if (replica.state !== state) return; // we may have stepped down because a membership change was committed
     this.#replicator.replicateTo(state, from, p);
     this.#transfer.transferIfReady(state, from, p);
     this.#membership.promoteLearners(state);
@@ -182,7 +182,7 @@ export class LeaderReplication {
     this.#replicator.replicateTo(state, from, p);
   }
 
-  /** Compares the term of an answer with ours. Returns our leadership if the answer belongs to it. */
+  /** Compares the term of a response with ours. Returns our leader state if the response belongs to it. */
   #leadershipFor(message: AppendResponse | HeartbeatResponse, isStranger: boolean): Leader | undefined {
     const replica = this.#replica;
     if (message.term > replica.term) {
@@ -214,7 +214,7 @@ export class LeaderReplication {
     this.#membership.committed(state);
   }
 
-  /** Check-quorum: true if a quorum answered within the last election timeout. */
+  /** Check-quorum: true if a quorum responded within the last election timeout. */
   #isConnected(state: Leader): boolean {
     const { id: self, nowMs, options, voters } = this.#replica;
     return isQuorumConnected(options, {

@@ -4,7 +4,7 @@
  * Source  Ongaro 2014, section 3.10 (leadership transfer extension).
  * Owns    the transfer in the leader's state, the choice of a successor.
  *
- * A node that was asked to campaign does not wait until the leader is silent. So the leader gives no lease any more in
+ * A node that receives TimeoutNow does not wait until the leader is silent. So the leader uses no lease for the rest of
  * this term, even if the transfer failed: the request may still arrive (thesis 6.4.1).
  */
 import type { NodeId } from "../../base/ids.ts";
@@ -51,7 +51,7 @@ export class LeadershipTransfer {
     return true;
   }
 
-  /** Ends a transfer that took too long. The leader accepts proposals again (thesis 3.10). */
+  /** Aborts a transfer that has timed out. The leader accepts proposals again (thesis 3.10). */
   expire(state: Leader): void {
     if (state.transfer !== undefined && this.#replica.nowMs >= state.transfer.deadlineMs) state.transfer = undefined;
   }

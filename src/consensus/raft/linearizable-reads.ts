@@ -1,24 +1,25 @@
 /**
- * Linearizable reads: when the leader may answer from its own state, although other nodes may have elected a new
+ * Linearizable reads: when the leader may serve a read from its own state, although other nodes may have elected a new
  * leader.
  * Source  Ongaro 2014, sections 6.4 (ReadIndex) and 6.4.1 (leases).
- * Owns    rounds of heartbeats, and what a quorum's answers to a round prove.
+ * Owns    heartbeat rounds, and what a quorum's responses to a round prove.
  * Leaves  the queue of reads to `read-queue.ts`, sending to `replicator.ts`.
  *
- * R5. The leader gives a read index only after an entry of its own term is committed. A round of heartbeats that began
- *     after the read arrived must confirm it, and a quorum must have answered that round.
+ * R5. The leader grants a read index only after an entry of its own term is committed. A heartbeat round that began
+ *     after the read arrived must confirm it, and a quorum must have acknowledged that round.
  *
  * Example of R5. Node 1 leads in term 3, but nodes 2 and 3 have elected node 2 in term 4 and committed x = 2.
- *   A client asks node 1 for x. The commit index of node 1 is 7, where x is 1. It starts round 12 and waits.
- *   Nodes 2 and 3 answer with term 4: node 1 steps down, and the client asks again elsewhere.
- *   An old answer to round 11, which is still on its way, must not confirm the read: it was sent before the election.
+ *   A client reads x at node 1. The commit index of node 1 is 7, where x is 1. It starts round 12 and waits.
+ *   Nodes 2 and 3 respond with term 4: node 1 steps down, and the client retries elsewhere.
+ *   An old response to round 11, still in flight, must not confirm the read: it was sent before the election.
  *
- * A round for a read goes only to the followers that confirmed the last one, because any quorum proves as much as all. If they do not answer within
- * `ASK_ALL_MS`, all are asked. The regular heartbeats go to all, so the quickest are chosen again and again.
+ * A round for a read goes only to the followers that confirmed the last one, because any quorum suffices. If they do
+ * not respond within `ASK_ALL_MS`, it goes to all. Regular heartbeats go to all, so the fastest followers are
+ * continually reselected.
  *
- * A lease saves that round. Followers that answered round 12 refuse votes for an election timeout. So until `leaseMs`
- * after the leader *sent* round 12 nobody else can have been elected, and it answers reads at once. Counting from the
- * arrival of the answers would be wrong: the followers began to count earlier.
+ * A lease saves that round. Followers that acknowledged round 12 reject vote requests for an election timeout. So until
+ * `leaseMs` after the leader *sent* round 12 no other node can have been elected, and the leader serves reads
+ * immediately. Counting from the arrival of the responses would be wrong: the followers' timers started earlier.
  */
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -28,7 +29,7 @@ import type { Replica } from "./replica.ts";
 import type { Replicator } from "./replicator.ts";
 import type { Leader } from "./roles.ts";
 
-/** So much longer a read takes if a follower that used to be quick has stopped. */
+/** The extra latency of a read if a previously fast follower has stopped. */
 const ASK_ALL_MS = 5;
 
 export class LinearizableReads {
@@ -56,7 +57,7 @@ export class LinearizableReads {
       return this.beginRound(state);
     state.reads.begin(nowMs);
     for (const [peer, p] of state.progress) {
-      // The read may be that follower's, which has to apply up to the commit index then.
+      // The read may come from that follower, which must then apply up to the commit index.
       if (p.isQuick || p.sentCommit < Math.min(commit, p.match)) this.#replicator.sendHeartbeat(state, peer, p);
     }
     state.askAllMs = Math.min(state.askAllMs, nowMs + ASK_ALL_MS);
@@ -69,7 +70,7 @@ export class LinearizableReads {
     this.beginRound(state);
   }
 
-  /** Starts a new round of heartbeats. A follower that answers it had not voted for a newer leader when it answered. */
+  /** Starts a new heartbeat round. A follower that acknowledges it had not voted for a newer leader at that time. */
   beginRound(state: Leader): void {
     state.askAllMs = Number.POSITIVE_INFINITY;
     state.reads.begin(this.#replica.nowMs);
@@ -77,7 +78,7 @@ export class LinearizableReads {
     this.#grant(state);
   }
 
-  /** A follower has answered. `round` is the newest round that the leader had begun when it sent the answered message. */
+  /** Handles a follower's response. `round` is the newest round that the leader had begun when it sent the request. */
   heard(state: Leader, p: Progress, round: number): void {
     p.lastHeardMs = this.#replica.nowMs;
     p.answeredMs = this.#replica.nowMs;
@@ -91,8 +92,8 @@ export class LinearizableReads {
   }
 
   /**
-   * True if reads may be answered without a round. Never again in a term in which the leader asked another node to
-   * campaign.
+   * True if reads may be served without a round. Always false for the rest of a term in which the leader asked another
+   * node to campaign.
    */
   leaseHolds(nowMs: number): boolean {
     const { options, state, commit, voters, id } = this.#replica;
@@ -103,7 +104,7 @@ export class LinearizableReads {
     return confirmedMs !== undefined && nowMs < confirmedMs + options.leaseMs;
   }
 
-  /** A message of `peer` that names our term proves as much as its answer to a round that began when it was sent. */
+  /** A message from `peer` with our term proves as much as its response to a round that began when it was sent. */
   leadsWith(peer: NodeId, peerTerm: number): boolean {
     const { state, commit, term, voters, id } = this.#replica;
     const isReady = state.type === "leader" && commit >= state.readyIndex; // R5

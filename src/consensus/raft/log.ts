@@ -1,9 +1,9 @@
 /**
  * A replica's log in memory: the entries after `start`, and the configurations among them.
- * Owns    index arithmetic, the search for conflicts, cutting and trimming, and which configuration is in force.
+ * Owns    index arithmetic, the search for conflicts, truncation and trimming, and which configuration is active.
  * Leaves  durability to the caller: the log in memory may be ahead of the disk.
  *
- * L1. Indexes are consecutive from `start.index + 1`. Terms never fall along the log.
+ * L1. Indexes are consecutive from `start.index + 1`. Terms never decrease along the log.
  * L2. The chain of each entry follows from the entry before it (`chainHash`). Two logs with equal chains are equal.
  */
 import { assert } from "../../base/assert.ts";
@@ -47,7 +47,7 @@ export class RaftLog {
     return this.#entries.at(-1)?.chain ?? this.#start.chain;
   }
 
-  /** The newest configuration, committed or not. It is in force from the moment when it is appended (thesis 4.1). */
+  /** The newest configuration, committed or not. It takes effect as soon as it is appended (thesis 4.1). */
   get configuration(): Configuration {
     return this.#configurations.at(-1)?.configuration ?? this.#start.configuration;
   }

@@ -1,11 +1,11 @@
 /**
- * Changes of the group's members, one after the other.
- * Source  Ongaro 2014, sections 4.1 (a configuration counts from append), 4.3 (joint consensus), 4.2.1 (catching up as
- *         a learner) and 4.2.2 (a leader that removes itself).
+ * Membership changes, one at a time.
+ * Source  Ongaro 2014, sections 4.1 (a configuration takes effect on append), 4.3 (joint consensus), 4.2.1 (catching up
+ *         as a learner) and 4.2.2 (a leader that removes itself).
  * Owns    when a change may begin, what follows when it is committed, and the promotion of learners.
  * Leaves  joint configurations to `configuration-change.ts`, the encoding to `contract/configuration.ts`.
  *
- * R6. A configuration is in force as soon as it is appended. The next change waits until this one is committed.
+ * R6. A configuration takes effect as soon as it is appended. The next change waits until this one is committed.
  */
 import { assert } from "../../base/assert.ts";
 import type { LogIndex } from "../../base/ids.ts";
@@ -63,8 +63,8 @@ export class Membership {
   }
 
   /**
-   * Called when the commit index has risen. Ends a committed joint configuration; resigns if this node has lost its
-   * vote.
+   * Called when the commit index has advanced. Leaves a committed joint configuration; resigns if this node has lost
+   * its vote.
    */
   committed(state: Leader): void {
     if (this.#isOpen) return;
@@ -83,7 +83,7 @@ export class Membership {
     effects.emit({ type: "configuration", configuration, index, committed: true });
   }
 
-  /** Makes a learner with `promote` a voter, once its last round of catching up took less than an election timeout. */
+  /** Promotes a learner with `promote` to voter, once its last catch-up round took less than an election timeout. */
   promoteLearners(state: Leader): void {
     const { configuration, commit } = this.#replica;
     if (isJoint(configuration) || this.#isOpen || commit < state.readyIndex || state.transfer !== undefined) return;

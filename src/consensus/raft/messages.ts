@@ -1,8 +1,8 @@
 /**
- * Raft's messages and their bytes. Entries are sent as they are in the WAL: body and checksum do not change.
+ * Raft's messages and their encoding. Entries are sent as they are in the WAL, with the same body and checksum.
  * Source  Ongaro & Ousterhout 2014, figure 2; Ongaro 2014, sections 3.10 (TimeoutNow), 6.4 (ReadIndex), 9.6 (pre-vote).
  *
- * `round` numbers the leader's heartbeat rounds within a term. An answer repeats the number, so an old answer never
+ * `round` numbers the leader's heartbeat rounds within a term. A response echoes the number, so an old response never
  * confirms a new read (`linearizable-reads.ts`).
  */
 import { ByteReader, BytesError } from "../../base/bytes.ts";
@@ -27,9 +27,9 @@ export interface AppendResponse {
   readonly round: number;
   /** Accepted: up to this index the follower's log equals the leader's, and is durable. */
   readonly match: LogIndex;
-  /** Refused: `previousIndex` of the request; 0 if accepted. */
+  /** If rejected: `previousIndex` of the request; 0 if accepted. */
   readonly refused: LogIndex;
-  /** Refused: the highest index at which the logs may be equal, and its term. */
+  /** If rejected: the highest index at which the logs may match, and its term. */
   readonly hintIndex: LogIndex;
   readonly hintTerm: Term;
 }
@@ -216,7 +216,7 @@ function readEntry(input: ByteReader, index: LogIndex): LogRecord {
   const bodyCrc = input.u32();
   const body = input.bytes();
   if (kind === RecordKind.configuration && decodeConfiguration(body).quorums !== undefined) {
-    // refuse it before it is in a log
+    // reject it before it reaches a log
     throw new BytesError("Raft supports only majorities");
   }
   // The range check above makes the cast true.

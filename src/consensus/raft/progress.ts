@@ -1,10 +1,10 @@
 /**
- * What the leader knows about one follower, and how much it may send to it.
- * Source  Ongaro 2014, sections 3.5 and 10.2.1; the states are those of etcd-io/raft's tracker. Besides the window of
- *         messages there is one of bytes.
+ * The leader's view of one follower, and its flow control.
+ * Source  Ongaro 2014, sections 3.5 and 10.2.1; the states are those of etcd-io/raft's tracker. In addition to the
+ *         window of messages there is one of bytes.
  * Owns    the follower's state:
- *           probe       one message at a time, to find the last index at which the logs are equal
- *           replicate   many messages at once, within windows of messages and bytes
+ *           probe       one message at a time, to find the last index at which the logs match
+ *           replicate   pipelined messages, within windows of messages and bytes
  *           snapshot    nothing, until the snapshot has been transferred
  */
 import { assert } from "../../base/assert.ts";
@@ -33,25 +33,25 @@ export class Progress {
   #inflight: InFlight[] = [];
   #inflightBytes = 0;
   #contradictions = 0;
-  /** When messages were last known to be on their way to the follower. Until then none of them counts as lost. */
+  /** When messages were last known to be in flight to the follower. Until then none of them counts as lost. */
   #underWayMs = Number.NEGATIVE_INFINITY;
-  /** In `probe`: when the unanswered message was sent; undefined: there is none. */
+  /** In `probe`: when the pending message was sent; undefined: there is none. */
   #probeSentMs: number | undefined;
   /**
-   * When the follower was last heard, for check-quorum. Set to a later time at the start of a term and after a pause of
-   * the leader.
+   * The last contact with the follower, for check-quorum. Advanced artificially at the start of a term and after a
+   * pause of the leader.
    */
   lastHeardMs: number;
-  /** When the follower really last answered. */
+  /** When the follower actually last responded. */
   answeredMs: number = Number.NEGATIVE_INFINITY;
   /** The commit index that was last sent to the follower, and the index for which clients wait there. */
   sentCommit: number = 0;
   awaitedIndex: number = 0;
-  /** The newest heartbeat round that the follower has answered in this term. */
+  /** The newest heartbeat round that the follower has acknowledged in this term. */
   round = 0;
-  /** It was among the first to answer the newest round that a quorum has answered. */
+  /** True if the follower was among the first to acknowledge the newest round that a quorum has acknowledged. */
   isQuick = false;
-  /** The present round of a learner's catching up (Ongaro 2014, section 4.2.1). */
+  /** The current catch-up round of a learner (Ongaro 2014, section 4.2.1). */
   catchUp: { readonly target: LogIndex; readonly startedMs: number } | undefined;
 
   constructor(limits: FlowLimits, options: { readonly next: LogIndex; readonly nowMs: number }) {
@@ -87,13 +87,13 @@ export class Progress {
     }
   }
 
-  /** Since when an answer could have come. Undefined: none is expected. */
+  /** The time since which a response could have arrived. Undefined: none is expected. */
   get unansweredSinceMs(): number | undefined {
     const sentMs = this.#state === "probe" ? this.#probeSentMs : this.#inflight[0]?.sentMs;
     return sentMs === undefined ? undefined : Math.max(sentMs, this.#underWayMs);
   }
 
-  /** Messages with entries are still on their way to the follower. */
+  /** Notes that messages with entries are still in flight to the follower. */
   underWay(nowMs: number): void {
     this.#underWayMs = nowMs;
   }
@@ -131,8 +131,8 @@ export class Progress {
   }
 
   /**
-   * The follower refused an append that continued after `refused`, and suggests `candidate` instead. Returns false if
-   * the refusal answers an old message, which later answers have made irrelevant.
+   * The follower rejected an append that continued after `refused`, and suggests `candidate` instead. Returns false if
+   * the rejection is for an old message, which later responses have made irrelevant.
    */
   rejected(refused: LogIndex, candidate: LogIndex): boolean {
     if (this.#state === "snapshot") return false;
@@ -143,7 +143,7 @@ export class Progress {
     return true;
   }
 
-  /** A message was lost, or may have been: find again where the logs are equal. */
+  /** A message was lost, or may have been: probe again for the index at which the logs match. */
   probe(): void {
     if (this.#state === "snapshot") return;
     this.#enter("probe");
@@ -152,7 +152,7 @@ export class Progress {
 
   /**
    * The connection broke. The follower may come back with fewer entries than before (a damaged record, a wiped disk),
-   * so its `match` no longer counts. That is safe: the commit index never falls, and the leader only counts fewer
+   * so its `match` no longer counts. That is safe: the commit index never decreases, and the leader only counts fewer
    * copies for a while.
    */
   forget(): void {
@@ -169,9 +169,8 @@ export class Progress {
   }
 
   /**
-   * The transfer of a snapshot ended. `index` is the snapshot's last index; undefined: the transfer failed. The
-   * follower may have refused it because it has newer entries, so after a failure the log is tried again from its
-   * beginning at `first`.
+   * A snapshot transfer ended. `index` is the snapshot's last index; undefined: the transfer failed. The follower may
+   * have rejected it because it has newer entries, so after a failure the log is retried from its beginning at `first`.
    */
   snapshotEnded(index: LogIndex | undefined, first: LogIndex): void {
     if (this.#state !== "snapshot") return;
@@ -181,15 +180,15 @@ export class Progress {
 
   /**
    * The index from which to continue. If `match` is unknown, the follower need not be empty: keep the old position
-   * until it answers. Otherwise every follower that was away for a moment would get a snapshot.
+   * until it responds. Otherwise every briefly disconnected follower would get a snapshot.
    */
   get #meetingPoint(): LogIndex {
     return this.#match > 0 ? logIndex(this.#match + 1) : this.#next;
   }
 
   /**
-   * The follower reports less than it once acknowledged. One such answer may be old. Several in a row mean that it has
-   * lost entries. Then this returns true, and the leader goes back to `candidate`.
+   * The follower reports less than it once acknowledged. One such response may be stale. Several in a row mean that it
+   * has lost entries. Then this returns true, and the leader goes back to `candidate`.
    */
   contradicted(candidate: LogIndex): boolean {
     this.#contradictions++;

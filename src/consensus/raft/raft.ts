@@ -3,18 +3,18 @@
  * Source  Ongaro & Ousterhout 2014 ("the paper"); Ongaro 2014 ("the thesis"): pre-vote 9.6, check-quorum and ReadIndex
  *         6.4, leases 6.4.1, joint consensus 4.3, learners 4.2.1, transfer 3.10, the leader's disk write in parallel
  *         10.2.1.
- * Owns    the routing of inputs to the parts, and what the host sees.
- * Leaves  everything else to the parts. Each keeps the invariants that its header states:
+ * Owns    dispatching inputs to the components, and the interface to the host.
+ * Leaves  everything else to the components. Each maintains the invariants that its header states:
  *
- * R1 `replica.ts`               at most one leader a term: the term, vote and role; elections are in `election.ts`
+ * R1 `replica.ts`               at most one leader per term: the term, vote and role; elections are in `election.ts`
  * R2 `step-effects.ts`          what must be durable before it is sent; `durability.ts` holds the messages
- * R3 `leader-replication.ts`    commit by counting copies; also proposals and the answers of followers
+ * R3 `leader-replication.ts`    commit by counting replicas; also proposals and follower responses
  * R4 `replica.ts`               no committed entry is removed; `follower-replication.ts` accepts entries
  * R5 `linearizable-reads.ts`    linearizable reads and leases; the queue is `read-queue.ts`
- * R6 `membership.ts`            one change of members at a time; `replicator.ts` and `progress.ts` send to them
+ * R6 `membership.ts`            one membership change at a time; `replicator.ts` and `progress.ts` send to the members
  * R7 `election.ts`              no vote while entries are lost; `follower-replication.ts` ends the repair
  * R8 `replica.ts`               which entries the host may apply
- * R9 `election.ts`              a founder with an empty log may have lost its disk
+ * R9 `election.ts`              a bootstrap member with an empty log may have lost its disk
  */
 import { assert } from "../../base/assert.ts";
 import { BytesError } from "../../base/bytes.ts";
@@ -267,9 +267,7 @@ export class Raft implements ConsensusCore {
     if (replica.state.type === "leader") this.#leaderReplication.advanceCommit(replica.state);
   }
 
-  /**
-   * R7: another folder held this id before, so this node may not have a vote after all, and must not win an election.
-   */
+  /** R7: another data directory held this id before, so this node may have no vote, and must not win an election. */
   #replaced(): void {
     const replica = this.#replica;
     replica.isReplaced = true;
@@ -280,8 +278,8 @@ export class Raft implements ConsensusCore {
   }
 
   /**
-   * A leader with a stalled disk would block the group, so it resigns. The only voter stays: nobody could take its place, and whatever its layers keep in
-   * memory for a leader, such as row locks, would be lost with each slow write.
+   * A leader with a stalled disk would block the group, so it resigns. A sole voter stays: no other node could replace
+   * it, and the leader-only in-memory state of the layers above, such as row locks, would be lost on each slow write.
    */
   #disk(stalled: boolean): void {
     const replica = this.#replica;

@@ -1,8 +1,8 @@
 /**
- * Reads that wait until the leader is confirmed (ReadIndex; Ongaro 2014, section 6.4).
+ * Reads that are waiting for the leader to be confirmed (ReadIndex; Ongaro 2014, section 6.4).
  *
- * Q1. Only a round that began after the read arrived confirms it. Rounds rise within a term, and a term has one leader.
- *     So a pair (term, round) is never used twice, and an old answer never confirms a new read.
+ * Q1. Only a round that began after the read arrived confirms it. Rounds increase within a term, and a term has one
+ *     leader. So a pair (term, round) is never reused, and an old response never confirms a new read.
  */
 import type { LogIndex } from "../../base/ids.ts";
 import type { ReadGrant } from "../contract/core.ts";
@@ -20,7 +20,7 @@ export class ReadQueue {
   #pending: PendingRead[] = [];
   /** Reads that arrived before an entry of the leader's own term was committed. */
   #held: number[] = [];
-  /** When recent rounds were sent, oldest first. A lease counts from the sending. */
+  /** When recent rounds were sent, oldest first. A lease counts from the send time. */
   #sent: { readonly round: number; readonly atMs: number }[] = [];
 
   /** The newest round. */
@@ -28,7 +28,7 @@ export class ReadQueue {
     return this.#round;
   }
 
-  /** Some read waits for answers to a round. */
+  /** True if a read is waiting for responses to a round. */
   get isWaiting(): boolean {
     return this.#pending.length > 0;
   }
@@ -54,7 +54,7 @@ export class ReadQueue {
     if (this.#sent.length > ROUNDS_REMEMBERED) this.#sent.shift();
   }
 
-  /** Removes and returns the reads whose round a quorum has answered. */
+  /** Removes and returns the reads whose round a quorum has acknowledged. */
   take(hasQuorum: (round: number) => boolean): readonly ReadGrant[] {
     const granted: ReadGrant[] = [];
     let lastRound = -1;
@@ -68,7 +68,7 @@ export class ReadQueue {
     return granted;
   }
 
-  /** When the newest round that a quorum has answered was sent. */
+  /** The send time of the newest round that a quorum has acknowledged. */
   confirmedSinceMs(hasQuorum: (round: number) => boolean): number | undefined {
     for (let i = this.#sent.length - 1; i >= 0; i--) {
       const sent = this.#sent[i];

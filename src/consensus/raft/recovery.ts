@@ -19,7 +19,7 @@ export interface RecoveredState {
   readonly votedFor: VotedFor;
   readonly isBlank: boolean;
   readonly damagedUpTo: LogIndex | undefined;
-  /** The newest readable vote record does not say the present term or vote, so a new one must be written. */
+  /** The newest readable vote record does not hold the current term or vote, so a new one must be written. */
   readonly isVoteUnwritten: boolean;
 }
 
@@ -47,8 +47,7 @@ export function recoverState(self: NodeId, recovered: Recovered): RecoveredState
 }
 
 /**
- * R1: the newest vote. If it is lost, the node gives no vote in that term to anyone, and follows no leader of an
- * earlier term.
+ * R1: the newest vote. If it is lost, the node grants no vote in that term, and follows no leader of an earlier term.
  */
 function newestVote({ records, lostVoteTerm }: Recovered): Vote & { readonly isUnwritten: boolean } {
   let newest: Vote = { term: term(0), votedFor: undefined, isBlank: true };

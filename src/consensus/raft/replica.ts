@@ -41,13 +41,13 @@ export class Replica implements Eligibility {
   readonly durability: Durability;
   readonly effects: StepEffects = new StepEffects();
   /**
-   * Remembers when a leader was last heard. While that leader may be alive, this node gives no vote and no pre-vote
+   * Tracks the last contact with a leader. While that leader may be alive, this node grants no vote and no pre-vote
    * (thesis 4.2.3).
    */
   readonly leaderMonitor: LeaderMonitor;
   nowMs: number;
   isStalled = false;
-  /** A peer knows this id with another data directory (R7). */
+  /** A peer has a different data directory on record for this id (R7). */
   isReplaced = false;
   #term: Term;
   #votedFor: VotedFor;
@@ -57,7 +57,7 @@ export class Replica implements Eligibility {
   /** The last entry that was returned for applying. */
   #delivered: LogIndex;
   #state: RoleState;
-  /** The voters of the configuration in force, kept so that not every answer has to collect them again. */
+  /** The voters of the active configuration, cached so that they are not recomputed for every response. */
   #votersOf: { readonly configuration: Configuration; readonly voters: JointVoters } | undefined;
 
   constructor(options: CoreOptions, recovered: RecoveredState, nowMs: number) {
@@ -158,7 +158,7 @@ export class Replica implements Eligibility {
 
   // ---------------------------------------------------------------- term, vote, role
 
-  /** All changes of the role go through here. */
+  /** All role transitions go through here. */
   enter(state: RoleState, why: string): void {
     if (this.#state.type === "leader") {
       for (const context of this.#state.reads.drain()) this.effects.grant({ context, index: undefined });
@@ -286,7 +286,7 @@ export class Replica implements Eligibility {
     this.#damagedUpTo = undefined;
   }
 
-  /** The log has a new configuration, which is in force from now on (R6). */
+  /** The log has a new configuration, which takes effect now (R6). */
   emitConfiguration(): void {
     const { configuration } = this;
     this.effects.emit({ type: "configuration", configuration, index: this.log.configurationIndex, committed: false });

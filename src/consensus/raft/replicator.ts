@@ -1,11 +1,11 @@
 /**
  * Sends to the followers: entries as far as their windows allow, heartbeats, and the commit index.
- * Source  Ongaro & Ousterhout 2014, section 5.3; Ongaro 2014, section 10.2.1 (pipelining, and sending before the own
- *         disk write ends).
+ * Source  Ongaro & Ousterhout 2014, section 5.3; Ongaro 2014, section 10.2.1 (pipelining, and sending before the
+ *         leader's own disk write completes).
  * Owns    the leader's own appends, and the set of nodes to send to.
- * Leaves  the windows of one follower to `progress.ts`, the meaning of answers to `leader-replication.ts`.
+ * Leaves  the windows of one follower to `progress.ts`, handling responses to `leader-replication.ts`.
  *
- * R6. A configuration is in force as soon as it is appended, so the leader sends to the members of the newest one in
+ * R6. A configuration takes effect as soon as it is appended, so the leader sends to the members of the newest one in
  *     its log.
  */
 import { assert } from "../../base/assert.ts";
@@ -25,7 +25,7 @@ export class Replicator {
     this.#replica = replica;
   }
 
-  /** Appends an entry of the leader, writes it to disk and sends it to the followers at the same time. */
+  /** Appends an entry on the leader, and concurrently writes it to disk and sends it to the followers. */
   appendOwn(state: Leader, kind: RecordKind, body: Uint8Array, bodyCrc: number): LogRecord {
     const replica = this.#replica;
     assert(replica.state === state, "only a leader appends of its own");
@@ -40,7 +40,7 @@ export class Replicator {
     return entry;
   }
 
-  /** R6: sends to exactly the members of the configuration in force. */
+  /** R6: sends to exactly the members of the active configuration. */
   updatePeers(state: Leader): void {
     const replica = this.#replica;
     const wanted = new Set(replicas(replica.configuration));
@@ -81,7 +81,7 @@ export class Replicator {
   }
 
   /**
-   * There is nothing new to send, but the leader does not know where the logs are equal: find out with an empty append.
+   * Probes with an empty append, when there is nothing new to send but the leader does not know where the logs match.
    */
   #probe(state: Leader, peer: NodeId, p: Progress): void {
     const previousTerm = this.#termBefore(peer, p);

@@ -15,7 +15,7 @@ export interface Follower {
   deadlineMs: number;
 }
 
-/** Asks the voters whether they would vote for it. Asking changes nothing. */
+/** Runs a pre-vote: asks the voters whether they would vote for it, which changes no state. */
 export interface PreCandidate {
   readonly type: "pre-candidate";
   readonly votes: Map<NodeId, boolean>;
@@ -35,9 +35,9 @@ export interface Leader {
   /** The index of the empty entry with which the leader began its term. */
   readonly readyIndex: LogIndex;
   heartbeatDueMs: number;
-  /** When to send the newest commit index to followers without waiting clients, if no append has told them before. */
+  /** When to send the newest commit index to followers without waiting clients, unless an append carries it first. */
   commitDueMs: number;
-  /** When to ask all followers, because those that were asked have not confirmed a read. */
+  /** When to send the round to all followers, because the selected ones have not confirmed a read. */
   askAllMs: number;
   transfer: { readonly to: NodeId; readonly deadlineMs: number } | undefined;
   /**

@@ -1,12 +1,12 @@
 /**
- * Collects the effects of the present step, in order.
- * Source  Ongaro 2014, sections 3.8 (what must be on disk before an answer) and 10.2.1 (what need not wait).
- * Owns    which messages leave at once and which wait for the disk. Nothing is kept after `take`.
+ * Collects the effects of the current step, in order.
+ * Source  Ongaro 2014, sections 3.8 (what must be on disk before a response) and 10.2.1 (what need not wait).
+ * Owns    which messages are sent immediately and which wait for the disk. Nothing is retained after `take`.
  * Leaves  the waiting to `durability.ts`.
  *
- * R2. An answer that shows a term, a vote or an entry leaves only when that is durable on this node. The leader's
+ * R2. A response that reveals a term, a vote or an entry is sent only once that is durable on this node. The leader's
  *     appends and heartbeats need not wait: they say nothing about the leader's disk, and the leader counts its own
- *     copy only when it is durable.
+ *     copy only once it is durable.
  */
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, NodeId } from "../../base/ids.ts";
@@ -16,7 +16,7 @@ import type { Durability } from "./durability.ts";
 import { type AppendResponse, encodeRaftMessage, type RaftMessage, type VoteResponse } from "./messages.ts";
 
 /**
- * Messages that may leave before a disk write ends (R2). Vote requests and answers to heartbeats sometimes have to
+ * Messages that may be sent before a disk write completes (R2). Vote requests and heartbeat responses sometimes have to
  * wait.
  */
 export type ImmediateMessage = Exclude<RaftMessage, AppendResponse | VoteResponse>;
@@ -38,8 +38,7 @@ export class StepEffects {
   }
 
   /**
-   * R2: the message leaves when all records of this step and of earlier ones are durable. If they are already, it
-   * leaves at once.
+   * R2: sends the message once all records of this and earlier steps are durable, or immediately if they already are.
    */
   sendAfterDurable(to: NodeId, message: RaftMessage): void {
     this.#afterDurable.push({ to, message });
@@ -59,7 +58,10 @@ export class StepEffects {
     return this.#records.some((r) => r.kind === RecordKind.vote);
   }
 
-  /** Answers a read. With an index: a state that has applied it may answer. Without: this node cannot answer. */
+  /**
+   * Responds to a read. With an index: a state that has applied it may serve the read. Without: this node cannot serve
+   * it.
+   */
   grant(read: ReadGrant): void {
     this.#reads.push(read);
   }
