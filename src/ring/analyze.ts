@@ -1,6 +1,6 @@
 /**
- * Measures the quality of a placement at hashes with equal distances over the whole hash space. So the result describes
- * the placement and does not depend on a random sample of keys.
+ * Measures the quality of a placement at evenly spaced hashes over the whole hash space. So the result describes the
+ * placement and does not depend on a random sample of keys.
  * Source  Copysets and scatter width: Cidon et al. 2013 (*Copysets*), sections 2 and 3.
  */
 
@@ -25,14 +25,14 @@ export interface NodeAnalysis {
   readonly id: string;
   readonly weight: number;
   readonly zone: string;
-  /** The node's part of all copies, from 0 to 1. */
+  /** The node's fraction of all copies, from 0 to 1. */
   readonly share: number;
   /** The node's share of the keys divided by its share of the weight. 1 is perfectly balanced. */
   readonly load: number;
 }
 
 export interface Disruption {
-  /** The part of all copies that is now on another node, from 0 to 1. */
+  /** The fraction of all copies that is now on another node, from 0 to 1. */
   readonly moved: number;
   /** The smallest possible `moved` for any placement with the same new shares. */
   readonly least: number;
@@ -97,7 +97,7 @@ export function analyze(placement: Placement, options: AnalyzeOptions = {}): Ana
   };
 }
 
-/** The nodes of a hash. Makes no list of several nodes if there is only one copy. */
+/** The nodes of a hash. Skips building a multi-node list if there is only one copy. */
 function copiesOf(placement: Placement, hash: number, replicas: number, options: AnalyzeOptions): readonly number[] {
   if (replicas === 1) return [placement.locate(hash)];
   if (placement instanceof SlotTable && replicas === placement.replicas)

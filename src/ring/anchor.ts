@@ -29,7 +29,7 @@ import { damaged, decodeSnapshot, encodeSnapshot, numberOf, table16 } from "./sn
 export interface AnchorOptions {
   /** Node i gets bucket i. */
   readonly nodes: readonly NodeSpec[];
-  /** The highest number of nodes that there can ever be. Default: twice the number of nodes, at least 16. */
+  /** The maximum number of nodes, fixed permanently. Default: twice the number of nodes, at least 16. */
   readonly capacity?: number;
   /** Default 0. */
   readonly seed?: number;
@@ -39,13 +39,13 @@ export interface AnchorOptions {
 interface Buckets {
   /** A: 0 for a working bucket; for a removed one, how many buckets worked right after it left. */
   readonly size: Uint16Array;
-  /** W: the working buckets, in the first `working` places. */
+  /** W: the working buckets, in the first `working` positions. */
   readonly working: Uint16Array;
-  /** L: the last place of a bucket in W. */
+  /** L: the last position of a bucket in W. */
   readonly place: Uint16Array;
   /** K: the bucket that replaced it. */
   readonly successor: Uint16Array;
-  /** R: the removed buckets in its first `capacity − count` places; the last one removed is at the end. */
+  /** R: the removed buckets in its first `capacity − count` positions; the last one removed is at the end. */
   readonly removed: Uint16Array;
   /** The index of the node on a working bucket. */
   readonly node: Uint16Array;

@@ -53,8 +53,8 @@ export class BoundedLoads implements Placement {
   }
 
   /**
-   * `restore` restores the inner placement. Pass `restorePlacement`;
-   * this module does not import it, because that one imports it.
+   * `restore` restores the inner placement. Pass `restorePlacement`; this module does not import it, to avoid an import
+   * cycle.
    */
   static from(snapshot: Uint8Array, restore: (inner: Uint8Array) => Placement): BoundedLoads {
     const parts = decodeSnapshot(snapshot);
@@ -152,8 +152,8 @@ export class BoundedLoads implements Placement {
 
 /**
  * Places a whole set of keys, given as hashes, and returns the node index of each. No node gets more than ⌈(1 + ε) ·
- * its share of the set⌉. Keys are placed in the order of the list. If you keep the order, most keys stay where they are
- * when nodes change.
+ * its share of the set⌉. Keys are placed in list order. If you keep the order, most keys stay where they are when nodes
+ * change.
  */
 export function assignBounded(
   inner: Placement,

@@ -1,11 +1,11 @@
 /**
- * The hash of keys: XXH32 (Collet, *xxHash fast digest algorithm*, specification 0.1.1, 2016) of the bytes, or of a
+ * The key hash: XXH32 (Collet, *xxHash fast digest algorithm*, specification 0.1.1, 2016) of the bytes, or of a
  * string's UTF-8. Placement depends on every bit of this hash, so it never changes. Another hash would get another
  * `HASH_VERSION`, and snapshots name the version that they need.
  *
  * Why XXH32: JavaScript is fast at 32-bit multiplications, but not at 64-bit ones. The four independent lanes of XXH32
- * keep a processor core busy. The hash is not secret: somebody who can choose keys can make them collide, whatever the
- * seed.
+ * keep a CPU core busy. The hash is not cryptographic: an attacker who can choose keys can make them collide,
+ * regardless of the seed.
  *
  * H1. A string and its UTF-8 bytes have the same hash. (A lone surrogate counts as U+FFFD, as in any encoder.)
  */
@@ -13,7 +13,7 @@
 /** The version of the key hash and of `mix`. It is part of every snapshot. */
 export const HASH_VERSION = 1;
 
-/** A key can be text or bytes. */
+/** A key is a string or bytes. */
 export type Key = string | Uint8Array;
 
 const PRIME_1 = 0x9e3779b1;
@@ -60,8 +60,7 @@ export function hashBytes(bytes: Uint8Array, seed = 0): number {
 }
 
 /**
- * The same for a string.
- * As long as all characters are ASCII, a code unit is a byte, so nothing is encoded or allocated.
+ * XXH32 of a string. As long as all characters are ASCII, a code unit is a byte, so nothing is encoded or allocated.
  */
 export function hashText(text: string, seed = 0): number {
   const length = text.length;
@@ -128,7 +127,7 @@ export function mix(value: number): number {
   return (value ^ (value >>> 15)) >>> 0;
 }
 
-/** Makes an independent hash for each `salt` from one hash. In [0, 2^32). */
+/** Derives an independent hash for each `salt` from one hash. In [0, 2^32). */
 export function rehash(hash: number, salt: number): number {
   return mix(hash ^ mix((salt + PRIME_1) | 0));
 }

@@ -18,8 +18,8 @@ import { damaged, decodeSnapshot, encodeSnapshot, numberOf, table16 } from "./sn
 export interface MaglevOptions {
   readonly nodes: readonly NodeSpec[];
   /**
-   * The number of entries: a prime number, better above 100 times the number of nodes.
-   * Default 65 537, the paper's small table.
+   * The number of entries: a prime, preferably above 100 times the number of nodes. Default 65 537, the paper's small
+   * table.
    */
   readonly tableSize?: number;
   /** Default 0. */

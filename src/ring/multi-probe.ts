@@ -15,7 +15,7 @@ import { damaged, decodeSnapshot, encodeSnapshot, numberOf, table16, table32 } f
 import { type Token, TokenCircle } from "./token-circle.ts";
 
 export interface MultiProbeOptions {
-  /** Weights must be whole numbers up to 1 000: a node gets as many points. */
+  /** Weights must be integers up to 1 000: a node gets that many points. */
   readonly nodes: readonly NodeSpec[];
   /** The number of hashes of each key. Default 21, which the paper chooses for an average peak of 1.05. */
   readonly probes?: number;

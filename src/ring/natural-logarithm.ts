@@ -8,8 +8,8 @@
 const LN_2 = 0.6931471805599453;
 
 /**
- * ln((value + 1) / 2^32) for a whole `value` in [0, 2^32).
- * It rises strictly from −22.18 to 0, with a relative error below 1e-14.
+ * ln((value + 1) / 2^32) for an integer `value` in [0, 2^32). It increases strictly from −22.18 to 0, with a relative
+ * error below 1e-14.
  */
 export function lnOfFraction(value: number): number {
   const whole = value + 1;
@@ -21,7 +21,7 @@ export function lnOfFraction(value: number): number {
   }
   const z = (mantissa - 1) / (mantissa + 1);
   const zz = z * z;
-  // z| ≤ 0.172, so the first omitted term is below 1e-16 of the sum.
+  // |z| ≤ 0.172, so the first omitted term is below 1e-16 of the sum.
   let series = 0;
   for (let k = 19; k >= 1; k -= 2) series = series * zz + 1 / k;
   return 2 * z * series + (exponent - 32) * LN_2;

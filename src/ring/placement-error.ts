@@ -6,7 +6,7 @@
 import { AlthingError } from "../base/errors.ts";
 
 export type PlacementReason =
-  /** A node without a valid id, an id that is used twice, or an empty list of nodes. */
+  /** A node without a valid id, a duplicate id, or an empty list of nodes. */
   | "bad-node"
   | "bad-weight"
   | "bad-setting"
@@ -15,7 +15,7 @@ export type PlacementReason =
   /** There are fewer nodes than requested replicas. */
   | "not-enough-nodes"
   | "not-enough-zones"
-  /** The algorithm cannot do this, or has no room for it. */
+  /** The algorithm does not support this, or has no capacity for it. */
   | "unsupported"
   /** A snapshot that is damaged, has another version, or contains something else. */
   | "bad-snapshot";
@@ -30,7 +30,7 @@ export class PlacementError extends AlthingError {
   }
 }
 
-/** Throws unless `value` is a whole number in [least, most]. */
+/** Throws unless `value` is an integer in [least, most]. */
 export function checkWhole(name: string, value: number, least: number, most: number): number {
   if (!Number.isSafeInteger(value) || value < least || value > most) {
     const message = `Cannot place with ${name} ${value}: it must be a whole number from ${least} to ${most}`;

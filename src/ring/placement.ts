@@ -29,7 +29,7 @@ export interface SpreadOptions {
    * free nodes has one. `none`: plain preference order. Default `zone`; without zone names both give the same result.
    */
   readonly spread?: "zone" | "none";
-  /** The least number of zones for the copies; with fewer the call fails with `not-enough-zones`. Default 1. */
+  /** The minimum number of zones for the copies; with fewer the call fails with `not-enough-zones`. Default 1. */
   readonly minZones?: number;
 }
 
@@ -44,8 +44,8 @@ export interface Placement {
   /** The index of the node for a hash. Allocates no memory. */
   locate(hash: number): number;
   /**
-   * Calls `visit` with node indexes in falling preference, possibly
-   * with repetitions, until it returns true or all nodes were visited.
+   * Calls `visit` with node indexes in descending preference, possibly with duplicates, until it returns true or all
+   * nodes were visited.
    */
   walk(hash: number, visit: (node: number) => boolean): void;
   /** The id of the node for a key. */
@@ -56,7 +56,7 @@ export interface Placement {
   getN(key: Key, n: number, options?: SpreadOptions): readonly string[];
   /** Returns the placement after the changes. If one of them is impossible, it fails and nothing changes. */
   with(...changes: readonly NodeChange[]): Placement;
-  /** The whole placement as one block of bytes, in shared memory if there is any: see `snapshot.ts`. */
+  /** The whole placement as one block of bytes, in shared memory if available: see `snapshot.ts`. */
   snapshot(): Uint8Array;
 }
 
@@ -67,7 +67,7 @@ export function chooseN(placement: Placement, key: Key, n: number, options: Spre
   return chooseIndexes(placement, placement.hash(key), n, options).map((index) => (nodes[index] as RingNode).id); // P1
 }
 
-/** The same for a hash, as indexes. */
+/** Like `chooseN`, for a hash. Returns node indexes. */
 export function chooseIndexes(placement: Placement, hash: number, n: number, options: SpreadOptions = {}): number[] {
   const { nodes } = placement;
   const { spread = "zone", minZones = 1 } = options;

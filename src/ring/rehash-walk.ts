@@ -1,7 +1,7 @@
 /**
- * A preference order for algorithms that only know a first choice (Jump, Maglev, Anchor). It is the sequence of choices
- * for the rehashed key. If these repeat too long, the remaining nodes follow in rendezvous order (Thaler & Ravishankar
- * 1998). When a node leaves, only its own places in the order change.
+ * A preference order for algorithms that only define a first choice (Jump, Maglev, Anchor). It is the sequence of
+ * choices for the rehashed key. If these repeat for too long, the remaining nodes follow in rendezvous order (Thaler &
+ * Ravishankar 1998). When a node leaves, only its own positions in the order change.
  */
 import { hashText, mix, rehash } from "./key-hash.ts";
 import type { RingNode } from "./ring-node.ts";
@@ -24,7 +24,7 @@ export function walkByRehash(
   for (const node of rendezvousOrder(hash, seeds)) if (visit(node)) return;
 }
 
-/** All node indexes, in falling order of the hash of key and node. */
+/** All node indexes, in descending order of the hash of key and node. */
 export function rendezvousOrder(hash: number, seeds: Uint32Array): number[] {
   const scores = Uint32Array.from(seeds, (seed) => mix(hash ^ seed));
   const order = Array.from(seeds.keys());

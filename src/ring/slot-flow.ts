@@ -1,8 +1,8 @@
 /**
- * Decides which node holds which slot, and moves as few copies as possible: a flow of least cost from slots over zones
- * to nodes. The network is that of Garage's layouts (deuxfleurs, *Optimal data placement*, 2022, section 3). A copy
- * that stays on its node costs −1, any other 0. The flow grows along shortest paths (Busacker & Gowen 1960; potentials
- * as in Edmonds & Karp 1972, section 2).
+ * Assigns slots to nodes, moving as few copies as possible: a min-cost flow from slots through zones to nodes. The
+ * network is that of Garage's layouts (deuxfleurs, *Optimal data placement*, 2022, section 3). A copy that stays on its
+ * node costs −1, any other 0. The flow is augmented along shortest paths (Busacker & Gowen 1960; potentials as in
+ * Edmonds & Karp 1972, section 2).
  *
  *     slot ──minZones──▶ up ───────1──────▶ (slot, zone) ──1──▶ node ──quota──▶ end
  *         └──replicas − minZones──▶ down ──┘
@@ -11,13 +11,13 @@
  *
  * Example: slot 7 is on node a in zone x and on node b in zone y, `minZones` is 2, and node c joins in zone x. c can
  * take a's copy directly. It cannot take b's copy, because both copies would then be in x. A path that must also move a
- * third copy to make room is called a detour.
+ * third copy to free capacity is called a detour.
  *
- * F1. The flow is always the cheapest one of its size. It starts empty, and every added path is a shortest one. A copy
- *     that stays on a node with room is a path of cost −1, and no path is shorter while the flow contains only such
- *     paths. `#search` finds all later paths.
+ * F1. The flow is always the cheapest one of its size. It starts empty, and every augmenting path is a shortest one. A
+ *     copy that stays on a node with spare capacity is a path of cost −1, and no path is shorter while the flow
+ *     contains only such paths. `#search` finds all later paths.
  * F2. First every node is filled up to the floor of its quota, then up to the ceiling. A path ends at the first node
- *     with room, so a node never falls below its floor again.
+ *     with spare capacity, so a node never falls below its floor again.
  */
 import { assert } from "../base/assert.ts";
 import { mix } from "./key-hash.ts";
@@ -29,12 +29,12 @@ export interface FlowProblem {
   /** The zone number of each node, from 0. */
   readonly zoneOf: Uint16Array;
   readonly zoneCount: number;
-  /** The least and the highest number of copies of each node. */
+  /** The minimum and maximum number of copies of each node. */
   readonly floors: Uint32Array;
   readonly ceilings: Uint32Array;
   /** One hash per node. It breaks ties together with the slot, so that the order of the node list does not matter. */
   readonly seeds: Uint32Array;
-  /** The present node indexes by slot; `NOBODY` for a copy whose node has left. */
+  /** The current node indexes by slot; `NOBODY` for a copy whose node has left. */
   readonly before: Uint16Array | undefined;
 }
 
@@ -46,7 +46,7 @@ const UP = 1;
 
 export class SlotFlow {
   readonly #problem: FlowProblem;
-  /** The node of each copy, by slot; a free place is NOBODY. */
+  /** The node of each copy, by slot; an unassigned position is NOBODY. */
   readonly #holder: Uint16Array;
   readonly #copies: Uint16Array;
   /** By slot and zone: how many copies came through `down`, and whether one came through `up`. */
@@ -73,7 +73,7 @@ export class SlotFlow {
   readonly #visited: number[] = [];
   #sourcePotential = 0;
   /**
-   * For the present search, by zone: the least distance of a pair so far, and the nodes that are still further away.
+   * For the current search, by zone: the minimum distance of a pair so far, and the nodes that are still further away.
    */
   readonly #nearest: Int32Array;
   #apart: number[][] = [];
@@ -115,7 +115,7 @@ export class SlotFlow {
       this.#settlePotentials();
       let isFilled = false;
       while (placed < target) {
-        // When the shortest path has cost 0, all copies that need no detour are placed at once.
+        // When the shortest path has cost 0, all copies that need no detour are placed in one batch.
         if (!isFilled && this.#shortestCost() >= 0) {
           placed += this.#placeWithoutDetours(target - placed);
           isFilled = true;
@@ -169,9 +169,9 @@ export class SlotFlow {
   }
 
   /**
-   * Places up to `most` copies directly, at cost 0, on nodes with room. For each copy the nodes draw random numbers,
-   * and a node with more room has better chances. So the copies of a failed node go to all others, and light nodes are
-   * not full first.
+   * Places up to `most` copies directly, at cost 0, on nodes with spare capacity. For each copy the nodes draw random
+   * numbers, and a node with more spare capacity has better odds. So the copies of a failed node go to all others, and
+   * light nodes do not fill up first.
    */
   #placeWithoutDetours(most: number): number {
     const { slots, replicas, seeds, zoneOf } = this.#problem;
@@ -270,8 +270,7 @@ export class SlotFlow {
   }
 
   /**
-   * The potentials are the distances from the slots that miss copies.
-   * Computed by Bellman and Ford's relaxation with a queue.
+   * The potentials are the distances from the slots that lack copies. Computed by queue-based Bellman-Ford relaxation.
    */
   #settlePotentials(): void {
     const potential = this.#potential.fill(UNREACHED);
@@ -305,8 +304,8 @@ export class SlotFlow {
   }
 
   /**
-   * Adds one shortest path, found by Dijkstra's algorithm over reduced costs.
-   * These are small whole numbers, so buckets replace the heap.
+   * Augments along one shortest path, found by Dijkstra's algorithm over reduced costs. These are small integers, so
+   * buckets replace the heap.
    */
   #search(): boolean {
     const distance = this.#distance;
@@ -345,7 +344,7 @@ export class SlotFlow {
         current = vertex;
         this.#eachEdge(vertex, length + (potential[vertex] as number), reachOf, offer);
         if (distance[this.#end] === length) {
-          found = length; // no path is shorter than the present length
+          found = length; // no path is shorter than the current length
           break;
         }
       }
@@ -369,9 +368,9 @@ export class SlotFlow {
   }
 
   /**
-   * Calls `visit` with the distance of each vertex that can be reached from a vertex at distance `reach`, over an edge
-   * with room, forward or backward. Edges back into the source and out of the end are left out, because they are on no
-   * shortest path.
+   * Calls `visit` with the distance of each vertex that can be reached from a vertex at distance `reach`, over a
+   * forward or backward edge with residual capacity. Edges back into the source and out of the end are omitted, because
+   * they are on no shortest path.
    */
   #eachEdge(
     vertex: number,
@@ -448,8 +447,8 @@ export class SlotFlow {
   }
 
   /**
-   * Changes the flow along the path that `#parent` gives, starting from the end.
-   * It releases copies first, to make room for new ones.
+   * Augments the flow along the path that `#parent` gives, starting from the end. It releases copies first, to free
+   * capacity for new ones.
    */
   #addPath(): void {
     const { zoneCount } = this.#problem;

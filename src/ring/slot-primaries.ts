@@ -1,8 +1,8 @@
 /**
- * Chooses the first copy of each slot, so that reads and leaders are as evenly spread as copies. With r replicas, every
- * node is first for 1/r of its slots, rounded. If each copy took an equal part of its slot, this would hold exactly;
- * therefore whole numbers exist too (integrality of flows: Ford & Fulkerson 1962, section I.8). A change of the first
- * copy moves no data, so few changes are welcome but not required.
+ * Chooses the primary (first copy) of each slot, so that reads and leaders are as evenly spread as copies. With r
+ * replicas, every node is the primary for 1/r of its slots, rounded. If each copy took an equal fraction of its slot,
+ * this would hold exactly; therefore an integer solution exists too (integrality of flows: Ford & Fulkerson 1962,
+ * section I.8). Changing a primary moves no data, so few changes are preferred but not required.
  */
 import { assert } from "../base/assert.ts";
 import { mix } from "./key-hash.ts";
@@ -13,11 +13,11 @@ export interface PrimaryProblem {
   /** Node indexes by slot; reordered in place. */
   readonly owners: Uint16Array;
   readonly seeds: Uint32Array;
-  /** The present first node of each slot, or a number that is no node. */
+  /** The current primary of each slot, or a number that is not a node index. */
   readonly before: (slot: number) => number;
 }
 
-/** Puts the first node of each slot in front, and the others after it in falling order of the hash of slot and node. */
+/** Puts the primary of each slot in front, and the others after it in descending order of the hash of slot and node. */
 export function orderOwners(problem: PrimaryProblem): void {
   const { slots, replicas, owners, seeds } = problem;
   const holds = new Uint32Array(seeds.length);
@@ -77,10 +77,7 @@ function choosePrimaries(problem: PrimaryProblem, holds: Uint32Array): Uint16Arr
   return first;
 }
 
-/**
- * Moves the role of the first copy along chains of slots, from
- * nodes that have too many such roles to nodes that have too few.
- */
+/** Moves the primary role along chains of slots, from nodes that have too many primaries to nodes that have too few. */
 class RoleExchange {
   readonly #problem: PrimaryProblem;
   readonly #first: Uint16Array;

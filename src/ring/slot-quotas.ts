@@ -81,7 +81,7 @@ function levelFor(nodes: readonly RingNode[], inside: readonly number[], slots: 
   return slots / (weights.at(-1) ?? 1); // every node holds every slot
 }
 
-/** The whole numbers next to a share, between which a node's load may be. If the share is whole, both are equal. */
+/** The floor and ceiling of a share, which bound a node's load. If the share is an integer, both are equal. */
 export function quotaBounds(quota: number): { readonly floor: number; readonly ceil: number } {
   const nearest = Math.round(quota);
   if (Math.abs(quota - nearest) <= TOLERANCE * Math.max(1, quota)) return { floor: nearest, ceil: nearest };

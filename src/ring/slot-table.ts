@@ -1,12 +1,12 @@
 /**
- * The slot table: the hash space is cut into equal slots, and each slot has a list of nodes that hold its copies. The
- * table is computed as a flow of least cost, as in Garage (deuxfleurs, *Optimal data placement*, 2022), and a change
- * moves as few copies as possible. Use it for stored data: a lookup is one read, loads are even to one slot, zones are
- * guaranteed, and a change comes with a list of moves.
+ * The slot table: the hash space is divided into equal slots, and each slot has a list of nodes that hold its copies.
+ * The table is computed as a min-cost flow, as in Garage (deuxfleurs, *Optimal data placement*, 2022), and a change
+ * moves as few copies as possible. Use it for stored data: a lookup is one read, loads are balanced to within one slot,
+ * zones are guaranteed, and a change comes with a list of moves.
  *
  * T1. A slot has `replicas` different nodes in at least `minZones` zones.
- * T2. A node holds its fair quota (`slot-quotas.ts`), rounded down or up. With r replicas it is first for 1/r of that,
- *     also rounded.
+ * T2. A node holds its fair quota (`slot-quotas.ts`), rounded down or up. With r replicas it is the primary for 1/r of
+ *     that, also rounded.
  * T3. Of all tables that satisfy T1 and T2, the next table needs the fewest moves.
  * T4. The first table depends only on the nodes and settings; each later table also depends on the one before.
  */
@@ -30,7 +30,7 @@ export interface SlotTableOptions {
   readonly slots?: number;
   /** The number of copies of a slot, from 1 to 16. Default 3. */
   readonly replicas?: number;
-  /** The least number of zones for a slot's copies. Default: as many as possible, recomputed after each change. */
+  /** The minimum number of zones for a slot's copies. Default: as many as possible, recomputed after each change. */
   readonly minZones?: number;
   /** Default 0. */
   readonly seed?: number;
@@ -47,7 +47,7 @@ export interface SlotPlan {
   readonly table: SlotTable;
   /** In slot order. By T3 no shorter list exists. */
   readonly moves: readonly SlotMove[];
-  /** The number of slots whose first node changes. */
+  /** The number of slots whose primary changes. */
   readonly firstChanged: number;
 }
 
@@ -67,7 +67,7 @@ export class SlotTable implements Placement {
   readonly nodes: readonly RingNode[];
   readonly slots: number;
   readonly replicas: number;
-  /** T1: the least number of zones of each slot. */
+  /** T1: the minimum number of zones of each slot. */
   readonly minZones: number;
   readonly seed: number;
   readonly #settings: Settings;
@@ -116,13 +116,13 @@ export class SlotTable implements Placement {
     return this.#owners[(hash >>> this.#shift) * this.#replicas] as number; // a hash is below 2^32
   }
 
-  /** The indexes of the nodes that hold a slot, the first one first. */
+  /** The indexes of the nodes that hold a slot, primary first. */
   owners(slot: number): readonly number[] {
     checkWhole("slot", slot, 0, this.slots - 1);
     return [...this.#owners.subarray(slot * this.replicas, (slot + 1) * this.replicas)];
   }
 
-  /** The ids of the nodes that hold a slot, the first one first. */
+  /** The ids of the nodes that hold a slot, primary first. */
   ownerIds(slot: number): readonly string[] {
     return this.owners(slot).map((node) => (this.nodes[node] as RingNode).id); // owners are indexes of nodes
   }

@@ -143,7 +143,7 @@ function isList(value: unknown): boolean {
   return Array.isArray(value);
 }
 
-/** The checksum matches, so an error here was made by the writer. */
+/** The checksum matches, so any error here comes from the writer. */
 function parseHeader(text: string): Header {
   try {
     // The code below checks each field; the restored placement checks the nodes again.

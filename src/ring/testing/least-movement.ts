@@ -15,7 +15,7 @@ export interface MovementProblem {
   readonly before: readonly (readonly number[])[];
 }
 
-/** The highest number of copies that can stay; undefined: no table is possible. */
+/** The maximum number of copies that can stay; undefined: no table is possible. */
 export function mostKept(problem: MovementProblem): number | undefined {
   const { slots, replicas, minZones, zoneOf, floors, ceilings, before } = problem;
   const zoneCount = Math.max(...zoneOf) + 1;

@@ -71,7 +71,7 @@ export function someNodes(count: number, zones = 1): readonly NodeSpec[] {
   return Array.from({ length: count }, (_, i) => ({ id: `node-${i}`, zone: zones === 1 ? "" : `zone-${i % zones}` }));
 }
 
-/** `count` hashes at equal distances. */
+/** `count` evenly spaced hashes. */
 export function* spacedHashes(count: number): Generator<number> {
   for (let i = 0; i < count; i++) yield Math.floor(((i + 0.5) * 2 ** 32) / count);
 }
