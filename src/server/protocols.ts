@@ -9,7 +9,7 @@ import type { BlobExport } from "../fs/upkeep/holds.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import { JobRuns } from "../node/jobs/job-runs.ts";
+import type { JobRuns } from "../node/jobs/job-runs.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
 import { BLOBS_PATH, serveBlobCopy } from "../protocols/api/blob-copy.ts";

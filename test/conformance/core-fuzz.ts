@@ -4,7 +4,7 @@
  * disks hang, and records are damaged. Then all faults end, and the cluster must make progress within a limit.
  *
  * F1. The faults stay within what cores must survive. Disks lose only what was not synced. One node at a time may have
- *     one damaged record, an entry or a vote, and its host knows it. Runs with `wipes` also lose whole data directorys
+ *     one damaged record, an entry or a vote, and its host knows it. Runs with `wipes` also lose whole data directories
  *     (`fuzz-folders.ts`), but harm fewer than a quorum of the voters at once.
  * F2. All random numbers come from the seed, also those of the cores. So a seed always gives the same run.
  */
@@ -40,7 +40,7 @@ export interface FuzzOptions {
   readonly damages?: boolean;
   /** The cluster starts with random quorums and changes them. Some changes ask for unsafe ones. */
   readonly quorums?: boolean;
-  /** Nodes also lose their data directorys, and the leaders' hosts bind members to new ones. Excludes `changes`. */
+  /** Nodes also lose their data directories, and the leaders' hosts bind members to new ones. Excludes `changes`. */
   readonly wipes?: boolean;
   /** Gets everything that happens, also as a line of text to compare runs by. */
   readonly observe?: (line: string, fact: Fact) => void;
@@ -60,7 +60,7 @@ export interface FuzzTally {
   damages: number;
   lostVotes: number;
   repairs: number;
-  /** Lost data directorys, those among them of which the host knew, and reconciliations that began a change. */
+  /** Lost data directories, those among them of which the host knew, and reconciliations that began a change. */
   wipes: number;
   replacements: number;
   bindings: number;

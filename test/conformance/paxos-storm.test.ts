@@ -96,7 +96,7 @@ describe("Paxos, in storms", () => {
   );
 
   test.each([3, 5])(
-    "%i nodes lose data directorys, break no invariant, and in the end all vote again",
+    "%i nodes lose data directories, break no invariant, and in the end all vote again",
     (nodes) => {
       const tally = emptyTally();
       for (let seed = from; seed < from + count; seed++) {

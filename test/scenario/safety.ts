@@ -103,7 +103,7 @@ interface WatchedNode {
   /** The disk had everything up to this index as part of a checkpoint. */
   installed: number;
   /**
-   * The same for data directorys that were lost. Their acknowledgements may still be counted, because they were true. Runs
+   * The same for data directories that were lost. Their acknowledgements may still be counted, because they were true. Runs
    * lose fewer folders than a quorum has, and I4 checks that the entries survive.
    */
   readonly lost: { readonly durable: Map<number, Set<number>>; installed: number };

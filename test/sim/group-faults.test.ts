@@ -47,15 +47,20 @@ describe.each(consensusEngines)("%s", (consensus) => {
       forMs: 3_000,
       of: node,
     }));
-    const run = await onEngine(4, { durationMs: 13_000, faults, clients: 6, timeoutMs: 300 });
-    const mute = run.events.filter(
-      (e) => e.event.type === "fault-partition" && !run.leads(Number(e.event["of"]), e.timeMs),
-    );
-    expect(mute.length).toBeGreaterThan(0);
-    for (const { timeMs } of mute) {
-      const leader = [1, 2, 3].find((node) => run.leads(node, timeMs));
-      if (leader !== undefined) expect(run.leads(leader, timeMs + 2_900)).toBe(true);
+    // In some runs each node leads when its turn comes, and no follower is cut.
+    let cutFollowers = 0;
+    for (let seed = 4; cutFollowers === 0 && seed < 10; seed++) {
+      const run = await onEngine(seed, { durationMs: 13_000, faults, clients: 6, timeoutMs: 300 });
+      const mute = run.events.filter(
+        (e) => e.event.type === "fault-partition" && !run.leads(Number(e.event["of"]), e.timeMs),
+      );
+      cutFollowers += mute.length;
+      for (const { timeMs } of mute) {
+        const leader = [1, 2, 3].find((node) => run.leads(node, timeMs));
+        if (leader !== undefined) expect(run.leads(leader, timeMs + 2_900)).toBe(true);
+      }
     }
+    expect(cutFollowers).toBeGreaterThan(0);
   });
 
   test("a leader that was paused serves no stale read when it resumes", async () => {

@@ -36,8 +36,10 @@ const fixed: readonly Omit<Run, "consensus">[] = [
   ),
   // In these runs rot hits acknowledged data, which is rare.
   { variant: "storm", nodes: 3, seed: 144, durationMs: 8_000 },
+  { variant: "storm", nodes: 3, seed: 165, durationMs: 8_000 },
   { variant: "storm", nodes: 3, seed: 188, durationMs: 8_000 },
   { variant: "storm", nodes: 3, seed: 206, durationMs: 8_000 },
+  { variant: "storm", nodes: 3, seed: 207, durationMs: 8_000 },
   { variant: "storm", nodes: 5, seed: 246, durationMs: 8_000 },
   { variant: "leases", nodes: 5, seed: 228, durationMs: 8_000 },
 ];

@@ -81,7 +81,8 @@ describe("the keyspace under faults", () => {
   // A lease may end while a process is suspended between a read and its answer.
   test.skipIf(isAsked)("reads that are answered at once are strictly serializable", async () => {
     let readsNow = 0;
-    for (const seed of isLong ? Array.from({ length: 200 }, (_, i) => i + 1) : [1, 2, 3]) {
+    // About half of the seeds have no such read, so further ones run until there are enough.
+    for (let seed = 1; seed <= (isLong ? 200 : 3) || (readsNow <= 20 && seed <= 20); seed++) {
       const shape = { ...shapeOf(seed), consensus: "raft", level: "serializable", readsNow: true } as const;
       readsNow += (await run(seed, { ...shape, loads: ["append", "register"], clients: 3, durationMs: 3_000 }))
         .readsNow;

@@ -16,7 +16,14 @@ const requests = [
   "PUT /photos/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\nx-amz-meta-name: Zo\xc3\xab\r\n\r\nhello",
   "DELETE /a HTTP/1.1\r\nconnection: Keep-Alive\r\nhost: h:1\r\ncontent-length: 0\r\n\r\n",
 ];
-const fragments = [..." \t\r\n\0\v\f:,;+-0179#/?%\x7f\x80\xa0\xff", "\r\n", "\r\n ", "\r\n\r\n", "HTTP/1.0", "//"];
+const fragments = [
+  ..." \t\r\n\0\v\f:,;+-0179#/?%\x7f\x80\xa0\xff".split(""),
+  "\r\n",
+  "\r\n ",
+  "\r\n\r\n",
+  "HTTP/1.0",
+  "//",
+];
 const fields = [
   "Content-Length: 3",
   "Content-Length:\t003 ",

@@ -9,12 +9,13 @@ import { DdlContext } from "../ddl/ddl-context.ts";
 import { keepingMeanings, nameOfDdl } from "../ddl/run-ddl.ts";
 import type { ConstraintChecks } from "../execution/constraint-checks.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
-import { readOnly, StatementSetup } from "../execution/statement-setup.ts";
+import type { StatementSetup } from "../execution/statement-setup.ts";
+import { readOnly } from "../execution/statement-setup.ts";
 import { tell } from "../execution/tell.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { StoredRows } from "../schema-change/stored-rows.ts";
 import { NewSequences } from "../services/sequence-values.ts";
-import { TransactionBlock } from "../state/transaction-block.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlNotice } from "../values/sql-row.ts";
 

@@ -14,7 +14,7 @@
 import type { RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import { DdlContext } from "../ddl/ddl-context.ts";
+import type { DdlContext } from "../ddl/ddl-context.ts";
 import { isDdl, runDdl } from "../ddl/run-ddl.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { binders } from "../query/bind/binders.ts";

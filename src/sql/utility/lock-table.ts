@@ -6,7 +6,7 @@ import { CatalogOutdated } from "../execution/checked-statement.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
-import { TransactionBlock } from "../state/transaction-block.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { as } from "../syntax/node-tag.ts";
 

@@ -73,7 +73,7 @@ describe("a node whose data directory was deleted while it was down", () => {
     if (lagging === undefined || victim === undefined) throw new Error("Cannot test: three nodes are needed");
     const kv = new KvClient(leader.endpoint);
     const acknowledged = [...(await writeMany(kv, "vote/early-", 20))];
-    await expectWhole(cluster, "vote/", acknowledged); // from now on each node knows the others' data directorys
+    await expectWhole(cluster, "vote/", acknowledged); // from now on each node knows the others' data directories
     await lagging.process.kill();
     acknowledged.push(...(await writeMany(kv, "vote/late-", 20))); // only the leader and the victim have these writes
     kv.close();

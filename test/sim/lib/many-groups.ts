@@ -1,6 +1,6 @@
 /**
  * Many groups on a few nodes under faults, with the production parts of `node/`. One group exists from the start and
- * knows the members' data directorys. Tablets are created while the nodes run; some inherit a state, and some are moved
+ * knows the members' data directories. Tablets are created while the nodes run; some inherit a state, and some are moved
  * off a node and back. Clients use only a few groups at a time, so that the others become quiescent. For each group the
  * run checks that no acknowledged write is lost, none is executed twice, reads return everything that was acknowledged
  * before they began, and replicas are equal. After the faults every group must serve on each of its member nodes.
@@ -30,7 +30,7 @@ interface Hosted {
 
 export interface ManyNode {
   readonly runtime: NodeRuntime;
-  /** Knows the members and their data directorys, like the meta group. */
+  /** Knows the members and their data directories, like the meta group. */
   readonly directory: AppendGroup;
   readonly hosted: Map<GroupId, Hosted>;
   readonly stopped: Promise<unknown>;
@@ -180,7 +180,7 @@ export function manyGroups(
     return true;
   };
 
-  /** All members of the directory group, bound to their data directorys. */
+  /** All members of the directory group, bound to their data directories. */
   const bound = (node: ManyNode): Configuration | undefined => {
     const { configuration, configurationIndex, commit } = node.directory.status();
     const isWhole = configuration.members.every((m) => m.incarnation !== 0 && m.role === "voter");

@@ -12,8 +12,8 @@ import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { WindowFrame } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
-import { RowStore } from "./row-store.ts";
-import { Runtime } from "./runtime.ts";
+import type { RowStore } from "./row-store.ts";
+import type { Runtime } from "./runtime.ts";
 import { compareKey, type CompiledSortKey } from "./sort.ts";
 
 /** One end of a frame. */
