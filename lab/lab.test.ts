@@ -109,14 +109,20 @@ describe("a message above consensus", () => {
     { timeout: BUSY_MS },
     async (id, size, label, end) => {
       const [{ open, requests, beginsAtMs }] = systems.filter((system) => system.id === id) as [System];
-      const exhibit = open({ seed: 1, size, orders: [], host: nodeHost });
+      const packetIn = (exhibit: Exhibit): Packet | undefined =>
+        exhibit.run.packets().find((packet) => packetView(packet, exhibit)?.label === label);
+      // If the client's node leads the tablet, the request is no network message. The next seed is tried then.
+      const started = async (seed: number): Promise<Exhibit> => {
+        const exhibit = open({ seed, size, orders: [], host: nodeHost });
+        await exhibit.run.advance(beginsAtMs);
+        exhibit.run.give({ type: "ask", what: requests[0]?.what ?? "" });
+        await exhibit.run.advance(exhibit.run.nowMs + 5_000, () => packetIn(exhibit) !== undefined);
+        return packetIn(exhibit) === undefined && seed < 5 ? await started(seed + 1) : exhibit;
+      };
+      const exhibit = await started(1);
       const { run, log } = exhibit;
-      const find = (): Packet | undefined =>
-        run.packets().find((packet) => packetView(packet, exhibit)?.label === label);
+      const find = (): Packet | undefined => packetIn(exhibit);
       const logged = (pattern: RegExp): boolean => log.some(({ text }) => pattern.test(text));
-      await run.advance(beginsAtMs);
-      run.give({ type: "ask", what: requests[0]?.what ?? "" });
-      await run.advance(run.nowMs + 5_000, () => find() !== undefined);
       const packet = find()?.number ?? 0;
       await run.advance(run.give({ type: "lose", packet }).atMs);
       expect(log.findLast(({ rule }) => rule === "no-reply")?.text).toMatch(/^You dropped a message from node/);

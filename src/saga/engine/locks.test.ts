@@ -64,7 +64,7 @@ describe("ctx.lock()", () => {
     const one = await rig.until(engine.start(both, ["x", "y"], { id: "1" }));
     const two = await rig.until(engine.start(both, ["y", "x"], { id: "2" }));
     expect(await rig.failureOf(two.result())).toMatchObject({
-      details: { reason: expect.stringContaining("each other") },
+      details: { reason: expect.stringContaining("deadlock") },
     });
     await rig.until(one.result());
   });
