@@ -135,7 +135,7 @@ const http = new S3Http({
     kernels: nodeKernels,
     observer: silentObserver,
     node: "1",
-    demandSessions: () => Promise.resolve(),
+    requireSessions: () => Promise.resolve(),
     tuning: {},
   }),
   kernels: nodeKernels,

@@ -1,4 +1,6 @@
-/** What `start()` and `replicate()` take, refuse, and answer after `close()`. The node itself: `test/e2e`, `examples`. */
+/**
+ * What `start()` and `replicate()` take, refuse, and answer after `close()`. The node itself: `test/e2e`, `examples`.
+ */
 import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { connect as connectHttp2 } from "node:http2";

@@ -64,7 +64,7 @@ export async function replicate<Result, Query, Answer>(
   });
 }
 
-function demandSafe(spec: QuorumSpec, voters: readonly NodeId[]): QuorumSystem {
+function requireSafe(spec: QuorumSpec, voters: readonly NodeId[]): QuorumSystem {
   const verdict = quorumSystem(spec, voters);
   if (verdict.type === "system") return verdict.system;
   throw new AlthingError("CONFIG_INVALID", `Cannot use the quorums: ${verdict.fault.why}`, {
@@ -90,7 +90,7 @@ export interface SingleDecreeQuorums {
  * two quorums share no node.
  */
 export function quorumsOf(nodes: readonly number[], spec: QuorumSpec = { type: "majority" }): SingleDecreeQuorums {
-  const system = demandSafe(
+  const system = requireSafe(
     spec,
     nodes.map((node) => nodeId(node)),
   );

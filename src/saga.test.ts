@@ -39,7 +39,8 @@ test("SQL steps return dates and results of pg, and a run under the id of a dele
     return { rowCount, rows };
   });
   for (const title of ["Njáls saga", "三国志"]) {
-    await using engine = await openEngine({ db: memoryDatabase() }, { sagas: [lend] }); // it has no record of the earlier run
+    // It has no record of the earlier run
+    await using engine = await openEngine({ db: memoryDatabase() }, { sagas: [lend] });
     const rows = [{ title, at: expect.any(Date), term: { days: 3 }, cover: Buffer.of(255, 0) }];
     expect(await (await engine.start(lend, title, { id: "loan" })).result()).toEqual({ rowCount: 1, rows });
   }

@@ -1,6 +1,6 @@
 /** The reference page of S3's operations, generated from their table in `src/protocols/s3/operations.ts`. */
 import { s3Actions } from "../../src/access/policy/actions.ts";
-import { laterFeatures, type Operation, operations } from "../../src/protocols/s3/operations.ts";
+import { laterFeatures, type S3Operation, operations } from "../../src/protocols/s3/operations.ts";
 import { conditionKeys, conditionOperators } from "../../src/access/policy/policy-conditions.ts";
 
 export const s3PagePath = "docs/reference/s3.md";
@@ -95,7 +95,7 @@ export function s3Page(): string {
 
 const codes = (names: readonly string[]): string => names.map((name) => `\`${name}\``).join(", ");
 
-function row({ name, method, on, query = [], header, action }: Operation): string {
+function row({ name, method, on, query = [], header, action }: S3Operation): string {
   const { right, version: versionAction } = s3Actions[action];
   const path = { service: "/", bucket: "/bucket", object: "/bucket/key" }[on];
   const request = `${method} ${path}${query.length === 0 ? "" : `?${query.join("&")}`}`;

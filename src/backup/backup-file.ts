@@ -94,7 +94,8 @@ export const rowsIn =
     readKeyspaceCopy(copy(), take);
 
 /**
- * Reads a whole file and checks all parts. Fails as `openBackup`, `describeSnapshotFile`, `readKeyspaceCopy` and `checkBlobs` do.
+ * Reads a whole file and checks all parts. Fails as `openBackup`, `describeSnapshotFile`, `readKeyspaceCopy` and
+ * `checkBlobs` do.
  */
 export async function describeBackup(file: string): Promise<BackupSummary> {
   const { snapshot: snapshotPart, keyspace: copy, blobs, hadEtcdUsers = false } = await openBackup(file);

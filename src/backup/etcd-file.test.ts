@@ -134,7 +134,8 @@ test("what etcd has done to our file since counts: a compaction, and revisions t
     compacted.mvcc.compact(600);
     while (compacted.compactStep());
     await save(compacted, later);
-    await change(later, theirs, { althing: [...(await databaseOf(ours)).entries("althing")] }); // etcd does not touch it
+    // Etcd does not touch it
+    await change(later, theirs, { althing: [...(await databaseOf(ours)).entries("althing")] });
     const back = await restored(theirs);
     expect([back.revision, back.compactRevision]).toEqual([store.revision, 600]);
     expect(back.hash(0)).toEqual(compacted.hash(0));
@@ -193,7 +194,8 @@ withEtcd?.("etcdctl checks and restores it, and what etcd has then written is re
     };
     const status = JSON.parse(await etcdctl("status", file, "-w", "json")) as Readonly<Record<string, number>>;
     expect(status["revision"]).toBe(store.revision);
-    expect(status["totalKey"]).toBe(store.mvcc.recordCount + 1 + 2 + 1); // a lease, two facts about the compaction, and what only Althing knows
+    // A lease, two facts about the compaction, and what only Althing knows
+    expect(status["totalKey"]).toBe(store.mvcc.recordCount + 1 + 2 + 1);
     const data = path.join(folder, "data");
     await etcdctl("restore", file, "--data-dir", data);
     // etcd has opened the database, and has written its own pages into it.

@@ -24,7 +24,8 @@ export interface EtcdFile {
 
 /** Reads the whole file to check it. Fails with DATA_CORRUPT. */
 export async function openEtcdFile(file: string): Promise<EtcdFile> {
-  for await (const _ of snapshotContent(createReadStream(file), nodeKernels)); // throws at the end if the digest does not match
+  // Throws at the end if the digest does not match
+  for await (const _ of snapshotContent(createReadStream(file), nodeKernels));
   const hasUsers = withFile(file, hasEtcdUsers);
   return { hasUsers, snapshot: () => snapshotFile(contentOf(file), nodeKernels) };
 }

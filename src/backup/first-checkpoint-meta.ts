@@ -7,16 +7,17 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { defaultLimits } from "../config/limits.ts";
 import type { LogStart } from "../consensus/contract/core.ts";
 import { RecordKind } from "../consensus/contract/record.ts";
-import { Replica } from "../group/replica.ts";
+import { GroupReplica } from "../group/replica.ts";
 import type { StateMachine } from "../group/state-machine.ts";
 
 export function firstCheckpointMeta<Result, Query, Answer>(
   machine: StateMachine<Result, Query, Answer>,
   start: LogStart,
 ): Uint8Array {
-  const replica = new Replica(machine, { sessionsMax: defaultLimits.sessionsMax, listener: noListener });
+  const replica = new GroupReplica(machine, { sessionsMax: defaultLimits.sessionsMax, listener: noListener });
   const { index, term, chain } = start;
-  replica.apply({ kind: RecordKind.noop, index, term, chain, body: EMPTY_BYTES, bodyCrc: 0 }); // the CRC-32 of empty input
+  // The CRC-32 of empty input
+  replica.apply({ kind: RecordKind.noop, index, term, chain, body: EMPTY_BYTES, bodyCrc: 0 });
   return replica.encodeMeta(start);
 }
 

@@ -18,7 +18,9 @@ export interface KeyspaceRow {
   readonly value: Uint8Array;
 }
 
-/** Passes all rows to `take`, page by page, in key order. It can be called any number of times, with the same result. */
+/**
+ * Passes all rows to `take`, page by page, in key order. It can be called any number of times, with the same result.
+ */
 export type KeyspaceRows = (take: (rows: readonly KeyspaceRow[]) => Promise<void> | void) => Promise<unknown>;
 
 /** The statistics that a restore needs before it starts. */

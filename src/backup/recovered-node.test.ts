@@ -1,6 +1,7 @@
 /**
- * Recovers clusters that have lost two of three nodes, with simulated ports. The folder of the last one is copied at drawn
- * moments while clients write, as if the power had failed at that moment. What the command prints, with real processes:
+ * Recovers clusters that have lost two of three nodes, with simulated ports. The folder of the last one is copied at
+ * drawn moments while clients write, as if the power had failed at that moment. What the command prints, with real
+ * processes:
  * `test/e2e/recover.test.ts`.
  */
 import { describe, expect, test } from "vitest";

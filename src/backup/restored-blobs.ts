@@ -29,7 +29,8 @@ export async function fillBlobs(ports: Ports, { blobs, isOwner, onProgress }: Bl
       onProgress(bytes);
       const slot = slotOfBlob(id);
       if (!isOwner(slot)) return;
-      store ??= await BlobStore.open(ports, { folder: BLOBS_FOLDER, hasRoomFor: () => true }); // a full disk reports its own error
+      // A full disk reports its own error
+      store ??= await BlobStore.open(ports, { folder: BLOBS_FOLDER, hasRoomFor: () => true });
       await puts.add(body.length, store.put({ id, slot, parts: [body] }));
     });
     await puts.end();

@@ -160,7 +160,8 @@ export async function makeCluster(plan: NewClusterPlan): Promise<Restored> {
     chain: chainHash(0, FIRST.term, created[0]?.ports.kernels.crc32(plan.digest) ?? 0),
     configuration: configurationOf(created.map(({ member, identity }) => ({ ...member, ...identity }))), // B1
   };
-  const wallUs = Math.max(0, Math.floor((created[0]?.ports.clock.wallMs() ?? 0) * 1_000)); // one reading for all directories
+  // One reading for all directories
+  const wallUs = Math.max(0, Math.floor((created[0]?.ports.clock.wallMs() ?? 0) * 1_000));
   let lacksKeyspace = false;
   let keys: MovedKeys | undefined;
   const moveKeys = (directory: Pick<Directory, "list">, ports: Ports): MovedKeys =>

@@ -60,7 +60,9 @@ async function textOf(server: Server, name: string): Promise<Uint8Array> {
   return Buffer.concat(pieces);
 }
 
-/** Takes the copy of the keyspace, deletes a file, and saves the contents only then. Returns those of the deleted file. */
+/**
+ * Takes the copy of the keyspace, deletes a file, and saves the contents only then. Returns those of the deleted file.
+ */
 async function savedAfterDeletion(server: Server): Promise<Uint8Array | undefined> {
   const url = `http://${server.address}`;
   const { signal } = new AbortController();

@@ -1,4 +1,7 @@
-/** The file API over HTTP: routes, streams and headers of a node, and what the client does when nodes fail. Over real sockets. */
+/**
+ * The file API over HTTP: routes, streams and headers of a node, and what the client does when nodes fail. Over real
+ * sockets.
+ */
 import { createServer, request as httpRequest, type IncomingHttpHeaders, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { connect as connectSocket } from "node:net";

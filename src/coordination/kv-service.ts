@@ -191,7 +191,7 @@ export class KvService {
       await this.range(RangeRequest.make({ key, rangeEnd, serializable: true }), options);
     }
     const count = await this.#countDeleted(request, options);
-    this.#demandFew(count);
+    this.#requireFew(count);
     const result = await this.#store.propose(command(CommandTag.deleteRange, DeleteRangeRequest, request), {
       timeoutMs: this.#timeoutOf(count),
       ...options,
@@ -201,7 +201,7 @@ export class KvService {
     return { header: this.#store.header(revision), deleted, prevKvs };
   }
 
-  #demandFew(deleted: number): void {
+  #requireFew(deleted: number): void {
     if (deleted > this.#options.deletedKeysMax) throw new EtcdError("TOO_MANY_KEYS");
   }
 
@@ -230,7 +230,7 @@ export class KvService {
       for (const { request } of branch) {
         if (request?.type === "requestDeleteRange") count += await this.#countDeleted(request.value, options);
         else if (request?.type === "requestTxn") count += await this.#countDeletedByTxn(request.value, options);
-        this.#demandFew(count);
+        this.#requireFew(count);
       }
       most = Math.max(most, count);
     }

@@ -212,7 +212,8 @@ describe("Election", () => {
     await expect(
       f.coordination.elections.proclaim(ProclaimRequest.make({ leader: first.leader, value: b("x") })),
     ).rejects.toMatchObject({ grpc: 2, message: "election: not leader" });
-    await f.coordination.elections.resign(ResignRequest.make({ leader: first.leader })); // a second time: nothing happens
+    // A second time: nothing happens
+    await f.coordination.elections.resign(ResignRequest.make({ leader: first.leader }));
     expect(await leader(f)).toBe("two");
   });
 

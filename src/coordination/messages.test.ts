@@ -26,7 +26,8 @@ function isMessage(value: unknown): value is Message<unknown, never> {
 /** Fields with this number or a higher one are not in etcd. Its clients ignore them. */
 const OWN_FIELDS = 1_000;
 
-const elsewhere = /^(Lock|Unlock|LeaderKey|Campaign|Proclaim|Leader|Resign)/; // etcd3 has no .proto files for v3lock and v3election
+// Etcd3 has no .proto files for v3lock and v3election
+const elsewhere = /^(Lock|Unlock|LeaderKey|Campaign|Proclaim|Leader|Resign)/;
 
 describe("messages", () => {
   const exported: Readonly<Record<string, unknown>> = messages;

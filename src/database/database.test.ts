@@ -1,4 +1,7 @@
-/** The database as programs use it. Its gateway is tested in `gateway.test.ts`, crashes during a commit in `test/sim/txn`. */
+/**
+ * The database as programs use it. Its gateway is tested in `gateway.test.ts`, crashes during a commit in
+ * `test/sim/txn`.
+ */
 import { describe, expect, it } from "vitest";
 import { AlthingError } from "../base/errors.ts";
 import type { WaitOptions } from "../ports/deadline.ts";

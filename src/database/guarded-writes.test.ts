@@ -1,4 +1,7 @@
-/** Writes that are allowed while one row does not change. Over a network that loses calls: `remote/remote-transactions.test.ts`. */
+/**
+ * Writes that are allowed while one row does not change. Over a network that loses calls:
+ * `remote/remote-transactions.test.ts`.
+ */
 import { describe, expect, it } from "vitest";
 import type { GuardedWrites } from "./guarded-writes.ts";
 import { MemoryTransactions } from "./memory-transactions.ts";

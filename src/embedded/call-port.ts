@@ -88,13 +88,13 @@ interface PendingCall {
 }
 
 /** The part of the client that a module needs for its subset of the calls. */
-export interface Caller<Name extends string> {
+export interface PortCaller<Name extends string> {
   /** Fails with the other side's error, or with the reason passed to `close`. `body` may be reused afterwards. */
   call(name: Name, body: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
 /** The client side. */
-export class CallClient<Name extends string> implements Caller<Name> {
+export class CallClient<Name extends string> implements PortCaller<Name> {
   readonly #names: readonly Name[];
   readonly #outbox: Outbox;
   readonly #pending = new Map<number, PendingCall>();

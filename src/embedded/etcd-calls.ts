@@ -11,10 +11,10 @@ import { EtcdError } from "../coordination/etcd-error.ts";
 import type { BytesDone } from "../coordination/kv-service.ts";
 import * as m from "../coordination/messages.ts";
 import type { CallOptions } from "../group/handle.ts";
-import type { Caller, CallHandler, CallHandlers } from "./call-port.ts";
+import type { PortCaller, CallHandler, CallHandlers } from "./call-port.ts";
 import type { CoordinationServices } from "./services.ts";
 
-export interface Codec<T> {
+export interface MessageCodec<T> {
   encode(value: T): Uint8Array;
   decode(bytes: Uint8Array): T;
 }
@@ -51,7 +51,7 @@ export const etcdCallNames = [
 ] as const;
 export type EtcdCallName = (typeof etcdCallNames)[number];
 
-type Method<Request, Response> = readonly [requests: Codec<Request>, responses: Codec<Response>];
+type Method<Request, Response> = readonly [requests: MessageCodec<Request>, responses: MessageCodec<Response>];
 const method = <Request extends RequestIn, RequestIn, Response extends ResponseIn, ResponseIn>(
   requests: Message<Request, RequestIn>,
   responses: Message<Response, ResponseIn>,
@@ -99,7 +99,7 @@ export type UnaryServices = Omit<CoordinationServices, "watches" | "elections" |
 };
 
 /** All unary methods. */
-export function etcdClient(port: Caller<EtcdCallName>): UnaryServices {
+export function etcdClient(port: PortCaller<EtcdCallName>): UnaryServices {
   const call = <Name extends EtcdCallName>(
     name: Name,
   ): ((request: RequestOf<Name>, options?: CallOptions) => Promise<ResponseOf<Name>>) => {

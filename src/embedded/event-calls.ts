@@ -7,7 +7,7 @@
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
 import type { ObservedEvent, Observer } from "../ports/observer.ts";
-import type { Caller, ServedCall } from "./call-port.ts";
+import type { PortCaller, ServedCall } from "./call-port.ts";
 import { decodeData, encodeData, portable } from "./error-wire.ts";
 import { tell } from "./tell.ts";
 
@@ -15,7 +15,7 @@ import { tell } from "./tell.ts";
 const EVENT_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Delivers events to `observer` until the node has closed, or its thread has ended. */
-export async function tellEvents(port: Caller<"events">, observer: Observer): Promise<void> {
+export async function tellEvents(port: PortCaller<"events">, observer: Observer): Promise<void> {
   for (;;) {
     // Other calls report why the thread ended
     const answer = await port.call("events", EMPTY_BYTES).catch(() => EMPTY_BYTES);

@@ -15,7 +15,7 @@ import type {
   Written,
 } from "../fs/files/file-service.ts";
 import type { CallOptions } from "../group/handle.ts";
-import type { Caller, CallHandlers } from "./call-port.ts";
+import type { PortCaller, CallHandlers } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import type { StreamClient } from "./stream-calls.ts";
 
@@ -29,7 +29,7 @@ interface FileCall {
 
 // Client side
 
-export function fileClient(port: Caller<FileCallNames>, streams: Pick<StreamClient, "items">): FileService {
+export function fileClient(port: PortCaller<FileCallNames>, streams: Pick<StreamClient, "items">): FileService {
   return {
     call: async <Name extends FileCallName>(
       name: Name,

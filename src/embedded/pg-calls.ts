@@ -1,13 +1,13 @@
 /** Carries the connections of `node.pgConfig()` between threads. Each call starts with the connection's number. */
 import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
-import type { Caller, CallHandlers } from "./call-port.ts";
+import type { PortCaller, CallHandlers } from "./call-port.ts";
 import type { PgTransport } from "./pg-socket.ts";
 
 export const pgCallNames = ["writePg", "readPg", "closePg"] as const;
 export type PgCallName = (typeof pgCallNames)[number];
 
 /** The client side. */
-export function pgClient(port: Caller<PgCallName>): PgTransport {
+export function pgClient(port: PortCaller<PgCallName>): PgTransport {
   const call = (name: PgCallName, connection: number, bytes = EMPTY_BYTES): Promise<Uint8Array> =>
     port.call(name, new ByteWriter(8 + bytes.length).varint(connection).raw(bytes).finish());
   return {

@@ -1,5 +1,5 @@
 /** SQL between threads. */
-import type { Caller, CallHandlers } from "./call-port.ts";
+import type { PortCaller, CallHandlers } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import type { SqlRequest, SqlResponse, SqlService } from "../client/sql/sql-service.ts";
 
@@ -7,7 +7,7 @@ export const sqlCallNames = ["runSql", "openSql", "closeSql"] as const;
 export type SqlCallName = (typeof sqlCallNames)[number];
 
 /** The client side. */
-export function sqlClient(port: Caller<SqlCallName>): SqlService {
+export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
   return {
     run: async (request, signal) =>
       decodeData<SqlResponse>(

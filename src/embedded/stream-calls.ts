@@ -11,8 +11,8 @@ import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import * as m from "../coordination/messages.ts";
 import type { CallOptions } from "../group/handle.ts";
-import type { Caller, CallHandlers, ServedCall } from "./call-port.ts";
-import { type Codec, inEtcdWords } from "./etcd-calls.ts";
+import type { PortCaller, CallHandlers, ServedCall } from "./call-port.ts";
+import { type MessageCodec, inEtcdWords } from "./etcd-calls.ts";
 import type { CoordinationServices } from "./services.ts";
 
 /** The first call of a stream opens it and requests its first item. */
@@ -22,10 +22,10 @@ export type StreamCallName = (typeof streamCallNames)[number];
 // Client side
 
 export class StreamClient {
-  readonly #port: Caller<StreamCallName>;
+  readonly #port: PortCaller<StreamCallName>;
   #last = 0;
 
-  constructor(port: Caller<StreamCallName>) {
+  constructor(port: PortCaller<StreamCallName>) {
     this.#port = port;
   }
 
@@ -64,7 +64,7 @@ export class StreamClient {
 }
 
 async function* decoded<T>(
-  codec: Pick<Codec<T>, "decode">,
+  codec: Pick<MessageCodec<T>, "decode">,
   items: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<T, void, undefined> {
   try {
@@ -137,11 +137,11 @@ export function streamHandlers(
   };
 }
 
-const asTheyAre: Pick<Codec<Uint8Array>, "encode"> = { encode: (bytes) => bytes };
+const asTheyAre: Pick<MessageCodec<Uint8Array>, "encode"> = { encode: (bytes) => bytes };
 
 /** Prefixes each item with one byte, so that no item is empty: an empty response marks the end. */
 async function* encoded<T>(
-  items: Pick<Codec<T>, "encode">,
+  items: Pick<MessageCodec<T>, "encode">,
   source: AsyncIterable<T>,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   for await (const item of source) {

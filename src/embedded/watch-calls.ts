@@ -16,7 +16,7 @@ import { hasCode } from "../base/errors.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import { WatchRequest, WatchResponse } from "../coordination/messages.ts";
 import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
-import type { Caller, CallHandlers, ServedCall } from "./call-port.ts";
+import type { PortCaller, CallHandlers, ServedCall } from "./call-port.ts";
 import { tell } from "./tell.ts";
 
 export const watchCallNames = ["watch", "watchRequest", "watchClose"] as const;
@@ -29,10 +29,10 @@ const ignore = (): void => undefined;
 // Client side
 
 export class WatchClient {
-  readonly #port: Caller<WatchCallName>;
+  readonly #port: PortCaller<WatchCallName>;
   #last = 0;
 
-  constructor(port: Caller<WatchCallName>) {
+  constructor(port: PortCaller<WatchCallName>) {
     this.#port = port;
   }
 
@@ -42,7 +42,7 @@ export class WatchClient {
 }
 
 class CallerStream implements WatchStream {
-  readonly #port: Caller<WatchCallName>;
+  readonly #port: PortCaller<WatchCallName>;
   readonly #id: number;
   readonly #listener: WatchListener;
   /** Responses that arrived while the stream was paused, or together with the response that paused it. */
@@ -51,7 +51,7 @@ class CallerStream implements WatchStream {
   #isPaused = false;
   #isClosed = false;
 
-  constructor(port: Caller<WatchCallName>, id: number, listener: WatchListener) {
+  constructor(port: PortCaller<WatchCallName>, id: number, listener: WatchListener) {
     this.#port = port;
     this.#id = id;
     this.#listener = listener;

@@ -3,7 +3,10 @@ import { FakeObserver } from "../sim/testing/fake-ports.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { DiskWatchdog, type WatchedDriver } from "./disk-watchdog.ts";
 
-/** Checks at the given times, and says after each whether the disk counts as stalled. `openMs`: the age of the oldest write. */
+/**
+ * Checks at the given times, and says after each whether the disk counts as stalled. `openMs`: the age of the oldest
+ * write.
+ */
 async function run(checks: readonly { readonly afterMs: number; readonly openMs: number }[]): Promise<boolean[]> {
   const clock = new ManualClock();
   let openMs = 0;

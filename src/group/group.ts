@@ -34,7 +34,7 @@ import type { Outcome, ReadLevel } from "./outcome.ts";
 import type { PeerFrame } from "./peers/frames.ts";
 import { Quiescence } from "./quiescence.ts";
 import { type RecoveredGroup, recoverGroup } from "./recovery.ts";
-import type { Replica } from "./replica.ts";
+import type { GroupReplica } from "./replica.ts";
 import { type CallHandler, GroupCalls } from "./requests/group-calls.ts";
 import { Proposer, proposerLimits } from "./requests/proposer.ts";
 import { Reads } from "./requests/reads.ts";
@@ -43,7 +43,7 @@ import { Snapshots } from "./snapshots/snapshots.ts";
 
 export class Group<Result, Query, Answer> implements GroupHandle<Result, Query, Answer> {
   readonly #driver: CoreDriver;
-  readonly #replica: Replica<Result, Query, Answer>;
+  readonly #replica: GroupReplica<Result, Query, Answer>;
   readonly #applier: Applier;
   readonly #proposer: Proposer<Result>;
   readonly #entries: EntryBuilder;

@@ -1,4 +1,7 @@
-/** A postponed replica, with a clock that goes on within a turn. The simulator's clock does not; `test/sim/many-tablets.test.ts` has the rest. */
+/**
+ * A postponed replica, with a clock that goes on within a turn. The simulator's clock does not;
+ * `test/sim/many-tablets.test.ts` has the rest.
+ */
 import { expect, test } from "vitest";
 import { nodeId } from "../base/ids.ts";
 import type { ConsensusCore, Input } from "../consensus/contract/core.ts";

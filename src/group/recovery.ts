@@ -19,14 +19,14 @@ import type { Ports } from "../ports/ports.ts";
 import type { WalDamage } from "../storage/wal/write-ahead-log.ts";
 import type { GroupOptions, RecoveryOptions } from "./group-options.ts";
 import { lostEntriesRecord, lostEntriesUpTo } from "./lost-entries.ts";
-import { encodeBootstrapMeta, type MetaHead, Replica, type ReplicaListener } from "./replica.ts";
+import { encodeBootstrapMeta, type MetaHead, GroupReplica, type ReplicaListener } from "./replica.ts";
 import { CheckpointFile } from "./snapshots/checkpoint-file.ts";
 import { type CheckpointsStart, walTrimIndex } from "./snapshots/checkpoints.ts";
 import { removeUnfinished } from "./snapshots/snapshot-transfer.ts";
 import type { DurableState } from "./state-machine.ts";
 
 export interface RecoveredGroup<Result, Query, Answer> extends CheckpointsStart {
-  readonly replica: Replica<Result, Query, Answer>;
+  readonly replica: GroupReplica<Result, Query, Answer>;
   readonly core: ConsensusCore;
   /** The configuration at the start of the log, and the addresses of the voters that it removes. */
   readonly head: MetaHead;
@@ -49,7 +49,7 @@ export async function recoverGroup<Result, Query, Answer>(
   const meta = (await durable.load()) ?? (await bootstrapWithState(options, durable));
 
   const relay = new Relay<Result>();
-  const replica = new Replica(machine, { sessionsMax: options.limits.sessionsMax, listener: relay });
+  const replica = new GroupReplica(machine, { sessionsMax: options.limits.sessionsMax, listener: relay });
   const bootstrap = options.inherits === true ? undefined : options.bootstrap;
   const { start, leaving }: MetaHead = meta === undefined ? emptyHead(bootstrap) : replica.restoreMeta(meta);
   const damagedUpTo = findDamage(options, start);

@@ -8,7 +8,7 @@ import type { LogStart } from "../consensus/contract/core.ts";
 import { type LogRecord, RecordKind } from "../consensus/contract/record.ts";
 import { type Appended, AppendMachine, appendCommand } from "../sim/testing/append-machine.ts";
 import { type EntryPart, encodePart } from "./batch.ts";
-import { Replica, startOfMeta } from "./replica.ts";
+import { GroupReplica, startOfMeta } from "./replica.ts";
 
 function entry(index: number, parts: readonly EntryPart[], kind: RecordKind = RecordKind.command): LogRecord {
   const body = concatBytes(parts.map(encodePart));
@@ -40,11 +40,11 @@ class Told {
 }
 
 function make(sessionsMax = 10): {
-  replica: Replica<Appended, number, readonly number[]>;
+  replica: GroupReplica<Appended, number, readonly number[]>;
   told: string[];
 } {
   const told = new Told();
-  const replica = new Replica<Appended, number, readonly number[]>(new AppendMachine(), {
+  const replica = new GroupReplica<Appended, number, readonly number[]>(new AppendMachine(), {
     sessionsMax,
     listener: told,
   });

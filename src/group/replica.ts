@@ -51,7 +51,7 @@ export function decodeStart(input: ByteReader): LogStart {
   return { index, term: startTerm, chain, configuration: decodeConfiguration(input.bytes()) };
 }
 
-export class Replica<Result, Query, Answer> {
+export class GroupReplica<Result, Query, Answer> {
   readonly machine: StateMachine<Result, Query, Answer>;
   readonly sessions: Sessions<Result>;
   readonly #listener: ReplicaListener<Result>;

@@ -13,7 +13,7 @@ import { crc32 } from "node:zlib";
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { f64, prefixEnd, str } from "../mapreduce/codecs.ts";
-import { Arena, Cursor } from "../mapreduce/engine/arena.ts";
+import { Arena, ArenaCursor } from "../mapreduce/engine/arena.ts";
 import { defaultEngineOptions } from "../mapreduce/engine/map-output.ts";
 import { GroupReader } from "../mapreduce/engine/groups.ts";
 import { MapTask } from "../mapreduce/engine/map-task.ts";
@@ -170,7 +170,7 @@ class LineWriter {
       const digits = this.#hex((arena) => plan.key.write(arena, key, true));
       if (plan.groupBy === undefined) this.#text += `${digits}\t`;
       else {
-        const at = 2 * prefixEnd(plan.key, plan.groupBy, new Cursor(this.#arena.bytes, 0, this.#arena.length));
+        const at = 2 * prefixEnd(plan.key, plan.groupBy, new ArenaCursor(this.#arena.bytes, 0, this.#arena.length));
         this.#text += `${digits.slice(0, at)}\t${digits.slice(at)}\t`;
       }
     }
@@ -264,7 +264,7 @@ class LineRecords implements SortedRecords {
     this.bytes = arena.bytes;
     this.view = arena.view;
     // Fail here, and not in a user function, if the lines belong to another job.
-    this.#plan.key.read(new Cursor(arena.bytes, 0, this.keyEnd), true);
+    this.#plan.key.read(new ArenaCursor(arena.bytes, 0, this.keyEnd), true);
     return true;
   }
 }

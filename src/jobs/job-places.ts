@@ -1,6 +1,6 @@
 /** Where a job reads and writes: the paths in its file, or else the caller's. */
 import { AlthingError } from "../base/errors.ts";
-import { type Place, TABLE } from "../mapreduce/job-storage.ts";
+import { type StorageLocation, TABLE } from "../mapreduce/job-storage.ts";
 import type { StageDescription } from "../mapreduce/master/task-messages.ts";
 import { checkPointer } from "../mapreduce/row-output.ts";
 import type { Storages } from "./storages.ts";
@@ -25,7 +25,7 @@ async function placesOf(
 }
 
 /** For each stage, what each of its inputs reads. Null: the output of the previous stage. */
-export type JobInputs = readonly (readonly (readonly Place[] | null)[])[];
+export type JobInputs = readonly (readonly (readonly StorageLocation[] | null)[])[];
 
 export async function inputsOf(
   storages: Storages,
@@ -44,7 +44,7 @@ export async function outputPlace(
   storages: Storages,
   stages: readonly StageDescription[],
   { output: given, pointer }: { readonly output?: string; readonly pointer?: string },
-): Promise<Place> {
+): Promise<StorageLocation> {
   const path = given ?? stages.at(-1)?.output;
   if (path === undefined)
     throw new AlthingError(
@@ -74,7 +74,7 @@ export async function outputPlace(
 }
 
 /** Fails with ALREADY_EXISTS if the output exists. */
-export async function checkFree(storages: Storages, output: Place): Promise<void> {
+export async function checkFree(storages: Storages, output: StorageLocation): Promise<void> {
   if (await (await storages.at(output.type)).exists(output.path))
     throw new AlthingError(
       "ALREADY_EXISTS",

@@ -1,4 +1,7 @@
-/** Rows as the input of jobs, with a cluster that does not answer. With one that does: `test/e2e/jobs/jobs-cluster.test.ts`. */
+/**
+ * Rows as the input of jobs, with a cluster that does not answer. With one that does:
+ * `test/e2e/jobs/jobs-cluster.test.ts`.
+ */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";

@@ -13,7 +13,7 @@ import { assert } from "../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import type { Counters } from "../mapreduce/engine/task.ts";
-import type { Place } from "../mapreduce/job-storage.ts";
+import type { StorageLocation } from "../mapreduce/job-storage.ts";
 import type { JobOutcome } from "../mapreduce/master/job-events.ts";
 import { defaultJobRules } from "../mapreduce/master/job-machine.ts";
 import {
@@ -42,7 +42,7 @@ import { KEYSPACE, Storages } from "./storages.ts";
 interface LoadedJob {
   readonly stages: readonly StageDescription[];
   readonly inputs: JobInputs;
-  readonly output: Place;
+  readonly output: StorageLocation;
   readonly packed: PackedProgram;
 }
 
@@ -155,8 +155,11 @@ class JobRun {
   }
 
   /** `target`: where the last stage writes. */
-  #placesOf(output: Place, id: string): { readonly target: Place; readonly staging: Place } {
-    const target: Place =
+  #placesOf(
+    output: StorageLocation,
+    id: string,
+  ): { readonly target: StorageLocation; readonly staging: StorageLocation } {
+    const target: StorageLocation =
       output.type === "keyspace" ? { type: "local", path: join(this.#folder, WORK, "rows") } : output;
     // Next to the output, so that it can be renamed. Jobs that list the parent skip it, because its name starts with a
     // dot.
@@ -211,7 +214,7 @@ class JobRun {
   }
 
   /** Whether an earlier run's staged output still exists, and will not be removed. */
-  async #isThere({ type, path }: Place, id: string): Promise<boolean> {
+  async #isThere({ type, path }: StorageLocation, id: string): Promise<boolean> {
     if (type === "local") return await isKept(path);
     const { withJobBook } = await import("./cluster/submitted-job.ts");
     const isRenewed = await withJobBook(this.#options.endpoints ?? [], (book) => book.renewUpload(id, Date.now()));
@@ -222,7 +225,7 @@ class JobRun {
    * If this process is killed, the next local job or a worker of the cluster removes the folder. Resolves with a
    * function that releases it. They also remove it if this process could not.
    */
-  async #claim({ type, path }: Place, id: string): Promise<(isRemoved: boolean) => Promise<void>> {
+  async #claim({ type, path }: StorageLocation, id: string): Promise<(isRemoved: boolean) => Promise<void>> {
     if (type === "local") {
       await claimFolder(path, STAGING);
       return () => Promise.resolve();
@@ -242,7 +245,7 @@ class JobRun {
   }
 
   /** A failed removal does not change the job's outcome. */
-  async #remove({ type, path }: Place): Promise<boolean> {
+  async #remove({ type, path }: StorageLocation): Promise<boolean> {
     try {
       await (await this.#storages.at(type)).removeFolder(path);
       return true;
@@ -287,15 +290,16 @@ class JobRun {
 
   async #runStages(
     { stages, inputs, output }: LoadedJob,
-    { target, staging }: { readonly target: Place; readonly staging: string },
+    { target, staging }: { readonly target: StorageLocation; readonly staging: string },
     journal: JobJournal,
     hold: InputHold,
   ): Promise<Counters> {
     const ports = { executors: this.#pool, storages: this.#storages, clock: this.#clock, hold };
-    let before: readonly Place[] = [];
+    let before: readonly StorageLocation[] = [];
     let counters: Counters = {};
     for (const [stage, description] of lastAsRows(stages, output.type === "keyspace").entries()) {
-      const place: Place = stage === stages.length - 1 ? target : { ...target, path: `${staging}/stage-${stage}` };
+      const place: StorageLocation =
+        stage === stages.length - 1 ? target : { ...target, path: `${staging}/stage-${stage}` };
       const places = (inputs[stage] ?? []).map((named) => named ?? before);
       before = [place];
       const ended = outcomeOf(journal, stage);
@@ -317,7 +321,12 @@ class JobRun {
     return counters;
   }
 
-  async #storeRows(from: Place, { path: prefix }: Place, job: string, journal: JobJournal): Promise<void> {
+  async #storeRows(
+    from: StorageLocation,
+    { path: prefix }: StorageLocation,
+    job: string,
+    journal: JobJournal,
+  ): Promise<void> {
     const keyspace = await this.#storages.at("keyspace");
     const { transact } = keyspace;
     assert(transact !== undefined, "the keyspace has transactions");

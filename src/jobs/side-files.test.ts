@@ -1,4 +1,7 @@
-/** Copies of side files that are in the cluster. Whole jobs with such files: `run-job.test.ts` and `test/e2e/jobs/jobs-cluster.test.ts`. */
+/**
+ * Copies of side files that are in the cluster. Whole jobs with such files: `run-job.test.ts` and
+ * `test/e2e/jobs/jobs-cluster.test.ts`.
+ */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -10,7 +10,7 @@ import { AlthingError } from "../base/errors.ts";
 import type { Files } from "../fs/files/files.ts";
 import { urlsOf } from "../client/endpoint-url.ts";
 import type { AccessKey } from "../client/request-signer.ts";
-import { type JobStorage, type Place, TABLE } from "../mapreduce/job-storage.ts";
+import { type JobStorage, type StorageLocation, TABLE } from "../mapreduce/job-storage.ts";
 import { LocalStorage } from "./local-storage.ts";
 import type { S3Access } from "./s3-storage.ts";
 
@@ -29,7 +29,7 @@ export class Storages {
   readonly #access: ClusterAccess;
   readonly #local = new LocalStorage();
   readonly #mayBeDown: boolean;
-  readonly #remote = new Map<Place["type"], Promise<JobStorage>>();
+  readonly #remote = new Map<StorageLocation["type"], Promise<JobStorage>>();
   #buckets: Promise<ReadonlySet<string>> | undefined;
 
   /** `mayBeDown`: the user did not name the cluster, so it is not an error if it is down. */
@@ -39,17 +39,17 @@ export class Storages {
   }
 
   /** Local paths become absolute, because executors have their own working directories. */
-  async placeOf(path: string): Promise<Place> {
+  async placeOf(path: string): Promise<StorageLocation> {
     if (path.startsWith(KEYSPACE)) return { type: "keyspace", path: path.slice(KEYSPACE.length) };
     if (path.startsWith(TABLE)) return { type: "keyspace", path };
     if (path.startsWith("s3://")) return { type: "s3", path };
-    const local: Place = { type: "local", path: resolve(path) };
+    const local: StorageLocation = { type: "local", path: resolve(path) };
     if (this.#access.urls.length === 0 || /^(\.{0,2}\/|\.{1,2}$)/.test(path)) return local;
     this.#buckets ??= this.#names();
     return (await this.#buckets).has(path.split("/")[0] ?? "") ? { type: "cluster", path } : local;
   }
 
-  async at(type: Place["type"]): Promise<JobStorage> {
+  async at(type: StorageLocation["type"]): Promise<JobStorage> {
     if (type === "local") return this.#local;
     const opened = this.#remote.get(type) ?? this.#open(type);
     this.#remote.set(type, opened);
@@ -71,7 +71,7 @@ export class Storages {
     for (const opened of this.#remote.values()) void opened.then((storage) => storage.close()).catch(() => undefined);
   }
 
-  async #open(type: Exclude<Place["type"], "local">): Promise<JobStorage> {
+  async #open(type: Exclude<StorageLocation["type"], "local">): Promise<JobStorage> {
     if (type === "s3") {
       const { S3Storage } = await import("./s3-storage.ts");
       return new S3Storage(this.#access.s3 ?? {});

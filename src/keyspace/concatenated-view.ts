@@ -9,7 +9,7 @@ import { assert } from "../base/assert.ts";
 import { compareBytes } from "../base/bytes.ts";
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "./key-range.ts";
-import type { RowSpace, ScanOptions, Version } from "./tablet-state.ts";
+import type { RowSpace, VersionScanOptions, Version } from "./tablet-state.ts";
 import type { ContentView, VersionRow } from "./tablet-view.ts";
 
 export class ConcatenatedView implements ContentView {
@@ -38,7 +38,7 @@ export class ConcatenatedView implements ContentView {
 
   *scan(
     range: KeyRange,
-    { reverse = false, limit = Number.POSITIVE_INFINITY, ...options }: ScanOptions,
+    { reverse = false, limit = Number.POSITIVE_INFINITY, ...options }: VersionScanOptions,
   ): Generator<readonly [key: Uint8Array, version: Version], void, undefined> {
     let left = limit;
     for (const view of reverse ? this.#views.toReversed() : this.#views) {

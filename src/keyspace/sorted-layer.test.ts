@@ -3,7 +3,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../base/prng.ts";
-import { type Cursor, SortedLayer } from "./sorted-layer.ts";
+import { type LayerCursor, SortedLayer } from "./sorted-layer.ts";
 
 interface Entry {
   readonly name: string;
@@ -12,7 +12,7 @@ interface Entry {
 
 const nameOf = (i: number): string => String.fromCharCode(i % 256, Math.floor(i / 256));
 
-function read(cursor: Cursor<Entry>): string[] {
+function read(cursor: LayerCursor<Entry>): string[] {
   const out: string[] = [];
   for (; cursor.current !== undefined; cursor.advance()) out.push(`${cursor.current.name}=${cursor.current.value}`);
   cursor.advance();

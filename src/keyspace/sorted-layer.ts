@@ -20,7 +20,7 @@ interface Chunk<E> {
 }
 
 /** Iterates over a part of the map. `current` is undefined at the end. */
-export interface Cursor<E> {
+export interface LayerCursor<E> {
   readonly current: E | undefined;
   advance(): void;
 }
@@ -104,7 +104,7 @@ export class SortedLayer<E extends Named> {
    * Iterates over the entries in [from, to), backwards with `reverse`. `to` undefined: to the end. The map must not
    * change meanwhile.
    */
-  cursor(from: string, to: string | undefined, reverse = false): Cursor<E> {
+  cursor(from: string, to: string | undefined, reverse = false): LayerCursor<E> {
     return reverse
       ? new Backward(this.#chunks, from, this.#position(to))
       : new Forward(this.#chunks, this.#position(from), to);
@@ -150,7 +150,7 @@ interface Position {
   readonly at: number;
 }
 
-class Forward<E extends Named> implements Cursor<E> {
+class Forward<E extends Named> implements LayerCursor<E> {
   current: E | undefined;
   readonly #chunks: readonly Chunk<E>[];
   readonly #to: string | undefined;
@@ -184,7 +184,7 @@ class Forward<E extends Named> implements Cursor<E> {
   }
 }
 
-class Backward<E extends Named> implements Cursor<E> {
+class Backward<E extends Named> implements LayerCursor<E> {
   current: E | undefined;
   readonly #chunks: readonly Chunk<E>[];
   readonly #from: string;

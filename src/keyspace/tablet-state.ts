@@ -30,7 +30,7 @@ export interface Version {
  */
 export type RowSpace = "intent" | "record" | "refusal";
 
-export interface ScanOptions {
+export interface VersionScanOptions {
   readonly at: Timestamp;
   readonly reverse?: boolean;
   /** Maximum number of keys. */
@@ -56,7 +56,7 @@ export interface VersionReader {
    * The keys of `range` with their versions at `at`, in ascending or descending order. Deleted keys are omitted by
    * default. The caller consumes the whole result before it writes anything.
    */
-  scan(range: KeyRange, options: ScanOptions): Iterable<readonly [key: Uint8Array, version: Version]>;
+  scan(range: KeyRange, options: VersionScanOptions): Iterable<readonly [key: Uint8Array, version: Version]>;
   /**
    * The first key of `range` that has a version, deletions included, with a timestamp in (after, upTo]. `after` is not
    * below the horizon.

@@ -13,7 +13,7 @@ const PIECE_ROWS = 1_024;
 const SAMPLES_MAX = 512;
 
 /** Equal digests of equal ranges mean equal states, unless two states collide in CRC-32. */
-export interface Digest {
+export interface TabletDigest {
   readonly crc: number;
   readonly rows: number;
   readonly bytes: number;
@@ -31,7 +31,7 @@ type Pause = () => Promise<void>;
 export async function digestOf(
   view: ContentView,
   options: { readonly range: KeyRange | undefined; readonly kernels: Kernels; readonly pause: Pause },
-): Promise<Digest> {
+): Promise<TabletDigest> {
   const { range, kernels, pause } = options;
   let [crc, rows, bytes] = [0, 0, 0];
   let out = new ByteWriter(PIECE_BYTES);

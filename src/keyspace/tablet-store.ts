@@ -48,8 +48,8 @@ import { TabletGc } from "./tablet-gc.ts";
 import { encodeHead } from "./tablet-head.ts";
 import { TabletPiece } from "./tablet-piece.ts";
 import { headOf, TabletPieces } from "./tablet-pieces.ts";
-import type { MergeableTablet, MergedRow, RowSpace, ScanOptions, Version } from "./tablet-state.ts";
-import { type Digest, digestOf, type Measure, measureOf } from "./tablet-statistics.ts";
+import type { MergeableTablet, MergedRow, RowSpace, VersionScanOptions, Version } from "./tablet-state.ts";
+import { type TabletDigest, digestOf, type Measure, measureOf } from "./tablet-statistics.ts";
 import { contentBytesOf, decodeTablet, encodeTablet, packTablet, unpackTablet } from "./tablet-stream.ts";
 import type { ContentView } from "./tablet-view.ts";
 
@@ -193,7 +193,7 @@ export class TabletStore implements MergeableTablet {
     return this.#shown.latest(key, from);
   }
 
-  scan(range: KeyRange, options: ScanOptions): Iterable<readonly [key: Uint8Array, version: Version]> {
+  scan(range: KeyRange, options: VersionScanOptions): Iterable<readonly [key: Uint8Array, version: Version]> {
     return this.#shown.scan(range, options);
   }
 
@@ -540,7 +540,7 @@ export class TabletStore implements MergeableTablet {
    * A checksum of the replicated state at the call, or of the versions and intents in `range`. Equal for equal states,
    * whatever is in memory or on disk.
    */
-  async digest(range?: KeyRange): Promise<Digest> {
+  async digest(range?: KeyRange): Promise<TabletDigest> {
     const { view, close } = this.#freeze();
     try {
       return await digestOf(view, { range, kernels: this.#kernels, pause: this.#pause });

@@ -21,10 +21,16 @@ import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp
 import type { EngineReader } from "../storage/engine/engine.ts";
 import { containsKey, EVERY_KEY, isEmptyRange, isOneKey, type KeyRange } from "./key-range.ts";
 import { type MemtableView, type RowEntry, rowsOf } from "./memtable.ts";
-import type { Cursor } from "./sorted-layer.ts";
+import type { LayerCursor } from "./sorted-layer.ts";
 import { olderKeyOf, olderTimestampOf, type TabletKeys } from "./stored-keys.ts";
 import { olderVersionOf, timestampOf, versionOf, withoutTimestamp } from "./stored-version.ts";
-import { NO_VERSION, type RowSpace, type ScanOptions, type Version, type VersionReader } from "./tablet-state.ts";
+import {
+  NO_VERSION,
+  type RowSpace,
+  type VersionScanOptions,
+  type Version,
+  type VersionReader,
+} from "./tablet-state.ts";
 import { type VersionEntry, versionAt } from "./version-chain.ts";
 
 /** V4: the maximum number of cached newest versions, and the maximum size of each. */
@@ -148,7 +154,7 @@ export class TabletView implements ContentView {
 
   *scan(
     range: KeyRange,
-    { at, reverse = false, limit = Number.POSITIVE_INFINITY, withDeleted = false }: ScanOptions,
+    { at, reverse = false, limit = Number.POSITIVE_INFINITY, withDeleted = false }: VersionScanOptions,
   ): Generator<readonly [key: Uint8Array, version: Version], void, undefined> {
     assert(at >= this.horizon, "K2: nothing is read below the horizon", { at, horizon: this.horizon });
     let left = limit;
@@ -411,7 +417,7 @@ export class TabletView implements ContentView {
   }
 }
 
-type Cursors = readonly Cursor<{ readonly name: string }>[];
+type Cursors = readonly LayerCursor<{ readonly name: string }>[];
 
 function isPast(cursors: Cursors): boolean {
   for (const { current } of cursors) if (current !== undefined) return false;
@@ -431,7 +437,7 @@ function greatestName(cursors: Cursors, greatest: string | undefined): string | 
 }
 
 /** Moves all cursors past `name` and returns the row of the newest layer that has it. */
-function takeNamed(cursors: readonly Cursor<RowEntry>[], name: string): RowEntry | undefined {
+function takeNamed(cursors: readonly LayerCursor<RowEntry>[], name: string): RowEntry | undefined {
   let youngest: RowEntry | undefined;
   for (const cursor of cursors) {
     if (cursor.current?.name !== name) continue;

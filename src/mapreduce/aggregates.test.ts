@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Aggregate, collect, count, distinct, first, max, mean, min, sum, topK } from "./aggregates.ts";
-import { Arena, Cursor } from "./engine/arena.ts";
+import { Arena, ArenaCursor } from "./engine/arena.ts";
 
 const all: readonly (readonly [Aggregate<number, unknown>, (values: readonly number[]) => unknown])[] = [
   [sum(), (values) => values.reduce((a, b) => a + b)],
@@ -40,7 +40,7 @@ test.each(all.map(([aggregate, naive]) => [aggregate.tag, aggregate, naive] as c
         const sent = states.map((state) => {
           const out = new Arena(1);
           aggregate.state.write(out, state, true);
-          return aggregate.state.read(new Cursor(out.bytes, 0, out.length), true);
+          return aggregate.state.read(new ArenaCursor(out.bytes, 0, out.length), true);
         });
         expect(aggregate.finish(sent.reduce((a, b) => aggregate.merge(a, b)))).toEqual(expected);
       }),
@@ -62,7 +62,7 @@ test("the state of collect() keeps non-finite numbers, bytes and strings at any 
   const property = fc.property(value, (given) => {
     const out = new Arena(1);
     state.write(out, [given], false);
-    expect(state.read(new Cursor(out.bytes, 0, out.length), false)).toEqual([given]);
+    expect(state.read(new ArenaCursor(out.bytes, 0, out.length), false)).toEqual([given]);
   });
   fc.assert(property, { seed: 1, numRuns: 500 });
 });

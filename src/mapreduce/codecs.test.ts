@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../base/bytes.ts";
 import { bytes, type Codec, desc, f64, json, type KeyCodec, prefixEnd, str, tuple, u32 } from "./codecs.ts";
-import { Arena, Cursor } from "./engine/arena.ts";
+import { Arena, ArenaCursor } from "./engine/arena.ts";
 
 function encode<T>(codec: Codec<T>, value: T, isLast = true): Uint8Array {
   const out = new Arena(1); // grows at each step
@@ -12,7 +12,7 @@ function encode<T>(codec: Codec<T>, value: T, isLast = true): Uint8Array {
 }
 
 function decode<T>(codec: Codec<T>, encoded: Uint8Array, isLast = true): T {
-  const cursor = new Cursor(encoded);
+  const cursor = new ArenaCursor(encoded);
   const value = codec.read(cursor, isLast);
   expect(cursor.at).toBe(encoded.length);
   return value;
@@ -55,7 +55,7 @@ test("C2 −0 and 0 are one key", () => {
 test("a tuple is cut behind its first elements", () => {
   const key = tuple(str, desc(u32), str);
   const encoded = encode(key, ["a\0b", 7, "rest"]);
-  const end = prefixEnd(key, 2, new Cursor(encoded));
+  const end = prefixEnd(key, 2, new ArenaCursor(encoded));
   expect(encoded.subarray(0, end)).toEqual(encode(tuple(str, desc(u32), str), ["a\0b", 7, ""]));
 });
 

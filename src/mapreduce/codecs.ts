@@ -9,12 +9,12 @@
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
-import { type Arena, Cursor } from "./engine/arena.ts";
+import { type Arena, ArenaCursor } from "./engine/arena.ts";
 
 export interface Codec<T> {
   /** Appends the value. `isLast`: nothing follows it, so it needs no terminator. */
   write(out: Arena, value: T, isLast: boolean): void;
-  read(input: Cursor, isLast: boolean): T;
+  read(input: ArenaCursor, isLast: boolean): T;
 }
 
 export interface KeyCodec<T> extends Codec<T> {
@@ -239,7 +239,7 @@ export function desc<T>(codec: KeyCodec<T>): KeyCodec<T> {
       for (let i = from; i < out.length; i++) out.bytes[i] = (out.bytes[i] as number) ^ 0xff;
     },
     read(input) {
-      const turned = new Cursor(input.bytes.slice(input.at, input.end).map((byte) => byte ^ 0xff));
+      const turned = new ArenaCursor(input.bytes.slice(input.at, input.end).map((byte) => byte ^ 0xff));
       const value = codec.read(turned, false);
       input.at += turned.at;
       return value;
@@ -248,7 +248,7 @@ export function desc<T>(codec: KeyCodec<T>): KeyCodec<T> {
 }
 
 /** The offset after the first `count` elements of a tuple that starts at `at`. */
-export function prefixEnd(codec: KeyCodec<unknown>, count: number, cursor: Cursor): number {
+export function prefixEnd(codec: KeyCodec<unknown>, count: number, cursor: ArenaCursor): number {
   const elements = codec.elements ?? [];
   for (let i = 0; i < count; i++) elements[i]?.read(cursor, i === elements.length - 1);
   return cursor.at;
@@ -299,13 +299,13 @@ export function strictText(all: Uint8Array): string | undefined {
   }
 }
 
-function rest(input: Cursor): readonly [Uint8Array, number, number] {
+function rest(input: ArenaCursor): readonly [Uint8Array, number, number] {
   const from = input.at;
   input.at = input.end;
   return [input.bytes, from, input.end];
 }
 
-function advance(input: Cursor, size: number): number {
+function advance(input: ArenaCursor, size: number): number {
   const { at } = input;
   if (at + size > input.end) throw damaged();
   input.at += size;
@@ -331,7 +331,7 @@ function delimit(out: Arena, from: number): void {
   all[out.length++] = END;
 }
 
-function undelimit(input: Cursor): readonly [Uint8Array, number, number] {
+function undelimit(input: ArenaCursor): readonly [Uint8Array, number, number] {
   const { bytes: all, at, end } = input;
   let escapes = 0;
   let i = at;

@@ -1,4 +1,7 @@
-/** The whole engine against a naive run in a few lines, with memory so small that everything is spilled and merged several times. */
+/**
+ * The whole engine against a naive run in a few lines, with memory so small that everything is spilled and merged
+ * several times.
+ */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Aggregate, collect, count, first, mean, sum } from "./aggregates.ts";

@@ -58,7 +58,7 @@ export interface JobStorage {
 }
 
 /** A path with the storage that has it. */
-export interface Place {
+export interface StorageLocation {
   readonly type: "local" | "cluster" | "keyspace" | "s3";
   readonly path: string;
 }

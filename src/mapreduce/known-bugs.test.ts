@@ -1,6 +1,7 @@
 /**
- * Bugs that other systems have had, each with its number there. Some are elsewhere: damaged runs (SPARK-4105, SPARK-8029) in `engine/run-file.test.ts` and
- * `engine/run-index.test.ts`; two jobs with one output (SPARK-28945, SPARK-29037) in `jobs/run-job.test.ts`.
+ * Bugs that other systems have had, each with its number there. Some are elsewhere: damaged runs (SPARK-4105,
+ * SPARK-8029) in `engine/run-file.test.ts` and `engine/run-index.test.ts`; two jobs with one output (SPARK-28945,
+ * SPARK-29037) in `jobs/run-job.test.ts`.
  */
 import { expect, test } from "vitest";
 import { sum } from "./aggregates.ts";

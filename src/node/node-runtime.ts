@@ -141,7 +141,7 @@ export class NodeRuntime {
     });
     scope.own(folder.lock);
     let { identity } = folder;
-    demandSameSecret(identity, config);
+    requireSameSecret(identity, config);
     let { wal, recovery } = await openWal(ports, config);
     const found = await openRegistry(ports, recovery);
     let { registry } = found;
@@ -343,7 +343,7 @@ export class NodeRuntime {
 }
 
 /** The secret of a cluster never changes, so another one in the settings is a mistake. Fails with DATA_FOREIGN. */
-function demandSameSecret({ key }: Identity, { clusterSecret }: NodeConfig): void {
+function requireSameSecret({ key }: Identity, { clusterSecret }: NodeConfig): void {
   if (key === undefined || clusterSecret === undefined || equalBytes(key.secret, clusterSecret)) return;
   const why = "its cluster has another secret than the one in the settings; nothing was changed";
   throw new AlthingError(

@@ -41,5 +41,6 @@ test.each(Object.entries(servers))("%s hears of all ends, and of few in one turn
 
   expect(turnsOfEnds).toHaveLength(CLIENTS);
   const most = Math.max(...[...Map.groupBy(turnsOfEnds, (at) => at).values()].map((ends) => ends.length));
-  expect(most).toBeLessThanOrEqual(2 * ENDS_PER_TURN); // this test counts its turns at another moment than the line does
+  // This test counts its turns at another moment than the line does
+  expect(most).toBeLessThanOrEqual(2 * ENDS_PER_TURN);
 });

@@ -1,4 +1,7 @@
-/** What users of other engines for durable functions have reported, each as a test of ours. The names are those of the reports on GitHub. */
+/**
+ * What users of other engines for durable functions have reported, each as a test of ours. The names are those of the
+ * reports on GitHub.
+ */
 import { expect, it } from "vitest";
 import { attemptScope } from "../host/attempt-scope.ts";
 import { SagaAbort } from "./failure.ts";

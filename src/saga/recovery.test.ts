@@ -1,4 +1,6 @@
-/** Two rare things at a time: a run changes its process while it fails, is cancelled, is stuck, or has signals waiting. */
+/**
+ * Two rare things at a time: a run changes its process while it fails, is cancelled, is stuck, or has signals waiting.
+ */
 import { describe, expect, it } from "vitest";
 import type { SagaContext } from "./context.ts";
 import { SagaAbort } from "./failure.ts";

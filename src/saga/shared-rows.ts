@@ -25,7 +25,7 @@ export type Share = <T>(work: (rows: SharedRows) => Promise<T>) => Promise<T>;
  *     <line>/turn/<number>     a run
  *     <line>/place/<run>       its ticket number
  */
-export async function enterLine(rows: SharedRows, line: string, run: string): Promise<string> {
+export async function enqueue(rows: SharedRows, line: string, run: string): Promise<string> {
   const place = await rows.get(`${line}/place/${run}`);
   if (place !== undefined) return place; // a retry after a crash
   const next = String((await lastNumberOf(rows, line)) + 1).padStart(16, "0");
@@ -48,15 +48,15 @@ async function lastNumberOf(rows: SharedRows, line: string): Promise<number> {
 /** A value that becomes a part of a key. A corrupt one becomes an id that no run, queue or turn has. */
 export const idIn = (value: string): string => (isId(value) ? value : "#");
 
-/** Enqueues the run ahead of all those added by `enterLine`, whose numbers start at 1. */
-export async function enterLineFirst(rows: SharedRows, line: string, run: string): Promise<void> {
-  await leaveLine(rows, line, run);
+/** Enqueues the run ahead of all those added by `enqueue`, whose numbers start at 1. */
+export async function enqueueFirst(rows: SharedRows, line: string, run: string): Promise<void> {
+  await dequeue(rows, line, run);
   const first = `${"0".repeat(16)}-${run}`;
   rows.put(`${line}/turn/${first}`, run);
   rows.put(`${line}/place/${run}`, first);
 }
 
-export async function leaveLine(rows: SharedRows, line: string, run: string): Promise<void> {
+export async function dequeue(rows: SharedRows, line: string, run: string): Promise<void> {
   const place = await rows.get(`${line}/place/${run}`);
   const head = await rows.scan(`${line}/turn/`, 2);
   // Match by value too: a turn whose `place` row is missing or corrupt would block the queue forever.

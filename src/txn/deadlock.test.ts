@@ -1,5 +1,6 @@
 /**
- * Deadlock detection between gateways whose messages arrive at once. With real locks: `test/sim/txn/statements.test.ts`.
+ * Deadlock detection between gateways whose messages arrive at once. With real locks:
+ * `test/sim/txn/statements.test.ts`.
  */
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../base/bytes.ts";

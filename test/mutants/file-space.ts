@@ -90,8 +90,8 @@ export const fileSpaceMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/storage/blobs/blob-store.ts",
-        find: "    const places: Place[] = [];\n    let count = 0;",
-        replace: "    await Promise.resolve();\n    const places: Place[] = [];\n    let count = 0;",
+        find: "    const places: BlobLocation[] = [];\n    let count = 0;",
+        replace: "    await Promise.resolve();\n    const places: BlobLocation[] = [];\n    let count = 0;",
       },
     ],
     why: "a compaction starts copying between the check and the deletion, and the blob returns after a power failure",

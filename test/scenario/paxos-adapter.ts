@@ -3,7 +3,7 @@ import { term } from "../../src/base/ids.ts";
 import { ballotText } from "../../src/consensus/paxos/ballot.ts";
 import { decodePaxosMessage, type PaxosMessage } from "../../src/consensus/paxos/messages.ts";
 import type { QuorumsOf } from "../../src/consensus/paxos/replica.ts";
-import { type Digest, digestOf, type SlotValue, ValueTag } from "../../src/consensus/paxos/value.ts";
+import { type ValueDigest, digestOf, type SlotValue, ValueTag } from "../../src/consensus/paxos/value.ts";
 import { PaxosSafetyChecker } from "./paxos-safety.ts";
 import type { ProtocolAdapter } from "./safety.ts";
 
@@ -66,7 +66,7 @@ function describeMessage(message: PaxosMessage): string {
   }
 }
 
-function name(value: Digest | SlotValue): string {
+function name(value: ValueDigest | SlotValue): string {
   const origin = ballotText(value.origin);
   switch (value.tag) {
     case ValueTag.noop:

@@ -67,7 +67,7 @@ async function change(client: SimClient<KvSimNode>, tally: Tally): Promise<void>
   }
 }
 
-async function demandKeys(client: SimClient<KvSimNode>, number: number, tally: Tally): Promise<void> {
+async function requireKeys(client: SimClient<KvSimNode>, number: number, tally: Tally): Promise<void> {
   const lasting = [...tally.lasting];
   for (;;) {
     const result = await client.call(number, async (node) => {
@@ -93,7 +93,7 @@ test.each([1, 2])("users and their keys stay together, and no acknowledged key i
         usersOf(node).create({ name: "stable", isAdmin: false, rights: [] }),
       );
       await change(client, tally);
-      for (let node = 1; node <= client.nodes; node++) await demandKeys(client, node, tally);
+      for (let node = 1; node <= client.nodes; node++) await requireKeys(client, node, tally);
     },
   });
   expect(tally.lasting.length).toBeGreaterThan(3);

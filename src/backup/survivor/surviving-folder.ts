@@ -22,7 +22,7 @@ import { survivingPaxosLog } from "../../consensus/paxos/surviving-log.ts";
 import { survivingRaftLog } from "../../consensus/raft/surviving-log.ts";
 import { Store } from "../../coordination/store/store.ts";
 import { findDamage } from "../../group/recovery.ts";
-import { Replica, type ReplicaListener } from "../../group/replica.ts";
+import { GroupReplica, type ReplicaListener } from "../../group/replica.ts";
 import type { StateMachine } from "../../group/state-machine.ts";
 import { EVERY_KEY, type KeyRange } from "../../keyspace/key-range.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
@@ -104,7 +104,7 @@ export class SurvivingFolder {
     if (folder === undefined) return undefined;
     scope.own(folder.lock);
     const { identity } = folder;
-    demandData(identity);
+    requireData(identity);
     for (const name of [META_FOLDER, TABLETS_FOLDER]) {
       const mark = await readDamageMark(ports.disk, name);
       if (mark !== undefined) throw mark.damage;
@@ -189,7 +189,7 @@ class GroupReader {
     const { kernels } = this.#ports;
     const records = (from === undefined ? undefined : this.#recovery.groups.get(from)) ?? [];
     const damage = this.#recovery.damage.filter(({ record }) => record === undefined || record.group === from);
-    const replica = new Replica(machine, { sessionsMax: defaultLimits.sessionsMax, listener: nobody });
+    const replica = new GroupReplica(machine, { sessionsMax: defaultLimits.sessionsMax, listener: nobody });
     const meta = await machine.durable?.load();
     const start: LogStart = meta === undefined ? EMPTY_LOG : replica.restoreMeta(meta).start;
     const damagedUpTo = findDamage({ records, damage }, start);
@@ -224,7 +224,7 @@ const nobody: ReplicaListener<unknown> = {
 /** `SurvivingTablet` applies splits without creating children. */
 const noChildren = { isKnown: () => false, onDurable: () => undefined };
 
-function demandData({ acceptor, programGroup }: Identity): void {
+function requireData({ acceptor, programGroup }: Identity): void {
   const what =
     acceptor === true
       ? "an acceptor, which stores the log and no data"

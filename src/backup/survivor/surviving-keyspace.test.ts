@@ -1,4 +1,6 @@
-/** What counts of the tablets of a last node: the newest versions (Y1), and the writes of transactions in doubt (Y2). */
+/**
+ * What counts of the tablets of a last node: the newest versions (Y1), and the writes of transactions in doubt (Y2).
+ */
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { groupId } from "../../base/ids.ts";

@@ -9,7 +9,7 @@
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { DurableState, MachineSnapshot } from "../../group/state-machine.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { MergedRow, RowSpace, ScanOptions, Version } from "../../keyspace/tablet-state.ts";
+import type { MergedRow, RowSpace, VersionScanOptions, Version } from "../../keyspace/tablet-state.ts";
 import type { TabletSplit, TabletStore } from "../../keyspace/tablet-store.ts";
 import type { TabletBackend } from "../../txn/tablet/tablet-machine.ts";
 
@@ -54,7 +54,7 @@ export class SurvivingTablet implements TabletBackend {
     return this.store.latest(key);
   }
 
-  scan(range: KeyRange, options: ScanOptions): Iterable<readonly [key: Uint8Array, version: Version]> {
+  scan(range: KeyRange, options: VersionScanOptions): Iterable<readonly [key: Uint8Array, version: Version]> {
     return this.store.scan(range, options);
   }
 

@@ -10,7 +10,7 @@ import { clock } from "../clock.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { consensus } from "../demo/consensus.ts";
 import { type DemoInput, loadInput } from "../demo/input.ts";
-import { count, type Outcome, type Scenario, type Stage } from "../demo/scenario.ts";
+import { count, type ScenarioOutcome, type Scenario, type Stage } from "../demo/scenario.ts";
 import { sql } from "../demo/sql.ts";
 import { consistentHashing, fileSystem, mapReduce } from "../demo/storage.ts";
 import { sagas, twoPhaseCommit } from "../demo/transactions.ts";
@@ -35,7 +35,7 @@ export interface DemoOptions extends GlobalOptions {
   readonly keep?: boolean;
 }
 
-interface Result extends Outcome {
+interface Result extends ScenarioOutcome {
   readonly system: DemoSystem;
   /** The ids of the nodes that were killed. */
   readonly killed: readonly number[];
@@ -149,7 +149,7 @@ async function runScenario(
     throw new Error(`timed out after ${showDuration(timeoutMs)}`);
   };
   const outcome = await Promise.race([scenarios[system][2](stage), timeout()]).catch(
-    (error: unknown): Outcome => ({ verified: "the scenario did not finish", problems: [messageOf(error)] }),
+    (error: unknown): ScenarioOutcome => ({ verified: "the scenario did not finish", problems: [messageOf(error)] }),
   );
   ended.abort();
   context.signal.throwIfAborted();

@@ -171,7 +171,8 @@ async function run(
       if (action.type === "quit") close();
       else
         void act(action, cluster, reporter).catch((error: unknown) => {
-          if (!isStopping) context.output.failure(toFailure(error)); // an error is expected if closing interrupted the start
+          // An error is expected if closing interrupted the start
+          if (!isStopping) context.output.failure(toFailure(error));
         });
     });
     await quit.promise;

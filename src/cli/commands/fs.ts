@@ -96,7 +96,8 @@ export async function mkdir(context: CommandContext, path: string, options: Clie
     const name = path.replace(/\/$/, "");
     const isBucket = !name.includes("/");
     if (isBucket) await files.createBucket(name, { signal });
-    else await files.write(`${name}/`, "", { signal, createNew: true }); // S3 represents an empty folder by this marker object
+    // S3 represents an empty folder by this marker object
+    else await files.write(`${name}/`, "", { signal, createNew: true });
     output.record({ path: isBucket ? name : `${name}/`, created: true });
     output.line(isBucket ? `created the bucket ${name}` : `created ${name}/`);
     return "success";

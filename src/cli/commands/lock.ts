@@ -14,7 +14,7 @@ import { CliFailure } from "../failure.ts";
 import { failureReason } from "../call-failure.ts";
 import { untilAborted } from "../stop-signal.ts";
 
-export interface LockOptions extends ClientOptions {
+export interface LockFlags extends ClientOptions {
   readonly ttl: number;
 }
 
@@ -25,7 +25,7 @@ export async function lock(
   context: CommandContext,
   name: string,
   command: readonly string[],
-  options: LockOptions,
+  options: LockFlags,
 ): Promise<CommandResult> {
   const { output, signal } = context;
   const client = await context.client(options);

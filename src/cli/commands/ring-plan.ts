@@ -6,7 +6,7 @@
 import type { PlanAlgorithm } from "../choices.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ChangeFlags, parseChanges, parseNodes } from "../ring/node-list.ts";
-import { type ChangePlan, type NodeChangeRow, planChange } from "../ring/placement-change.ts";
+import { type PlacementChange, type NodeChangeRow, planChange } from "../ring/placement-change.ts";
 import type { Style } from "../style.ts";
 import type { Cell } from "../table.ts";
 
@@ -66,7 +66,7 @@ export function ringPlan(context: CommandContext, options: RingPlanOptions): Pro
   return Promise.resolve();
 }
 
-function cellsOf(row: NodeChangeRow, plan: ChangePlan, style: Style): readonly Cell[] {
+function cellsOf(row: NodeChangeRow, plan: PlacementChange, style: Style): readonly Cell[] {
   const largest = Math.max(...plan.nodes.map(({ before, after }) => Math.max(before, after)));
   const columns = (copies: number): number =>
     copies === 0 ? 0 : Math.max(1, Math.round((copies / largest) * BAR_WIDTH));
@@ -91,7 +91,7 @@ function cellsOf(row: NodeChangeRow, plan: ChangePlan, style: Style): readonly C
   ];
 }
 
-function summaryOf(plan: ChangePlan): Readonly<Record<string, unknown>> {
+function summaryOf(plan: PlacementChange): Readonly<Record<string, unknown>> {
   const moved = plan.moves.length;
   return {
     units: plan.units,
@@ -105,7 +105,7 @@ function summaryOf(plan: ChangePlan): Readonly<Record<string, unknown>> {
   };
 }
 
-function summaryLines(plan: ChangePlan, isTable: boolean): readonly string[] {
+function summaryLines(plan: PlacementChange, isTable: boolean): readonly string[] {
   const moved = plan.moves.length;
   const percent = ((100 * moved) / plan.copies).toFixed(2);
   const extra = moved === plan.least ? "the minimum for these loads" : `the minimum for these loads is ${plan.least}`;

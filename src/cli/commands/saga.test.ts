@@ -136,7 +136,8 @@ test("forks a run, and tries exported journals with other programs", async () =>
   expect((await run("fork", "t5", "--before", "approval", "--id", "t6")).stdout).toBe("t6\n");
   await engine.run("t6").signal("approval", "yes");
   expect(await engine.run("t6").result()).toBe("yes");
-  expect((await engine.run("t6").timeline()).map(({ undo }) => undo)).toEqual(["none", "none", "none"]); // they belong to t5
+  // They belong to t5
+  expect((await engine.run("t6").timeline()).map(({ undo }) => undo)).toEqual(["none", "none", "none"]);
   const journals = join(await mkdtemp(join(tmpdir(), "althing-journals-")), "runs.jsonl");
   await writeFile(journals, (await run("export", "t5")).stdout + (await run("export", "g1")).stdout);
   const replayed = await runHere(["saga", "replay", file, journals]);

@@ -7,7 +7,7 @@ import type { ApiClient } from "../../client/http/api-client.ts";
 import { hint } from "../invocation.ts";
 import type { Column } from "../table.ts";
 import { readSecret } from "../users/password.ts";
-import { type GivenActions, type Place, showPermission } from "../users/permission-text.ts";
+import { type GivenActions, type PermissionScope, showPermission } from "../users/permission-text.ts";
 import { doneResponse, type UserJson, userResponse, usersResponse } from "../users/user-responses.ts";
 
 export interface UserCreateOptions extends ClientOptions {
@@ -101,7 +101,7 @@ export async function changePermissions(
   context: CommandContext,
   change: "grant" | "revoke",
   name: string,
-  { actions, place }: { readonly actions: GivenActions; readonly place: Place | undefined },
+  { actions, place }: { readonly actions: GivenActions; readonly place: PermissionScope | undefined },
   options: ClientOptions,
 ): Promise<ExitName> {
   const { output } = context;

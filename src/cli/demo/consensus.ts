@@ -4,13 +4,13 @@ import { kv } from "../../client/etcd/api.ts";
 import { GrpcClient } from "../../client/grpc/client.ts";
 import { showDuration } from "../parse.ts";
 import { linesOf } from "./input.ts";
-import { count, differences, type Outcome, persist, runWorkload, type Stage, until } from "./scenario.ts";
+import { count, differences, type ScenarioOutcome, persist, runWorkload, type Stage, until } from "./scenario.ts";
 
 const LINES = 2_000;
 const REQUEST_MS = 5_000;
 const ALL_KEYS = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-export async function consensus(stage: Stage): Promise<Outcome> {
+export async function consensus(stage: Stage): Promise<ScenarioOutcome> {
   const { cluster, endpoints } = stage;
   const lines = linesOf(stage.input.files, LINES);
   const client = new GrpcClient(endpoints, { timeoutMs: REQUEST_MS });

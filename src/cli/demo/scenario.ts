@@ -25,14 +25,14 @@ export interface Stage {
   restart(): Promise<void>;
 }
 
-export interface Outcome {
+export interface ScenarioOutcome {
   /** The claim that was checked. */
   readonly verified: string;
   /** Empty if the check passed. */
   readonly problems: readonly string[];
 }
 
-export type Scenario = (stage: Stage) => Promise<Outcome>;
+export type Scenario = (stage: Stage) => Promise<ScenarioOutcome>;
 
 /** Describes each entry that is missing, different or unexpected. */
 export function differences<V>(expected: ReadonlyMap<string, V>, actual: ReadonlyMap<string, V>): string[] {

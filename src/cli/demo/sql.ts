@@ -1,7 +1,7 @@
 /** The SQL scenario: loads two tables over the PostgreSQL protocol across a failover, and checks a join. */
 import pg from "pg";
 import { linesOf } from "./input.ts";
-import { count, differences, type Outcome, persist, runWorkload, type Stage } from "./scenario.ts";
+import { count, differences, type ScenarioOutcome, persist, runWorkload, type Stage } from "./scenario.ts";
 
 type Rows = readonly (readonly [string, string])[];
 
@@ -14,7 +14,7 @@ const QUERY = `
   select f.name, count(*) || ' lines, ' || sum(length(l.body)) || ' characters'
   from line l join file f on f.id = l.file_id group by f.name`;
 
-export async function sql(stage: Stage): Promise<Outcome> {
+export async function sql(stage: Stage): Promise<ScenarioOutcome> {
   const lines = [...linesOf(stage.input.files, LINES)].map(([key, body], id) => ({
     id,
     file: key.slice(0, key.lastIndexOf(":")),

@@ -10,7 +10,7 @@ import { apiClient } from "../api-client.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import { showBytes } from "../parse.ts";
 import { countWords, type InputFile } from "./input.ts";
-import { count, differences, type Outcome, persist, runWorkload, type Stage, until } from "./scenario.ts";
+import { count, differences, type ScenarioOutcome, persist, runWorkload, type Stage, until } from "./scenario.ts";
 
 const OBJECTS = 60;
 /** Above the size up to which a file is stored in its metadata row, and so has no placement of its own. */
@@ -27,7 +27,7 @@ export default job({
 });
 `;
 
-export function fileSystem(stage: Stage): Promise<Outcome> {
+export function fileSystem(stage: Stage): Promise<ScenarioOutcome> {
   const { files: input, bytes } = stage.input;
   return withBucket(stage, "files", async (files) => {
     await upload(stage, files, "files", input, () => stage.kill(1, "the node that receives the uploads"));
@@ -42,7 +42,7 @@ export function fileSystem(stage: Stage): Promise<Outcome> {
  * Stores objects while the last node is drained, and then adds that node to the ring. With consistent hashing, replicas
  * move only to the new node. With "hash modulo node count", most of them would also move between the old nodes.
  */
-export function consistentHashing(stage: Stage): Promise<Outcome> {
+export function consistentHashing(stage: Stage): Promise<ScenarioOutcome> {
   const text = stage.input.files.map((file) => file.text).join("");
   const repeated = text.repeat(Math.ceil((OBJECTS * OBJECT_LENGTH) / text.length));
   const objects = Array.from({ length: OBJECTS }, (_, index) => ({
@@ -79,7 +79,7 @@ export function consistentHashing(stage: Stage): Promise<Outcome> {
   });
 }
 
-export function mapReduce(stage: Stage): Promise<Outcome> {
+export function mapReduce(stage: Stage): Promise<ScenarioOutcome> {
   const { input, endpoints, context } = stage;
   return withBucket(stage, "jobs", async (files) => {
     // One numbered file for each input file: a job would skip names that begin with `_` or `.`.
@@ -119,7 +119,11 @@ export function mapReduce(stage: Stage): Promise<Outcome> {
   });
 }
 
-async function withBucket(stage: Stage, bucket: string, work: (files: Files) => Promise<Outcome>): Promise<Outcome> {
+async function withBucket(
+  stage: Stage,
+  bucket: string,
+  work: (files: Files) => Promise<ScenarioOutcome>,
+): Promise<ScenarioOutcome> {
   return await withFiles(stage.context, { endpoints: stage.endpoints.join() }, async ({ files }) => {
     await persist(stage, () =>
       files.createBucket(bucket).catch((error: unknown) => {

@@ -11,7 +11,7 @@ import { apiClient } from "../api-client.ts";
 import { splitResponse, tabletsResponse } from "../keyspace/responses.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { countWords } from "./input.ts";
-import { differences, type Outcome, persist, runWorkload, type Stage, until } from "./scenario.ts";
+import { differences, type ScenarioOutcome, persist, runWorkload, type Stage, until } from "./scenario.ts";
 
 const ACCOUNTS = 40;
 const TRANSFERS = 120;
@@ -21,7 +21,7 @@ const SAGAS = 60;
  * The most frequent words are accounts, and their counts are the balances. Each transfer moves an amount between two
  * tablets. The killed node is the client's gateway, which coordinates the transactions that are in flight.
  */
-export async function twoPhaseCommit(stage: Stage): Promise<Outcome> {
+export async function twoPhaseCommit(stage: Stage): Promise<ScenarioOutcome> {
   const balances = new Map([...countWords(stage.input.files)].sort((a, b) => b[1] - a[1]).slice(0, ACCOUNTS));
   const accounts = [...balances.keys()].map((word, index) => ({ word, key: ["account", index % 2, word] as const }));
   const sides = [0, 1].map((side) => accounts.filter(({ key }) => key[1] === side));
@@ -84,7 +84,7 @@ async function splitAt(stage: Stage, tuple: readonly (string | number)[]): Promi
  * Publishes each file in three steps: charge for its size, list it, review it. The review rejects files above the
  * median size, and the first two steps are then compensated. A step that ran twice would show in the charge.
  */
-export async function sagas(stage: Stage): Promise<Outcome> {
+export async function sagas(stage: Stage): Promise<ScenarioOutcome> {
   const files = stage.input.files.slice(0, SAGAS).map(({ name, text }, id) => ({ id, name, size: text.length }));
   const sizeMax = files.map(({ size }) => size).sort((a, b) => a - b)[Math.floor((files.length - 1) / 2)] ?? 0;
   const publish = saga("publish", async (ctx, { id, size }: (typeof files)[number]) => {
@@ -134,7 +134,7 @@ export async function sagas(stage: Stage): Promise<Outcome> {
 }
 
 /** The client connects to node 1 while that node is up. */
-async function withDatabase(stage: Stage, work: (db: Database) => Promise<Outcome>): Promise<Outcome> {
+async function withDatabase(stage: Stage, work: (db: Database) => Promise<ScenarioOutcome>): Promise<ScenarioOutcome> {
   const transactions = await openRemoteTransactions(stage.endpoints);
   try {
     return await work(openDatabase(transactions, { clock, random: new NodeRandom() }));

@@ -8,7 +8,8 @@ import { CliFailure } from "../failure.ts";
 export const DEV_LOCK_FILE = "dev.lock";
 
 export async function lockDirectory(directory: string): Promise<DiskLock> {
-  await makeFolder(directory, { mode: 0o777 }); // the directory holds logs, which other users may read if the umask allows it
+  // The directory holds logs, which other users may read if the umask allows it
+  await makeFolder(directory, { mode: 0o777 });
   const disk = await openNodeDisk(directory);
   try {
     return await disk.lock(DEV_LOCK_FILE);

@@ -6,7 +6,7 @@ export interface RangeOptions {
   readonly fromKey?: boolean;
 }
 
-export interface KeyRange {
+export interface EtcdRangeArguments {
   readonly key: Uint8Array;
   /** Empty: only the key itself. One zero byte: to the end of all keys. */
   readonly rangeEnd: Uint8Array;
@@ -15,7 +15,7 @@ export interface KeyRange {
 const ZERO = Uint8Array.of(0);
 
 /** The range that the arguments name. With `--prefix` or `--from-key` an empty key means every key. */
-export function keyRange(key: string, end: string | undefined, options: RangeOptions): KeyRange {
+export function keyRange(key: string, end: string | undefined, options: RangeOptions): EtcdRangeArguments {
   const ways = [end !== undefined, options.prefix === true, options.fromKey === true].filter((way) => way).length;
   if (ways > 1) {
     throw new CliFailure("usage", "Cannot use this range: give only one of an end, --prefix and --from-key");

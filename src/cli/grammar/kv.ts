@@ -3,7 +3,7 @@ import { type Command, Option } from "commander";
 import type { ElectOptions } from "../commands/elect.ts";
 import type { DelOptions, GetOptions, PutOptions, TxnOptions } from "../commands/kv.ts";
 import type { GrantOptions, KeepAliveOptions, TtlOptions } from "../commands/lease.ts";
-import type { LockOptions } from "../commands/lock.ts";
+import type { LockFlags } from "../commands/lock.ts";
 import type { WatchOptions } from "../commands/watch.ts";
 import type { ClientOptions } from "../context.ts";
 import { hexId, wholeNumber } from "../parse.ts";
@@ -92,7 +92,7 @@ export function defineKv(program: Command): void {
     .argument("<name>")
     .argument("[command...]", "the command to run, after --")
     .option("--ttl <seconds>", "if this process dies, the lock is released after this time", wholeNumber(1), 10)
-    .action((name: string, command: readonly string[], options: LockOptions) =>
+    .action((name: string, command: readonly string[], options: LockFlags) =>
       oneShot(options, async (context) => (await import("../commands/lock.ts")).lock(context, name, command, options)),
     );
   calling(kv.command("elect"))

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import type { KeyCreateOptions } from "../commands/key.ts";
 import type { UserCreateOptions } from "../commands/user.ts";
 import type { ClientOptions } from "../context.ts";
-import { type GivenActions, type Place, parseActions, parsePlace } from "../users/permission-text.ts";
+import { type GivenActions, type PermissionScope, parseActions, parsePlace } from "../users/permission-text.ts";
 import { calling, oneShot } from "./command.ts";
 
 const NAME = "the user's name";
@@ -51,7 +51,7 @@ export function defineUser(program: Command): void {
         parseActions,
       )
       .argument("[place]", "BUCKET, BUCKET/PREFIX, or '*' for all buckets", parsePlace)
-      .action((name: string, actions: GivenActions, place: Place | undefined, options: ClientOptions) =>
+      .action((name: string, actions: GivenActions, place: PermissionScope | undefined, options: ClientOptions) =>
         oneShot(options, async (context) =>
           (await import("../commands/user.ts")).changePermissions(context, change, name, { actions, place }, options),
         ),

@@ -12,7 +12,7 @@ import type { NodeChange, NodeSpec } from "../../ring/ring-node.ts";
 import { SlotTable, type SlotTableOptions } from "../../ring/slot-table.ts";
 import type { PlanAlgorithm } from "../choices.ts";
 
-export interface ChangePlan {
+export interface PlacementChange {
   readonly nodes: readonly NodeChangeRow[];
   readonly moves: readonly CopyMove[];
   /** The total number of replicas. */
@@ -55,7 +55,7 @@ export interface PlanOptions extends Omit<SlotTableOptions, "nodes"> {
 const SAMPLES = 65_536;
 
 /** Fails with PlacementError for impossible nodes, changes or settings. */
-export function planChange(options: PlanOptions): ChangePlan {
+export function planChange(options: PlanOptions): PlacementChange {
   const old = createPlacement(options);
   const next = old.with(...options.changes);
   const replicas = options.replicas ?? (old instanceof SlotTable ? old.replicas : 1);

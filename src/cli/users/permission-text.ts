@@ -14,19 +14,19 @@ export function parseActions(text: string): GivenActions {
   throw new InvalidArgumentError(`It must be admin, all, or a comma-separated list from ${actions.join(",")}.`);
 }
 
-export interface Place {
+export interface PermissionScope {
   readonly bucket: string;
   readonly prefix: string;
 }
 
 /** `photos` is a whole bucket, `photos/2024/` the keys in it that begin with `2024/`, `*` all buckets. */
-export function parsePlace(text: string): Place {
+export function parsePlace(text: string): PermissionScope {
   const slash = text.indexOf("/");
   return slash === -1 ? { bucket: text, prefix: "" } : { bucket: text.slice(0, slash), prefix: text.slice(slash + 1) };
 }
 
 /** A permission as the API returns it. */
-export interface RightJson extends Place {
+export interface RightJson extends PermissionScope {
   readonly actions: readonly string[];
 }
 

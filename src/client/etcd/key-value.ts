@@ -47,7 +47,8 @@ export interface KeyValue {
   list(prefix?: string, options?: WaitOptions): AsyncGenerator<KvEntry, void, undefined>;
   /**
    * Resolves with every later change of the keys that start with `prefix`, in order. `timeoutMs` applies to this call;
-   * `signal` also ends the iteration, with ABORTED. The iteration fails with COMPACTED if history that it needs is gone.
+   * `signal` also ends the iteration, with ABORTED. The iteration fails with COMPACTED if history that it needs is
+   * gone.
    */
   watch(prefix: string, options?: KvWatchOptions): Promise<AsyncGenerator<KvEvent, void, undefined>>;
 }

@@ -117,7 +117,8 @@ async function uploadParts(
       });
     });
   } catch (error) {
-    if (parts.size === 0) await service.call("abort-upload", { path, upload }).catch(() => undefined); // there is nothing to resume
+    // There is nothing to resume
+    if (parts.size === 0) await service.call("abort-upload", { path, upload }).catch(() => undefined);
     throw error;
   }
   return { upload, parts: [...parts].map(([part, etag]) => ({ part, etag })).sort((a, b) => a.part - b.part) };

@@ -8,8 +8,8 @@
  *     If every node is unreachable or reports that the majority is lost, the request fails after one round.
  *
  * Example: node 1 crashes after it has received a request. An upload of part 3 is retried on node 2, where it replaces
- * the first copy if there is one. A rename is not retried: the second attempt would fail because the file has moved, and
- * the caller would conclude that nothing had changed.
+ * the first copy if there is one. A rename is not retried: the second attempt would fail because the file has moved,
+ * and the caller would conclude that nothing had changed.
  */
 import type { Backoff } from "../../base/backoff.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -79,7 +79,8 @@ export class Failover {
           transient ||= kind === "busy" || kind === "unknown";
         }
       }
-      if (!transient || !(await rounds.wait())) throw reported ?? this.#noneReachable(unreachable); // failover/fail-fast
+      // Failover/fail-fast
+      if (!transient || !(await rounds.wait())) throw reported ?? this.#noneReachable(unreachable);
     }
   }
 

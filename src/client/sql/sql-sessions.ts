@@ -73,7 +73,9 @@ export class SqlSessions implements SqlService {
     });
   }
 
-  /** New statements and transactions fail with CLOSED. Running ones continue, and their connections close afterwards. */
+  /**
+   * New statements and transactions fail with CLOSED. Running ones continue, and their connections close afterwards.
+   */
   async end(): Promise<void> {
     this.#isClosed = true;
     for (const resolve of this.#waiting.splice(0)) resolve(this.#acquire());

@@ -22,7 +22,8 @@ fc.configureGlobal({ seed: 2023 }); // the same cases in every run
 
 const timing: ElectionTiming = { electionMs: 100, heartbeatMs: 20, leaseMs: 0, priority: 0, random: () => 0 };
 const withLeases: ElectionTiming = { ...timing, leaseMs: 80 };
-const [n1, n2, n3, n4, n5] = [1, 2, 3, 4, 5].map(nodeId) as [NodeId, NodeId, NodeId, NodeId, NodeId]; // five mapped to five
+// Five mapped to five
+const [n1, n2, n3, n4, n5] = [1, 2, 3, 4, 5].map(nodeId) as [NodeId, NodeId, NodeId, NodeId, NodeId];
 
 const voters = (...ids: readonly NodeId[]): Configuration => ({ members: ids.map((id) => member(id)), outgoing: [] });
 

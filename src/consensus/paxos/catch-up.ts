@@ -15,7 +15,7 @@ import { chosenBallot } from "./ballot.ts";
 import type { ChosenValue, ChosenValues, FetchChosen, OfferStart } from "./messages.ts";
 import { Offers } from "./offers.ts";
 import type { Replica } from "./replica.ts";
-import { type Digest, digestOf, sameValue, slotEra } from "./value.ts";
+import { type ValueDigest, digestOf, sameValue, slotEra } from "./value.ts";
 
 /** The maximum number of digests in one request. */
 const DIGESTS_MAX = 256;
@@ -44,7 +44,7 @@ export class CatchUp {
     this.#requestedMs = nowMs;
     const to = this.#nextPeer ?? peer;
     this.#nextPeer = undefined;
-    const held: { index: LogIndex; digest: Digest }[] = [];
+    const held: { index: LogIndex; digest: ValueDigest }[] = [];
     for (let i = log.chosen + 1; i <= log.last && held.length < DIGESTS_MAX; i++) {
       const slot = log.slot(logIndex(i));
       if (slot !== undefined) held.push({ index: logIndex(i), digest: digestOf(slot.value) });

@@ -20,7 +20,7 @@ import { type Configuration, configurationQuorums, incomingVoters, type Member }
 import { type QuorumSpec, restrictedTo } from "../quorum/quorum-spec.ts";
 import { NODE_MAX } from "./ballot.ts";
 
-export type ChangePlan =
+export type ReconfigurationPlan =
   | { readonly type: "planned"; readonly configuration: Configuration }
   | { readonly type: "refused"; readonly why: string };
 
@@ -28,7 +28,7 @@ export type ChangePlan =
  * Rejects an invalid set of members (no voter, a duplicate id, an id too large for a ballot), and unsafe quorums.
  * Without `quorums` the current ones stay, minus the members that leave.
  */
-export function planChange(now: Configuration, wanted: readonly Member[], quorums?: QuorumSpec): ChangePlan {
+export function planChange(now: Configuration, wanted: readonly Member[], quorums?: QuorumSpec): ReconfigurationPlan {
   const members = [...wanted].sort((a, b) => a.id - b.id);
   const ids = new Set(members.map((m) => m.id));
   if (ids.size !== members.length) return refused("an id occurs twice");
@@ -42,4 +42,4 @@ export function planChange(now: Configuration, wanted: readonly Member[], quorum
   return verdict.type === "system" ? { type: "planned", configuration } : refused(`quorums: ${verdict.fault.why}`);
 }
 
-const refused = (why: string): ChangePlan => ({ type: "refused", why });
+const refused = (why: string): ReconfigurationPlan => ({ type: "refused", why });

@@ -11,7 +11,7 @@ import { type Configuration, encodeConfiguration, type Member, mayLead } from ".
 import type { RefusalReason } from "../contract/core.ts";
 import type { QuorumSpec } from "../quorum/quorum-spec.ts";
 import { ROUND_MAX, roundOf } from "./ballot.ts";
-import { type ChangePlan, planChange } from "./configuration-change.ts";
+import { type ReconfigurationPlan, planChange } from "./configuration-change.ts";
 import type { Leadership } from "./leadership.ts";
 import type { Replica } from "./replica.ts";
 import { ValueTag } from "./value.ts";
@@ -59,7 +59,7 @@ export class Membership {
   }
 
   /** The configuration for the requested members, or why there is none with safe quorums. */
-  #plan(members: readonly Member[], quorums: QuorumSpec | undefined): ChangePlan {
+  #plan(members: readonly Member[], quorums: QuorumSpec | undefined): ReconfigurationPlan {
     const { configuration, id, out } = this.#replica;
     const plan = planChange(configuration, members, quorums);
     const why = plan.type === "refused" ? plan.why : this.#replica.objectionTo(plan.configuration);

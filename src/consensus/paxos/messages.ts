@@ -11,7 +11,7 @@ import { type LogIndex, logIndex, term } from "../../base/ids.ts";
 import { decodeConfiguration, encodeConfiguration } from "../contract/configuration.ts";
 import type { LogStart } from "../contract/core.ts";
 import type { Ballot } from "./ballot.ts";
-import { type Digest, readTag, type SlotValue, ValueTag } from "./value.ts";
+import { type ValueDigest, readTag, type SlotValue, ValueTag } from "./value.ts";
 
 /** Asks whether the receiver would promise a ballot. The response is not binding. */
 export interface PreVoteRequest {
@@ -47,7 +47,7 @@ export interface PaxosPrepare {
 export interface Report {
   readonly index: LogIndex;
   readonly ballot: Ballot;
-  readonly digest: Digest;
+  readonly digest: ValueDigest;
   readonly value: SlotValue | undefined;
 }
 
@@ -62,7 +62,7 @@ export interface PaxosPromise {
   readonly reports: readonly Report[];
 }
 
-export interface Refusal {
+export interface PaxosRejection {
   readonly type: "refusal";
   /** The ballot that was rejected. */
   readonly ballot: Ballot;
@@ -111,13 +111,13 @@ export interface HeartbeatResponse {
 export interface FetchChosen {
   readonly type: "fetch-chosen";
   readonly after: LogIndex;
-  readonly held: readonly { readonly index: LogIndex; readonly digest: Digest }[];
+  readonly held: readonly { readonly index: LogIndex; readonly digest: ValueDigest }[];
 }
 
 export type ChosenValue =
   | { readonly type: "value"; readonly value: SlotValue }
   /** The receiver has this value already. */
-  | { readonly type: "held"; readonly digest: Digest };
+  | { readonly type: "held"; readonly digest: ValueDigest };
 
 /**
  * Chosen values of the slots after `after`. If there are none and `after` is below `start`, they are trimmed at the
@@ -174,7 +174,7 @@ export type PaxosMessage =
   | PreVoteResponse
   | PaxosPrepare
   | PaxosPromise
-  | Refusal
+  | PaxosRejection
   | PaxosAccept
   | PaxosAccepted
   | Heartbeat
@@ -441,11 +441,11 @@ function readFlags(input: ByteReader, most: number): number {
   return flags;
 }
 
-function writeDigest(out: ByteWriter, digest: Digest): ByteWriter {
+function writeDigest(out: ByteWriter, digest: ValueDigest): ByteWriter {
   return out.u8(digest.tag).varint(digest.origin).u32(digest.bodyCrc).varint(digest.length);
 }
 
-function readDigest(input: ByteReader): Digest {
+function readDigest(input: ByteReader): ValueDigest {
   const tag = readTag(input.u8());
   return { tag, origin: readBallot(input), bodyCrc: input.u32(), length: input.varint() };
 }

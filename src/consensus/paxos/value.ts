@@ -31,7 +31,7 @@ export interface SlotValue {
 }
 
 /** Identifies a value without its bytes. */
-export interface Digest {
+export interface ValueDigest {
   readonly tag: ValueTag;
   readonly origin: Ballot;
   readonly bodyCrc: number;
@@ -44,21 +44,21 @@ export function readTag(tag: number): ValueTag {
   return tag as ValueTag; // the check above makes it one
 }
 
-export const digestOf = (value: SlotValue): Digest => ({
+export const digestOf = (value: SlotValue): ValueDigest => ({
   tag: value.tag,
   origin: value.origin,
   bodyCrc: value.bodyCrc,
   length: value.body.length,
 });
 
-export const sameValue = (a: SlotValue | Digest, b: SlotValue | Digest): boolean =>
+export const sameValue = (a: SlotValue | ValueDigest, b: SlotValue | ValueDigest): boolean =>
   a.origin === b.origin && a.tag === b.tag && a.bodyCrc === b.bodyCrc;
 
 export const kindOf = (tag: ValueTag): EntryKind =>
   tag === ValueTag.command ? RecordKind.command : tag === ValueTag.noop ? RecordKind.noop : RecordKind.configuration;
 
 /** The era of the slots in which a value may be proposed. */
-export const slotEra = (value: SlotValue | Digest): number =>
+export const slotEra = (value: SlotValue | ValueDigest): number =>
   eraOf(value.origin) - (value.tag === ValueTag.stop ? 1 : 0);
 
 export function acceptedRecord(index: LogIndex, ballot: Ballot, value: SlotValue): LogRecord {

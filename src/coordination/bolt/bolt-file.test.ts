@@ -1,4 +1,7 @@
-/** The writer and the reader of bbolt files against each other. `backup/etcd-file.test.ts` compares both with etcd's tools. */
+/**
+ * The writer and the reader of bbolt files against each other. `backup/etcd-file.test.ts` compares both with etcd's
+ * tools.
+ */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { BytesError, ByteWriter, concatBytes, hexOf } from "../../base/bytes.ts";

@@ -1,4 +1,7 @@
-/** What a reader thread finds is what the store had when the read was planned, whatever happens before and while it reads. */
+/**
+ * What a reader thread finds is what the store had when the read was planned, whatever happens before and while it
+ * reads.
+ */
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { concatBytes, utf8 } from "../../base/bytes.ts";

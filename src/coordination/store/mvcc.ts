@@ -47,7 +47,7 @@ export const NEVER_COMPACTED = -1;
 /**
  * One key, or all keys with from ≤ key < to; without `to`, all keys from `from` on. Keys are strings made by `latin1`.
  */
-export type KeyRange =
+export type EtcdKeyRange =
   | { readonly type: "one"; readonly name: string }
   | { readonly type: "span"; readonly from: string; readonly to: string | undefined };
 
@@ -155,7 +155,7 @@ export class Mvcc {
   }
 
   /** The range of etcd's (key, range_end). An empty end: one key. An end of one zero byte: all keys from `key` on. */
-  keyRange(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
+  keyRange(key: Uint8Array, rangeEnd: Uint8Array): EtcdKeyRange {
     const from = this.#latin1(key);
     if (rangeEnd.length === 0) return { type: "one", name: from };
     return { type: "span", from, to: rangeEnd.length === 1 && rangeEnd[0] === 0 ? undefined : this.#latin1(rangeEnd) };
@@ -208,7 +208,7 @@ export class Mvcc {
   }
 
   /** Must be called in a transaction. Deletes all keys in the range and returns their number. */
-  *deleteRange(range: KeyRange, meter: SliceMeter): Steps<number> {
+  *deleteRange(range: EtcdKeyRange, meter: SliceMeter): Steps<number> {
     if (range.type === "one") {
       const entry = this.#index.get(range.name);
       if (entry === undefined || entry.tombstone) return 0;
@@ -284,7 +284,7 @@ export class Mvcc {
   }
 
   /** `selectInSlices` without yielding. `revision` 0: the newest. */
-  select(range: KeyRange, revision: number, limit: number, options: SelectOptions): Selection {
+  select(range: EtcdKeyRange, revision: number, limit: number, options: SelectOptions): Selection {
     const at = revision <= 0 ? this.readRevision : revision;
     return runToEnd(this.selectInSlices(range, at, limit, options, unlimited));
   }
@@ -294,7 +294,7 @@ export class Mvcc {
    * revision. Stops when it has found more than `bytesMax` bytes. Commands may be applied between the slices.
    */
   *selectInSlices(
-    range: KeyRange,
+    range: EtcdKeyRange,
     at: number,
     limit: number,
     { countOnly, bytesMax = Number.POSITIVE_INFINITY }: SelectOptions,
@@ -320,7 +320,7 @@ export class Mvcc {
    * Calls `visit` for each key of the range that exists at the revision `at`, in order. `visit` returns the units of
    * work that the key has cost, or ENOUGH.
    */
-  *visitInSlices(range: KeyRange, at: number, visit: (place: KeyPlace) => number, meter: SliceMeter): Steps<void> {
+  *visitInSlices(range: EtcdKeyRange, at: number, visit: (place: KeyPlace) => number, meter: SliceMeter): Steps<void> {
     if (range.type === "one") {
       const entry = this.#index.get(range.name);
       const place = entry?.at(at);

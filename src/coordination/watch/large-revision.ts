@@ -5,7 +5,7 @@
 import { hasCode } from "../../base/errors.ts";
 import { GLANCE_UNITS, ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import type { Event } from "../messages.ts";
-import type { KeyRange } from "../store/mvcc.ts";
+import type { EtcdKeyRange } from "../store/mvcc.ts";
 import { FOUND_BYTES_MAX } from "../store/range.ts";
 import type { HistoryRecord } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
@@ -14,7 +14,7 @@ import { WatcherIndex } from "./watcher-index.ts";
 
 /** The options that determine a watcher's responses. */
 export interface Interest {
-  readonly keys: KeyRange;
+  readonly keys: EtcdKeyRange;
   readonly puts: boolean;
   readonly deletes: boolean;
   readonly prevKv: boolean;

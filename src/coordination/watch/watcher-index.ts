@@ -2,14 +2,14 @@
  * Finds the watchers of a key: a map for watchers of a single key, and an interval tree for watchers of a range.
  * Watchers of the same range share one interval, so a lookup for ten thousand of them costs as much as for one.
  */
-import type { KeyRange } from "../store/mvcc.ts";
+import type { EtcdKeyRange } from "../store/mvcc.ts";
 import { type Interval, IntervalTree } from "./interval-tree.ts";
 
 interface Span<W> extends Interval {
   readonly watchers: Set<W>;
 }
 
-export class WatcherIndex<W extends { readonly keys: KeyRange }> {
+export class WatcherIndex<W extends { readonly keys: EtcdKeyRange }> {
   readonly #all = new Set<W>();
   readonly #exact = new Map<string, Set<W>>();
   readonly #spans = new Map<string, Span<W>>();

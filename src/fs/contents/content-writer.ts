@@ -66,7 +66,7 @@ export class BlobContentWriter implements ContentWriter {
   }
 
   async write(bytes: Uint8Array): Promise<void> {
-    this.#demandOpen();
+    this.#requireOpen();
     const isFirst = this.#body === undefined && this.#sentBytes === 0;
     if (isFirst && this.#pieces.length < PIECES_MAX && this.#pieceBytes + bytes.length <= this.#parts.inlineBytesMax) {
       const piece = this.#pieces.length === 0 ? firstPieces.take(bytes.length) : new Uint8Array(bytes.length);
@@ -80,7 +80,7 @@ export class BlobContentWriter implements ContentWriter {
   }
 
   async finish(): Promise<Content> {
-    this.#demandOpen();
+    this.#requireOpen();
     const byteCount = this.#sentBytes + this.#pieceBytes + (this.#body?.byteCount ?? 0);
     if (byteCount <= this.#parts.inlineBytesMax && this.#sentBytes === 0) {
       const [only, second] = this.#pieces;
@@ -92,11 +92,11 @@ export class BlobContentWriter implements ContentWriter {
     }
     await this.#send("last");
     await Promise.all(this.#underWay);
-    this.#demandOpen(); // V1
+    this.#requireOpen(); // V1
     await this.#parts.copies.completeCopies(this.#written).catch((error: unknown) => {
       throw this.#given(error);
     });
-    this.#demandOpen();
+    this.#requireOpen();
     this.#state = "finished";
     return { type: "blobs", byteCount, extents: this.#extents };
   }
@@ -139,7 +139,7 @@ export class BlobContentWriter implements ContentWriter {
   #extend(page: Uint8Array): void {
     const { memory } = this.#parts;
     if (this.#state !== "open" || this.#failure !== undefined) memory.give(page);
-    this.#demandOpen();
+    this.#requireOpen();
     this.#body ??= new PagedBody({ crc32: this.#parts.crc32 });
     this.#body.extend(page);
     memory.hasGrown(this.#body, () => void this.#send().catch(() => undefined)); // the caller's next call fails
@@ -159,7 +159,7 @@ export class BlobContentWriter implements ContentWriter {
     // A single blob has an id of its own. Else the content gets a run, because more will probably follow.
     const isSingle = isLast && this.#extents.length === 0 && this.#body.byteCount < blobBytes;
     const id = await this.#takeId(isSingle ? "single" : "large");
-    this.#demandOpen();
+    this.#requireOpen();
     const body = this.#body;
     this.#body = undefined;
     this.#sentBytes += body.byteCount;
@@ -204,7 +204,7 @@ export class BlobContentWriter implements ContentWriter {
     } else this.#extents[this.#extents.length - 1] = { ...last, byteCount: last.byteCount + bytes };
   }
 
-  #demandOpen(): void {
+  #requireOpen(): void {
     if (this.#failure !== undefined) throw this.#given(this.#failure.error);
     if (this.#state === "open") return;
     throw new AlthingError("CLOSED", `Cannot write the content: it is ${this.#state}`);

@@ -1,4 +1,6 @@
-/** Contents over nodes in memory, whose failures the test chooses. Whole nodes under faults: `test/sim/files.test.ts`. */
+/**
+ * Contents over nodes in memory, whose failures the test chooses. Whole nodes under faults: `test/sim/files.test.ts`.
+ */
 import { beforeEach, describe, expect, it } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
@@ -223,7 +225,8 @@ describe("ContentStore.write()", () => {
     expect(nodes.fetched).toEqual([]);
     await writer.finish();
     await clock.advance(3_000);
-    expect(nodes.fetched.map((text) => text.split(" ")[0])).toEqual(["4", "4"]); // it was an owner when the third blob was written
+    // It was an owner when the third blob was written
+    expect(nodes.fetched.map((text) => text.split(" ")[0])).toEqual(["4", "4"]);
   });
 
   it("D5: an upload fails if all nodes that had a part of it have left", async () => {

@@ -5,7 +5,7 @@ import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { BlobIds, SESSION_MS } from "./blob-ids.ts";
 import { FIRST_RUN, RUN_BLOBS } from "./content-blobs.ts";
-import { beginSession, demandSession, liveSessions, sessionCount } from "./sessions.ts";
+import { beginSession, requireSession, liveSessions, sessionCount } from "./sessions.ts";
 
 let cluster: MemoryCluster;
 let nowMs: number;
@@ -38,7 +38,7 @@ describe("sessions", () => {
     let run = 0;
     const work = cluster.db.transaction(async (tx) => {
       run++;
-      await demandSession(tx, [session, session]);
+      await requireSession(tx, [session, session]);
       if (run === 1) await beginSession(cluster.db, random, { node: 1, kept: undefined });
       tx.put("file", "named");
     });
@@ -109,7 +109,7 @@ describe("BlobIds", () => {
     let runs = 0;
     await cluster.until(
       cluster.db.transaction(async (tx) => {
-        await demandSession(tx, [session]);
+        await requireSession(tx, [session]);
         tx.put("file", "named");
         if (++runs > 1) return;
         ids.settle({ session, first: counter, count: 1 }, "unknown");

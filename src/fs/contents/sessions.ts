@@ -3,7 +3,7 @@
  * Source  fencing tokens: Gray & Cheriton 1989 (leases) for the problem, Chubby (Burrows 2006, section 2.4) for the
  *         solution.
  *
- * Z1. A transaction that references new blobs reads the rows of their sessions (`demandSession`). So once a row is
+ * Z1. A transaction that references new blobs reads the rows of their sessions (`requireSession`). So once a row is
  *     gone, no metadata can start to reference blobs of that session. A blob that is unreferenced then stays so, and
  *     can be deleted.
  * Z2. A process that creates its first session ends all earlier ones of its node in the same transaction.
@@ -41,7 +41,7 @@ const RANDOM = 2 ** 30;
  * Fails with SESSION_EXPIRED if one of the sessions has ended: their blobs may already be deleted. Call it in the
  * transaction that first references the blobs.
  */
-export async function demandSession(
+export async function requireSession(
   tx: Pick<DatabaseTransaction<unknown>, "withValues">,
   sessions: Iterable<number>,
 ): Promise<void> {

@@ -15,7 +15,7 @@ import {
   type ObjectStore,
   type QuotaLimits,
   type ReadConditions,
-  Refusal,
+  ObjectStoreError,
   type WriteConditions,
 } from "../objects/object-store.ts";
 import { bucketAndPrefix, fileName } from "./file-path.ts";
@@ -101,7 +101,7 @@ export class StoredFiles implements FileService {
       found = await digest.digest();
       if (md5 === undefined || equalBytes(found, md5)) return;
       const why = `what arrived has the MD5 ${hexOf(found)}, and ${hexOf(md5)} was announced; nothing was written`;
-      throw new Refusal("wrong-checksum", `Cannot write ${target.path}: ${why}`);
+      throw new ObjectStoreError("wrong-checksum", `Cannot write ${target.path}: ${why}`);
     });
     return await this.#show(target, content, hexOf(found));
   }

@@ -63,14 +63,14 @@ interface Search {
 }
 
 /** Where a file is, or would be. */
-export interface Place {
+export interface TreeLocation {
   /** From the first folder below the root to the one with the file. */
   readonly folders: readonly Folder[];
   readonly key: Tuple;
 }
 
 /** A place in a tree with snapshots, for which rows may have to be retained. */
-export interface KeptPlace extends Place {
+export interface KeptPlace extends TreeLocation {
   readonly snapshots?: TreeSnapshots | undefined;
 }
 
@@ -97,14 +97,14 @@ export class NameTree {
   }
 
   /** Where the file is, if all its folders exist. */
-  async find(reader: RowReader, root: string, path: string): Promise<Place | undefined> {
+  async find(reader: RowReader, root: string, path: string): Promise<TreeLocation | undefined> {
     const { folders, name } = splitPath(path);
     const found = await this.#resolve(reader, root, folders);
     return found.length < folders.length ? undefined : { folders: found, key: this.#key(idOf(root, found), name) };
   }
 
   /** Like `find`, but creates missing folders. `since`: the tree's newest snapshot. */
-  async make(rows: TransactionRows, root: string, path: string, since = 0): Promise<Place> {
+  async make(rows: TransactionRows, root: string, path: string, since = 0): Promise<TreeLocation> {
     const { folders, name } = splitPath(path);
     return await this.#make(rows, root, { folders, name, since }, (id) => this.#key(id, name));
   }
@@ -154,7 +154,7 @@ export class NameTree {
   }
 
   /** Stores a file at the place that `make` has found. `file` is what `encodeFile` returned. */
-  async put(rows: TransactionRows, place: Place, file: Uint8Array): Promise<void> {
+  async put(rows: TransactionRows, place: TreeLocation, file: Uint8Array): Promise<void> {
     rows.put(place.key, file);
     const folder = place.key[this.#space.length] as string; // true of all keys of the tree
     if (this.#entries.get(folder) === undefined) this.#entries.set(folder, place.key);
@@ -213,7 +213,7 @@ export class NameTree {
   }
 
   /** The ids of the ancestors of a place, or of the folder number `depth` on its path, including the root. */
-  idsAround({ folders, key }: Place, depth: number = folders.length): readonly string[] {
+  idsAround({ folders, key }: TreeLocation, depth: number = folders.length): readonly string[] {
     const root = (folders[0]?.key ?? key)[this.#space.length] as string; // true of all keys of the tree
     return [root, ...folders.slice(0, depth).map(({ id }) => id)];
   }
@@ -279,7 +279,7 @@ export class NameTree {
     this.#keep(rows, old, key, row);
     rows.delete(key);
     if (folder.mayHide) await this.#markHiding(rows, place.folders);
-    const numbersAt = (at: Place): readonly number[] =>
+    const numbersAt = (at: TreeLocation): readonly number[] =>
       snapshots === undefined ? [] : snapshotsWith(snapshots, this.idsAround(at), 0);
     const still = numbersAt(place);
     return { old, id: folder.id, left: numbersAt(old).filter((number) => !still.includes(number)) };
@@ -320,7 +320,7 @@ export class NameTree {
     root: string,
     path: TreePath & { readonly since: number },
     keyIn: (id: string) => Tuple,
-  ): Promise<Place> {
+  ): Promise<TreeLocation> {
     const folders = [...(await this.#resolve(rows, root, path.folders))];
     const isNew = folders.length < path.folders.length;
     for (const name of path.folders.slice(folders.length)) {

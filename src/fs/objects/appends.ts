@@ -18,7 +18,7 @@ import { type Content, type Extent, INLINE_BYTES_MAX } from "../contents/content
 import { decodeFile, encodeFile } from "../namespace/tree-rows.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { checkObjectKey } from "./bucket-names.ts";
-import type { Work } from "./change-queue.ts";
+import type { QueuedChange } from "./change-queue.ts";
 import { numberedTokenKey, tokenKey } from "./object-keys.ts";
 import type { ObjectName } from "./object-store.ts";
 import { type FoundObject, NO_ATTRIBUTES, type Target, targetIn } from "./object-versions.ts";
@@ -87,7 +87,7 @@ export async function append(
 
 async function attemptIn(
   { versions, clock, kernels, newId, tokensMax }: StoreParts,
-  work: Work,
+  work: QueuedChange,
   name: ObjectName,
   {
     content,
@@ -149,7 +149,7 @@ function join(before: StoredContent, added: Content, head: Head | undefined): St
 
 /** P2. Evicts the oldest token. */
 async function remember(
-  work: Work,
+  work: QueuedChange,
   { versions, tokensMax }: Pick<StoreParts, "versions" | "tokensMax">,
   target: Target,
   token: string,

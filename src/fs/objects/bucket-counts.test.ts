@@ -5,7 +5,7 @@ import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { sleep } from "../../ports/clock.ts";
 import { storedRows, TransactionRows } from "../namespace/transaction-rows.ts";
 import { type Amount, type Counted, countChange, countedIn } from "./bucket-counts.ts";
-import { Refusal } from "./object-store.ts";
+import { ObjectStoreError } from "./object-store.ts";
 
 const QUOTA = { bytes: 100, objects: 30 };
 const nodes = ["n1", "n2", "n3"] as const;
@@ -28,7 +28,7 @@ class Bucket {
       });
       return true;
     } catch (error) {
-      if (error instanceof Refusal) return false;
+      if (error instanceof ObjectStoreError) return false;
       throw error;
     }
   }

@@ -21,7 +21,7 @@ import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { RowReader, TransactionRows } from "../namespace/transaction-rows.ts";
 import { countKey, countsOf } from "./object-keys.ts";
-import { type QuotaLimits, Refusal } from "./object-store.ts";
+import { type QuotaLimits, ObjectStoreError } from "./object-store.ts";
 
 export interface Amount {
   readonly bytes: number;
@@ -132,11 +132,11 @@ const fits = (change: Amount, free: Amount): boolean =>
   (change.bytes <= 0 || change.bytes <= free.bytes) && (change.objects <= 0 || change.objects <= free.objects);
 
 /** Names the limit: an object may be below several folders with quotas. */
-function exceeded(what: string, { bytes, objects }: QuotaLimits, change: Amount, free: Amount): Refusal {
+function exceeded(what: string, { bytes, objects }: QuotaLimits, change: Amount, free: Amount): ObjectStoreError {
   const [limit = 0, left, unit] =
     bytes !== undefined && change.bytes > free.bytes
       ? [bytes, free.bytes, "bytes"]
       : [objects, free.objects, objects === 1 ? "object" : "objects"];
   const why = `the quota of ${what} is ${limit} ${unit}, and ${limit - left} are there; nothing was changed`;
-  return new Refusal("quota-exceeded", `Cannot store the object: ${why}`, { limit, unit, of: what });
+  return new ObjectStoreError("quota-exceeded", `Cannot store the object: ${why}`, { limit, unit, of: what });
 }

@@ -3,13 +3,13 @@
  * Source  "General purpose bucket naming rules" and "Naming Amazon S3 objects" of the Amazon S3 User Guide.
  */
 import { utf8 } from "../../base/bytes.ts";
-import { Refusal } from "./object-store.ts";
+import { ObjectStoreError } from "./object-store.ts";
 
 export const OBJECT_KEY_BYTES_MAX = 1_024;
 
 export function checkBucketName(name: string): void {
   const why = faultOf(name);
-  if (why !== undefined) throw new Refusal("invalid-bucket-name", `Cannot create the bucket ${name}: ${why}`);
+  if (why !== undefined) throw new ObjectStoreError("invalid-bucket-name", `Cannot create the bucket ${name}: ${why}`);
 }
 
 function faultOf(name: string): string | undefined {
@@ -25,7 +25,7 @@ function faultOf(name: string): string | undefined {
 
 export function checkObjectKey(key: string): void {
   if (key === "" || !key.isWellFormed()) {
-    throw new Refusal(
+    throw new ObjectStoreError(
       "invalid-key",
       `Cannot use this key of an object: it ${key === "" ? "is empty" : "is not Unicode"}`,
     );
@@ -34,5 +34,5 @@ export function checkObjectKey(key: string): void {
   const { length } = utf8(key);
   if (length <= OBJECT_KEY_BYTES_MAX) return;
   const why = `it has ${length} bytes, and at most ${OBJECT_KEY_BYTES_MAX} are allowed`;
-  throw new Refusal("key-too-long", `Cannot use this key of an object: ${why}`);
+  throw new ObjectStoreError("key-too-long", `Cannot use this key of an object: ${why}`);
 }

@@ -10,7 +10,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { RowReader, TransactionRows } from "../namespace/transaction-rows.ts";
 import type { TreeSnapshot } from "../namespace/tree-snapshots.ts";
 import { allBuckets, bucketKey } from "./object-keys.ts";
-import { type BucketInfo, type BucketSettings, Refusal, type SnapshotInfo } from "./object-store.ts";
+import { type BucketInfo, type BucketSettings, ObjectStoreError, type SnapshotInfo } from "./object-store.ts";
 
 const FRESH_MS = 1_000;
 
@@ -59,7 +59,8 @@ const infoOfBucket = (name: string, { createdMs, owner }: BucketRow): BucketInfo
 /** Fails with NOT_FOUND. */
 export async function bucketIn(reader: RowReader | TransactionRows, name: string): Promise<BucketRow> {
   const row = await reader.get(bucketKey(name));
-  if (row === undefined) throw new Refusal("no-such-bucket", `Cannot use the bucket ${name}: it does not exist`);
+  if (row === undefined)
+    throw new ObjectStoreError("no-such-bucket", `Cannot use the bucket ${name}: it does not exist`);
   return decodeBucket(row);
 }
 

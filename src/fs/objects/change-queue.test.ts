@@ -22,7 +22,7 @@ function rig() {
     } as unknown as Database<Uint8Array>,
     names: {} as NameTree, // nothing is removed
     load: async (_, needs) => void sizes.push(needs.length),
-    demandSessions: async () => undefined,
+    requireSessions: async () => undefined,
     pending: { check: () => Promise.resolve(), watch: () => undefined },
     contents: { release: () => undefined, requestAudit: () => undefined },
     removeGarbage: () => undefined,

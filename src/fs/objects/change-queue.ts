@@ -28,12 +28,12 @@ import type { Content, ContentStore, ReleasedContent } from "../contents/content
 import type { KeptPlace, NameTree } from "../namespace/name-tree.ts";
 import { TransactionRows } from "../namespace/transaction-rows.ts";
 import { Gathering } from "./gathering.ts";
-import { type ObjectName, Refusal } from "./object-store.ts";
+import { type ObjectName, ObjectStoreError } from "./object-store.ts";
 import { mayHaveCommitted } from "./owned-content.ts";
 import type { PendingSpace } from "./pending-space.ts";
 
 /** A transaction's rows and its side effects. */
-export class Work {
+export class QueuedChange {
   readonly rows: TransactionRows;
   /** Places of removed files, whose folders may be empty now. */
   readonly emptied: KeptPlace[] = [];
@@ -60,7 +60,7 @@ export interface Change<R> extends Needs {
   readonly bucket?: string;
   /** G6: it writes an object that usually does not exist yet. */
   readonly isPut?: boolean;
-  run(work: Work): Promise<R>;
+  run(work: QueuedChange): Promise<R>;
 }
 
 /** The rows that a request will read. They are prefetched together with those of other requests. */
@@ -76,7 +76,7 @@ export interface ChangeQueueOptions {
   /** Prefetches the rows that the changes need, in few calls. */
   readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<void>;
   /** Fails if one of these sessions has ended, and prevents them from ending before the commit. */
-  readonly demandSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
+  readonly requireSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
   readonly contents: Pick<ContentStore, "release" | "requestAudit">;
   readonly pending: Pick<PendingSpace, "check" | "watch">;
   readonly removeGarbage: () => void;
@@ -102,7 +102,7 @@ interface Waiting {
 
 type Outcome =
   | { readonly type: "done"; readonly result: unknown }
-  | { readonly type: "refused"; readonly error: Refusal };
+  | { readonly type: "refused"; readonly error: ObjectStoreError };
 
 export class ChangeQueue {
   readonly #options: ChangeQueueOptions;
@@ -121,7 +121,7 @@ export class ChangeQueue {
     this.#waitingMax = options.waitingMax ?? WAITING_MAX;
   }
 
-  /** Fails with `Refusal`, GROUP_OVERLOADED, and the errors of the database. */
+  /** Fails with `ObjectStoreError`, GROUP_OVERLOADED, and the errors of the database. */
   submit<R>(change: Change<R>): Promise<R> {
     if (this.#waiting.length >= this.#waitingMax) {
       const why = `${this.#waitingMax} changes of objects wait already; nothing was changed`;
@@ -176,11 +176,11 @@ export class ChangeQueue {
     const arePuts = changes.every(({ isPut }) => isPut === true); // G6
     if (!arePuts) this.#puts.forget();
     const { contents, pending, removeGarbage } = this.#options;
-    let work: Work | undefined;
+    let work: QueuedChange | undefined;
     try {
       const runner = arePuts ? this.#puts : this.#options.database;
       const outcomes = await runner.transaction((tx) => {
-        work = new Work(new TransactionRows(tx, tx));
+        work = new QueuedChange(new TransactionRows(tx, tx));
         return this.#runAll(tx, work, changes);
       });
       batch.forEach(({ resolve, reject }, i) => {
@@ -207,13 +207,13 @@ export class ChangeQueue {
 
   async #runAll(
     tx: DatabaseTransaction<Uint8Array>,
-    work: Work,
+    work: QueuedChange,
     changes: readonly Change<unknown>[],
   ): Promise<readonly Outcome[]> {
-    const { names, load, demandSessions, pending } = this.#options;
+    const { names, load, requireSessions, pending } = this.#options;
     await load(work.rows, changes); // G6: the first read may guess the most
     const sessions = sessionsOf(changes);
-    if (sessions.length > 0) await demandSessions(tx, sessions);
+    if (sessions.length > 0) await requireSessions(tx, sessions);
     const outcomes: Outcome[] = [];
     for (const change of changes) outcomes.push(await attempt(work, change, pending));
     if (work.emptied.length > 0) await names.prune(work.rows, work.emptied);
@@ -223,7 +223,11 @@ export class ChangeQueue {
 }
 
 /** G1 */
-async function attempt(work: Work, change: Change<unknown>, pending: ChangeQueueOptions["pending"]): Promise<Outcome> {
+async function attempt(
+  work: QueuedChange,
+  change: Change<unknown>,
+  pending: ChangeQueueOptions["pending"],
+): Promise<Outcome> {
   const { rows, emptied, released } = work;
   const [mark, places, contents] = [rows.mark, emptied.length, released.length];
   const bucket = change.bucket ?? change.objects.at(-1)?.bucket;
@@ -234,7 +238,7 @@ async function attempt(work: Work, change: Change<unknown>, pending: ChangeQueue
       await pending.check(rows, bucket, change.contents);
     return { type: "done", result };
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error; // the transaction has failed, or there is a bug
+    if (!(error instanceof ObjectStoreError)) throw error; // the transaction has failed, or there is a bug
     rows.undoTo(mark);
     emptied.length = places;
     released.length = contents;

@@ -3,7 +3,7 @@
  * Source  RFC 9110, section 13.2.2 (precedence of preconditions); "Conditional requests" of the Amazon S3 User Guide.
  */
 import type { ObjectRow } from "./object-row.ts";
-import { type ReadConditions, Refusal, type WriteConditions } from "./object-store.ts";
+import { type ReadConditions, ObjectStoreError, type WriteConditions } from "./object-store.ts";
 import { byteCountOf } from "./stored-content.ts";
 
 const ANY = "*";
@@ -14,12 +14,12 @@ export function checkRead(conditions: ReadConditions, { etag, modifiedMs, versio
   const { ifMatch, ifNoneMatch, ifModifiedSinceMs, ifUnmodifiedSinceMs } = conditions;
   const details = { etag, modifiedMs, versionId };
   const isChanged = ifMatch === undefined ? isNewer(modifiedMs, ifUnmodifiedSinceMs) : !matches(ifMatch, etag);
-  if (isChanged) throw new Refusal("precondition-failed", `Cannot read ${key}: it has changed`, details);
+  if (isChanged) throw new ObjectStoreError("precondition-failed", `Cannot read ${key}: it has changed`, details);
   const isSame =
     ifNoneMatch === undefined
       ? ifModifiedSinceMs !== undefined && seconds(modifiedMs) <= seconds(ifModifiedSinceMs)
       : matches(ifNoneMatch, etag);
-  if (isSame) throw new Refusal("not-modified", `Cannot read ${key}: it has not changed`, details);
+  if (isSame) throw new ObjectStoreError("not-modified", `Cannot read ${key}: it has not changed`, details);
 }
 
 /** HTTP dates have a resolution of one second. */
@@ -32,16 +32,16 @@ export function checkWrite(conditions: WriteConditions, newest: ObjectRow | unde
   const { ifMatch, ifNoneMatch, ifUnmodifiedSinceMs, ifByteCount, ifModifiedAtMs } = conditions;
   const object = newest?.isDeleteMarker === true ? undefined : newest;
   if (ifNoneMatch !== undefined && object !== undefined) {
-    throw new Refusal("precondition-failed", `Cannot write ${key}: it exists`, { etag: object.etag });
+    throw new ObjectStoreError("precondition-failed", `Cannot write ${key}: it exists`, { etag: object.etag });
   }
   if (object === undefined) {
     if ((ifMatch ?? ifByteCount ?? ifModifiedAtMs) !== undefined)
-      throw new Refusal("no-such-object", `Cannot write ${key}: it does not exist`);
+      throw new ObjectStoreError("no-such-object", `Cannot write ${key}: it does not exist`);
   } else if (
     (ifMatch === undefined ? isNewer(object.modifiedMs, ifUnmodifiedSinceMs) : !matches([ifMatch], object.etag)) ||
     (ifByteCount !== undefined && ifByteCount !== byteCountOf(object.content)) ||
     (ifModifiedAtMs !== undefined && seconds(ifModifiedAtMs) !== seconds(object.modifiedMs))
   ) {
-    throw new Refusal("precondition-failed", `Cannot write ${key}: it has changed`, { etag: object.etag });
+    throw new ObjectStoreError("precondition-failed", `Cannot write ${key}: it has changed`, { etag: object.etag });
   }
 }

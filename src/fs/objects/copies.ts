@@ -4,10 +4,16 @@
  */
 import { hasCode } from "../../base/errors.ts";
 import { checkObjectKey } from "./bucket-names.ts";
-import type { Work } from "./change-queue.ts";
+import type { QueuedChange } from "./change-queue.ts";
 import { checkRead } from "./conditions.ts";
 import type { ObjectRow } from "./object-row.ts";
-import { type CopyOptions, type CopySource, type ObjectName, Refusal, type WriteResult } from "./object-store.ts";
+import {
+  type CopyOptions,
+  type CopySource,
+  type ObjectName,
+  ObjectStoreError,
+  type WriteResult,
+} from "./object-store.ts";
 import { type FoundObject, type NewVersion, resultOf, targetIn } from "./object-versions.ts";
 import { followFolder, hidesFiles, snapshotsOf, type Source, sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
@@ -51,7 +57,7 @@ export async function copy(
 /** Shares the blobs with another row. Returns whether the new row must be marked as shared. */
 async function share(
   versions: StoreParts["versions"],
-  work: Work,
+  work: QueuedChange,
   from: Source,
   versionId: string | null | undefined,
   row: ObjectRow,
@@ -108,7 +114,7 @@ export async function rename(
         const { old, id, left } = await names.renameFolder(rows, row.id, change).catch(asRefusal);
         if (await hidesFiles(rows, names, row, to)) {
           const why = "a snapshot has the path of files in it, which would become unreachable";
-          throw new Refusal("precondition-failed", `Cannot rename ${from} to ${to}: ${why}`);
+          throw new ObjectStoreError("precondition-failed", `Cannot rename ${from} to ${to}: ${why}`);
         }
         emptied.push(old);
         followFolder(rows, bucket, row, id, left);
@@ -125,7 +131,10 @@ export async function rename(
       if (from === to) return;
       const there = await versions.find(work.rows, place);
       if (there !== undefined && !there.newest.isDeleteMarker && !replace) {
-        throw new Refusal("precondition-failed", `Cannot rename ${from} to ${to}: there is an object with this name`);
+        throw new ObjectStoreError(
+          "precondition-failed",
+          `Cannot rename ${from} to ${to}: there is an object with this name`,
+        );
       }
       if (old.bucket.settings.versioning === "never") {
         const found = (await versions.find(work.rows, old)) as FoundObject; // `get` has found it
@@ -141,7 +150,7 @@ export async function rename(
 }
 
 function asRefusal(error: unknown): never {
-  if (hasCode(error, "NOT_FOUND")) throw new Refusal("no-such-object", error.message);
-  if (hasCode(error, "ALREADY_EXISTS")) throw new Refusal("precondition-failed", error.message);
+  if (hasCode(error, "NOT_FOUND")) throw new ObjectStoreError("no-such-object", error.message);
+  if (hasCode(error, "ALREADY_EXISTS")) throw new ObjectStoreError("precondition-failed", error.message);
   throw error;
 }

@@ -55,7 +55,7 @@ import {
   type ObjectStore,
   type QuotaLimits,
   type ReadConditions,
-  Refusal,
+  ObjectStoreError,
   type StoredObject,
   type UploadName,
   type VersionPage,
@@ -88,7 +88,7 @@ export interface ObjectStoreOptions {
    * Fails if one of these writer sessions has ended, and prevents them from ending before the commit. Called by every
    * transaction that references new blobs.
    */
-  readonly demandSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
+  readonly requireSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
   readonly tuning?: ObjectStoreTuning;
 }
 
@@ -151,7 +151,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly #lifecycle: Lifecycle;
 
   constructor(options: ObjectStoreOptions) {
-    const { contents, clock, random, kernels, observer, tasks, node, demandSessions, tuning = {} } = options;
+    const { contents, clock, random, kernels, observer, tasks, node, requireSessions, tuning = {} } = options;
     this.contents = contents;
     const database = options.database.withValues(storedRows);
     const newId = idsOf(random);
@@ -189,7 +189,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         database,
         clock,
         names,
-        demandSessions,
+        requireSessions,
         contents,
         pending: this.#pending,
         removeGarbage,
@@ -255,12 +255,15 @@ class DatabaseObjectStore implements OpenObjectStore {
           other === owner
             ? (["bucket-owned-by-you", "you have it already"] as const)
             : (["bucket-exists", "another user owns it"] as const);
-        throw new Refusal(reason, `Cannot create the bucket ${name}: ${why}`);
+        throw new ObjectStoreError(reason, `Cannot create the bucket ${name}: ${why}`);
       }
       let count = 0;
       for await (const _ of rows.scan(allBuckets)) count++;
       if (count >= BUCKETS_MAX) {
-        throw new Refusal("too-many-buckets", `Cannot create the bucket ${name}: there are ${count} buckets already`);
+        throw new ObjectStoreError(
+          "too-many-buckets",
+          `Cannot create the bucket ${name}: there are ${count} buckets already`,
+        );
       }
       const { newId, clock } = this.#parts;
       const row = {
@@ -279,15 +282,15 @@ class DatabaseObjectStore implements OpenObjectStore {
       const { id, snapshots = [] } = await bucketIn(rows, name);
       if (snapshots.length > 0) {
         const why = `it has ${snapshots.length} snapshots; remove them first`;
-        throw new Refusal("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
+        throw new ObjectStoreError("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
       }
       if (!(await this.#parts.names.isEmpty(rows, id))) {
         const why = "it has objects, old versions or delete markers; delete them first";
-        throw new Refusal("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
+        throw new ObjectStoreError("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
       }
       if (!(await this.#parts.names.isEmpty(rows, trashOf(id)))) {
         const why = "its trash is not empty; restore or remove what is in it first";
-        throw new Refusal("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
+        throw new ObjectStoreError("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
       }
       rows.delete(bucketKey(name));
       addGarbage(rows, id, { type: "bucket" }); // its uploads and usage counters

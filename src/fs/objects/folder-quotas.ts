@@ -28,7 +28,7 @@ import { type Amount, type Counted, countChange, countedIn, difference, NOTHING 
 import { type BucketRow, bucketIn, encodeBucket } from "./bucket-table.ts";
 import { bucketKey, countKey, countsOf, quotaKey, quotasOf } from "./object-keys.ts";
 import { decodeObjectValue } from "./object-row.ts";
-import { type FolderQuota, type QuotaLimits, Refusal } from "./object-store.ts";
+import { type FolderQuota, type QuotaLimits, ObjectStoreError } from "./object-store.ts";
 import { byteCountOf } from "./stored-content.ts";
 
 interface QuotaRow {
@@ -195,7 +195,7 @@ export class FolderQuotas {
     if (bucket.hasFolderQuotas !== true || from === to) return;
     for await (const { folder } of quotasBelow(rows, bucket, to)) {
       const why = `${folder} has a quota, which would then be that of other files; remove it first`;
-      throw new Refusal("precondition-failed", `Cannot rename ${from} to ${to}: ${why}`);
+      throw new ObjectStoreError("precondition-failed", `Cannot rename ${from} to ${to}: ${why}`);
     }
     const [before, after] = [foldersOf(from).slice(0, -1), foldersOf(to).slice(0, -1)];
     const lost = await this.#withQuota(
@@ -236,7 +236,7 @@ export class FolderQuotas {
     } catch (error) {
       if (!(error instanceof AlthingError) || error.code !== "REQUEST_TOO_LARGE") throw error;
       const why = `other quotas would count it, and it has more than ${movedMax} objects. Give ${from} a quota first: then its size is known`;
-      throw new Refusal("precondition-failed", `Cannot rename ${from} to ${to}: ${why}`);
+      throw new ObjectStoreError("precondition-failed", `Cannot rename ${from} to ${to}: ${why}`);
     }
   }
 

@@ -13,7 +13,7 @@ import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/bac
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { type Amount, countChange } from "./bucket-counts.ts";
 import { type BucketRow, decodeBucket, trashOf } from "./bucket-table.ts";
-import { type ChangeQueue, isAboutContents, type Work } from "./change-queue.ts";
+import { type ChangeQueue, isAboutContents, type QueuedChange } from "./change-queue.ts";
 import { removeSomeQuotas } from "./folder-quotas.ts";
 import {
   type CountingBucket,
@@ -41,7 +41,7 @@ export interface GarbageOptions extends TaskPorts {
   readonly layouts: Layouts;
   readonly node: string;
   /** Aborts some uploads of a deleted bucket. Returns whether there may be more. */
-  readonly abortSome: (work: Work, bucket: string, limit: number) => Promise<boolean>;
+  readonly abortSome: (work: QueuedChange, bucket: string, limit: number) => Promise<boolean>;
   /** Default `STEP_ROWS`. */
   readonly stepRows?: number;
 }
@@ -102,7 +102,7 @@ export class Garbage {
   }
 
   /** Returns whether the entry may have more rows. So do the methods below. */
-  #removeSome(work: Work, id: string, row: GarbageRow): Promise<boolean> {
+  #removeSome(work: QueuedChange, id: string, row: GarbageRow): Promise<boolean> {
     work.bucket = row.type === "bucket" || row.bucket === "" ? undefined : row.bucket;
     switch (row.type) {
       case "bucket":
@@ -116,7 +116,7 @@ export class Garbage {
     }
   }
 
-  async #ofBucket(work: Work, id: string): Promise<boolean> {
+  async #ofBucket(work: QueuedChange, id: string): Promise<boolean> {
     const { rows } = work;
     for (const counted of [id, trashOf(id)]) {
       for await (const [count] of rows.scan(countsOf(counted))) rows.delete(count);
@@ -126,7 +126,7 @@ export class Garbage {
     return (await this.#options.abortSome(work, id, limit)) || hasQuotas;
   }
 
-  async #ofUpload(work: Work, id: string, upload: EndedUpload): Promise<boolean> {
+  async #ofUpload(work: QueuedChange, id: string, upload: EndedUpload): Promise<boolean> {
     const { rows } = work;
     const unused = upload.unused === undefined ? undefined : new Set(upload.unused);
     let [removed, extents, bytes] = [0, 0, 0];
@@ -146,7 +146,7 @@ export class Garbage {
     return isFull();
   }
 
-  async #ofSnapshot(work: Work, id: string, kept: KeptRows): Promise<boolean> {
+  async #ofSnapshot(work: QueuedChange, id: string, kept: KeptRows): Promise<boolean> {
     const bucket = await bucketOf(work.rows, kept);
     const step = { bucket: kept.bucketId, all: bucket?.snapshots ?? [], after: kept.after, limit: this.#stepRows };
     const { next, counted } = await removeKept(work, this.#options.layouts, step);

@@ -22,9 +22,9 @@ export interface AgingVersion {
 }
 
 /** `delete`: like a client's delete, which keeps the version in a versioned bucket. `remove`: permanently. */
-export type Verdict = "keep" | "delete" | "remove";
+export type LifecycleAction = "keep" | "delete" | "remove";
 
-export function verdictOn(version: AgingVersion, rules: readonly LifecycleRule[], nowMs: number): Verdict {
+export function verdictOn(version: AgingVersion, rules: readonly LifecycleRule[], nowMs: number): LifecycleAction {
   for (const rule of rules) {
     if (!appliesTo(rule, version)) continue;
     const verdict = verdictOf(rule, version, nowMs);
@@ -33,7 +33,7 @@ export function verdictOn(version: AgingVersion, rules: readonly LifecycleRule[]
   return "keep";
 }
 
-function verdictOf(rule: LifecycleRule, version: AgingVersion, nowMs: number): Verdict {
+function verdictOf(rule: LifecycleRule, version: AgingVersion, nowMs: number): LifecycleAction {
   const { noncurrent, isDeleteMarker, modifiedMs, isAlone } = version;
   if (noncurrent !== undefined) {
     const { expireNoncurrentAfterDays: days, keepNoncurrent = 0 } = rule;

@@ -24,7 +24,7 @@ import { listTree, type TreeListing, type TreeListOptions } from "../namespace/t
 import type { BucketTable } from "./bucket-table.ts";
 import { isAboutContents } from "./change-queue.ts";
 import type { Garbage } from "./garbage.ts";
-import { isUploadDue, type Verdict, verdictOn } from "./lifecycle-rules.ts";
+import { isUploadDue, type LifecycleAction, verdictOn } from "./lifecycle-rules.ts";
 import { DUTY, VERSION } from "./object-keys.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
 import type { LifecycleRule, ObjectName, TrashStore } from "./object-store.ts";
@@ -58,7 +58,7 @@ interface Judged {
   readonly name: ObjectName;
   readonly row: ObjectRow;
   readonly isNewest: boolean;
-  readonly verdict: Exclude<Verdict, "keep">;
+  readonly verdict: Exclude<LifecycleAction, "keep">;
 }
 
 export class Lifecycle {

@@ -1,6 +1,6 @@
 /**
- * Requests and answers between the nodes and the database get lost. What was acknowledged stays, appends that are repeated until they succeed are there
- * once, and no row ever names a blob that was released.
+ * Requests and answers between the nodes and the database get lost. What was acknowledged stays, appends that are
+ * repeated until they succeed are there once, and no row ever names a blob that was released.
  */
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
@@ -12,7 +12,10 @@ import type { ObjectStore } from "./object-store.ts";
 
 const SEEDS = Number(process.env["ALTHING_LONG"] === "1" ? 200 : 12);
 
-/** Tablets that begin with the names, and in the middle of the folders: so an object and what is counted are in different ones. */
+/**
+ * Tablets that begin with the names, and in the middle of the folders: so an object and what is counted are in
+ * different ones.
+ */
 const SPLITS = ["0fs\0" + "0n", "0fs\0" + "0n\0" + "0M", "0fs\0" + "0o"];
 
 class Faults extends ObjectWorld {

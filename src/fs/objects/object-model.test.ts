@@ -1,4 +1,7 @@
-/** The object store beside flat lists in memory (`testing/plain-objects.ts`), with random requests that also travel together. */
+/**
+ * The object store beside flat lists in memory (`testing/plain-objects.ts`), with random requests that also travel
+ * together.
+ */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
@@ -7,7 +10,7 @@ import { comparePaths } from "../namespace/name-order.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { PlainObjects, type PlainPage, type PlainVersion } from "../testing/plain-objects.ts";
 import type { ObjectStoreTuning } from "./database-object-store.ts";
-import { Refusal, type VersionPage } from "./object-store.ts";
+import { ObjectStoreError, type VersionPage } from "./object-store.ts";
 import { references } from "./references.ts";
 
 const anyKey = fc.oneof(
@@ -133,7 +136,7 @@ const anySizes = fc.record({
 
 const outcomeOf = async <R>(work: Promise<R>): Promise<R | string> =>
   await work.catch((error: unknown) => {
-    if (error instanceof Refusal) return error.reason;
+    if (error instanceof ObjectStoreError) return error.reason;
     throw error;
   });
 

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { decodeKey } from "../../database/database-key.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
-import type { ReadConditions, RefusalReason } from "./object-store.ts";
+import type { ReadConditions, ObjectStoreErrorReason } from "./object-store.ts";
 
 async function worldWith(...keys: readonly string[]): Promise<ObjectWorld> {
   const world = new ObjectWorld({ tuning: { blobBytes: 4 } });
@@ -12,7 +12,7 @@ async function worldWith(...keys: readonly string[]): Promise<ObjectWorld> {
   return world;
 }
 
-const refusal = (reason: RefusalReason): object => ({ details: expect.objectContaining({ reason }) });
+const refusal = (reason: ObjectStoreErrorReason): object => ({ details: expect.objectContaining({ reason }) });
 
 test("a read leaves alone what this node has counted: otherwise it would wait for every change that is under way", async () => {
   const world = await worldWith("a/b", "c");
@@ -141,7 +141,7 @@ test("O1: a new version `null` replaces the old one, also if that is not the new
 
 describe("reads", () => {
   const SECOND = 1_000;
-  test.each<[string, (modifiedMs: number) => ReadConditions, RefusalReason | undefined]>([
+  test.each<[string, (modifiedMs: number) => ReadConditions, ObjectStoreErrorReason | undefined]>([
     ["if it matches", () => ({ ifMatch: ["x", "etag-text"] }), undefined],
     ["if anything is there", () => ({ ifMatch: ["*"] }), undefined],
     ["if it matches, and it does not", () => ({ ifMatch: ["x"] }), "precondition-failed"],
@@ -199,7 +199,7 @@ describe("changes that arrive together", () => {
 
   test("fail alone, if one of them names the blobs of a writer that was fenced", async () => {
     const world = new ObjectWorld({
-      demandSessions: (_, sessions) =>
+      requireSessions: (_, sessions) =>
         sessions.includes(7) ? Promise.reject(new AlthingError("SESSION_EXPIRED", "fenced")) : Promise.resolve(),
     });
     await world.bucket();

@@ -10,7 +10,7 @@
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
 
-export type RefusalReason =
+export type ObjectStoreErrorReason =
   | "no-such-bucket"
   | "no-such-object"
   | "no-such-version"
@@ -38,7 +38,7 @@ export type RefusalReason =
  * Maps each rejection reason to the error code that applications see. `protocols/s3` maps the reasons to S3's codes.
  */
 export const refusals: {
-  readonly [Reason in RefusalReason]: ErrorCode;
+  readonly [Reason in ObjectStoreErrorReason]: ErrorCode;
 } = {
   "no-such-bucket": "NOT_FOUND",
   "no-such-object": "NOT_FOUND",
@@ -69,14 +69,14 @@ export const refusals: {
   "read-only": "ACCESS_DENIED",
 };
 
-export class Refusal extends AlthingError {
-  readonly reason: RefusalReason;
+export class ObjectStoreError extends AlthingError {
+  readonly reason: ObjectStoreErrorReason;
 
   /**
    * `text` reads `Cannot <do what>: <why>`. `details` may have `etag`, `versionId`, `isDeleteMarker` for the protocol's
    * response.
    */
-  constructor(reason: RefusalReason, text: string, details: Readonly<Record<string, unknown>> = {}) {
+  constructor(reason: ObjectStoreErrorReason, text: string, details: Readonly<Record<string, unknown>> = {}) {
     super(refusals[reason], text, { details: { ...details, reason } });
     this.reason = reason;
   }
@@ -329,7 +329,7 @@ export interface ChosenPart {
 // ---------------------------------------------------------------- the store
 
 /**
- * Methods fail with `Refusal`, and with the errors of the database: GROUP_NO_LEADER, TIMEOUT, OUTCOME_UNKNOWN,
+ * Methods fail with `ObjectStoreError`, and with the errors of the database: GROUP_NO_LEADER, TIMEOUT, OUTCOME_UNKNOWN,
  * DISK_FULL and the like. A failed call has changed nothing, unless its outcome is unknown. After a failed `put` or
  * `putPart` the content is abandoned by the store.
  */

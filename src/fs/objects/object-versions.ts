@@ -16,12 +16,12 @@
  *     (`snapshots.ts`).
  */
 import { assert } from "../../base/assert.ts";
-import type { NameTree, Place } from "../namespace/name-tree.ts";
+import type { NameTree, TreeLocation } from "../namespace/name-tree.ts";
 import type { RowReader } from "../namespace/transaction-rows.ts";
 import { keepRow, SnapshotRows, snapshotsWith } from "../namespace/tree-snapshots.ts";
 import { type Amount, type Counted, countChange, difference } from "./bucket-counts.ts";
 import { type BucketRow, bucketIn } from "./bucket-table.ts";
-import type { Work } from "./change-queue.ts";
+import type { QueuedChange } from "./change-queue.ts";
 import { checkWrite } from "./conditions.ts";
 import type { FolderQuotas } from "./folder-quotas.ts";
 import { joinLineage, leaveToSnapshots } from "./lineages.ts";
@@ -31,7 +31,7 @@ import {
   type DeleteResult,
   type ObjectAttributes,
   type ObjectName,
-  Refusal,
+  ObjectStoreError,
   type WriteConditions,
   type WriteResult,
 } from "./object-store.ts";
@@ -73,7 +73,7 @@ export interface Target {
 
 /** An object that exists, perhaps as a delete marker. */
 export interface FoundObject {
-  readonly place: Place;
+  readonly place: TreeLocation;
   readonly newest: ObjectRow;
 }
 
@@ -100,7 +100,7 @@ export class ObjectVersions {
 
   /** Adds a version, or replaces the one without an id. `make` receives the current newest version. */
   async add(
-    work: Work,
+    work: QueuedChange,
     { bucket, key }: Target,
     make: (newest: ObjectRow | undefined) => NewVersion,
     conditions: WriteConditions = {},
@@ -114,7 +114,7 @@ export class ObjectVersions {
 
   /** Deletes the object, or adds a delete marker in a versioned bucket. */
   async delete(
-    work: Work,
+    work: QueuedChange,
     { bucket, key }: Target,
     modifiedMs: number,
     conditions: WriteConditions = {},
@@ -135,7 +135,7 @@ export class ObjectVersions {
 
   /** Permanently removes one version. If it was the newest, the previous one takes its place. */
   async deleteVersion(
-    work: Work,
+    work: QueuedChange,
     { bucket, key }: Target,
     versionId: string | null,
     conditions: WriteConditions = {},
@@ -166,7 +166,7 @@ export class ObjectVersions {
    * applies to snapshots. Fails as `get` does.
    */
   async change(
-    work: Work,
+    work: QueuedChange,
     target: Source,
     versionId: string | null | undefined,
     change: (row: ObjectRow) => ObjectRow,
@@ -193,7 +193,7 @@ export class ObjectVersions {
   }
 
   /** Replaces the content of the newest version. Returns whether other rows may reference the old content. */
-  async grow(work: Work, target: Target, found: FoundObject, row: ObjectRow): Promise<boolean> {
+  async grow(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<boolean> {
     const { isShared, since, lineage } = await this.#renewed(work, target, found);
     const grown = { ...row, isShared: isShared || row.isShared, lineage, ...(since !== undefined && { since }) };
     const stored = await this.layouts.store(work.rows, grown);
@@ -226,7 +226,7 @@ export class ObjectVersions {
   }
 
   async removeNewest(
-    work: Work,
+    work: QueuedChange,
     target: Target,
     { place, newest }: FoundObject,
     heir: Heir = "none",
@@ -252,9 +252,9 @@ export class ObjectVersions {
   }
 
   async #add(
-    work: Work,
+    work: QueuedChange,
     target: Target,
-    { place, newest }: { readonly place: Place; readonly newest: ObjectRow | undefined },
+    { place, newest }: { readonly place: TreeLocation; readonly newest: ObjectRow | undefined },
     version: NewVersion,
     isDeleteMarker: boolean,
   ): Promise<ObjectRow> {
@@ -307,14 +307,14 @@ export class ObjectVersions {
     return row;
   }
 
-  async #removeOlder(work: Work, target: Target, place: Place, row: ObjectRow): Promise<void> {
+  async #removeOlder(work: QueuedChange, target: Target, place: TreeLocation, row: ObjectRow): Promise<void> {
     work.rows.delete(versionKey(place.key, row.number));
     await this.layouts.drop(work, row.content, row.isShared);
     await this.#countGone(work, target, row);
   }
 
   /** O2, O3: removes the newest version. */
-  async #replaced(work: Work, target: Target, { place, newest }: FoundObject, heir: Heir): Promise<Sharing> {
+  async #replaced(work: QueuedChange, target: Target, { place, newest }: FoundObject, heir: Heir): Promise<Sharing> {
     const snapshots = this.#snapshotsWith(target, place, newest);
     const isKept = snapshots.length > 0;
     const isShared = isKept && heir !== "none" ? await this.#share(work, newest) : newest.isShared;
@@ -331,7 +331,7 @@ export class ObjectVersions {
   }
 
   /** O3: the newest version continues in a row that replaces this one or follows it. Returns the row to store there. */
-  async #renewed(work: Work, target: Target, { place, newest }: FoundObject): Promise<ObjectRow> {
+  async #renewed(work: QueuedChange, target: Target, { place, newest }: FoundObject): Promise<ObjectRow> {
     const snapshots = this.#snapshotsWith(target, place, newest);
     if (snapshots.length === 0) return newest;
     const lineage = await joinLineage(work.rows, newest, { newId: this.#newId, isCounted: false });
@@ -342,30 +342,36 @@ export class ObjectVersions {
   }
 
   /** A delete marker need not be retained: a missing row is equally invisible. */
-  #snapshotsWith({ bucket }: Target, place: Place, { isDeleteMarker, since = 0 }: ObjectRow): readonly number[] {
+  #snapshotsWith({ bucket }: Target, place: TreeLocation, { isDeleteMarker, since = 0 }: ObjectRow): readonly number[] {
     const snapshots = snapshotsOf(bucket);
     if (snapshots === undefined || isDeleteMarker || since === snapshots.last) return [];
     return snapshotsWith(snapshots, this.#names.idsAround(place), since);
   }
 
-  #keep({ rows }: Work, { bucket }: Target, { key }: Place, row: ObjectRow, snapshots: readonly number[]): void {
+  #keep(
+    { rows }: QueuedChange,
+    { bucket }: Target,
+    { key }: TreeLocation,
+    row: ObjectRow,
+    snapshots: readonly number[],
+  ): void {
     const kept = { snapshots, value: encodeObject(row) };
     const all = snapshotsOf(bucket);
     if (all !== undefined) keepRow(rows, all, { key, own: NAMES.length }, kept);
   }
 
   /** Shares the content with another row. Returns whether both rows must be marked as shared. */
-  async #share({ rows }: Work, { content, isShared }: ObjectRow): Promise<boolean> {
+  async #share({ rows }: QueuedChange, { content, isShared }: ObjectRow): Promise<boolean> {
     return (await this.layouts.share(rows, content)) || isShared;
   }
 
-  #countVersion(work: Work, target: Target, row: ObjectRow, sign: 1 | -1): Promise<void> {
+  #countVersion(work: QueuedChange, target: Target, row: ObjectRow, sign: 1 | -1): Promise<void> {
     if (row.isDeleteMarker) return Promise.resolve();
     return this.#count(work, target, { bytes: sign * byteCountOf(row.content), objects: sign });
   }
 
   /** Counts a permanent removal. The bucket still counts the bytes that snapshots retain; the folders do not. */
-  async #countGone(work: Work, target: Target, row: ObjectRow): Promise<void> {
+  async #countGone(work: QueuedChange, target: Target, row: ObjectRow): Promise<void> {
     if (row.lineage === undefined) return await this.#countVersion(work, target, row, -1);
     const own = { bytes: byteCountOf(row.content), objects: 1 };
     const left = await leaveToSnapshots(work.rows, row);
@@ -373,7 +379,7 @@ export class ObjectVersions {
     await this.#quotas.count(work.rows, target, { bytes: -own.bytes, objects: -1 });
   }
 
-  async #count({ rows }: Work, target: Target, change: Amount): Promise<void> {
+  async #count({ rows }: QueuedChange, target: Target, change: Amount): Promise<void> {
     await countChange(rows, countedBucket(target.bucket), this.#node, change);
     if (target.bucket.hasFolderQuotas === true) await this.#quotas.count(rows, target, change);
   }
@@ -425,7 +431,8 @@ async function versionIn(
 ): Promise<ObjectRow> {
   const newest = found?.newest;
   if (versionId === undefined) {
-    if (newest === undefined) throw new Refusal("no-such-object", `Cannot find the object ${key}: it does not exist`);
+    if (newest === undefined)
+      throw new ObjectStoreError("no-such-object", `Cannot find the object ${key}: it does not exist`);
     if (newest.isDeleteMarker) throw isDeleteMarker(key, newest);
     return newest;
   }
@@ -436,20 +443,20 @@ async function versionIn(
       : await olderVersion(reader, found.place, number);
   if (row === undefined || row.versionId !== versionId) {
     const why = "it does not exist, or was deleted";
-    throw new Refusal("no-such-version", `Cannot find the version ${versionId ?? "null"} of ${key}: ${why}`);
+    throw new ObjectStoreError("no-such-version", `Cannot find the version ${versionId ?? "null"} of ${key}: ${why}`);
   }
   if (row.isDeleteMarker) throw isDeleteMarker(key, row);
   return row;
 }
 
-const isDeleteMarker = (key: string, { versionId, modifiedMs }: ObjectRow): Refusal =>
-  new Refusal("is-delete-marker", `Cannot find the object ${key}: it was deleted`, {
+const isDeleteMarker = (key: string, { versionId, modifiedMs }: ObjectRow): ObjectStoreError =>
+  new ObjectStoreError("is-delete-marker", `Cannot find the object ${key}: it was deleted`, {
     versionId,
     modifiedMs,
     isDeleteMarker: true,
   });
 
-async function olderVersion(reader: RowReader, place: Place, number: number): Promise<ObjectRow | undefined> {
+async function olderVersion(reader: RowReader, place: TreeLocation, number: number): Promise<ObjectRow | undefined> {
   const stored = await reader.get(versionKey(place.key, number));
   return stored === undefined ? undefined : decodeObject(stored);
 }
@@ -465,7 +472,10 @@ export function numberOf(versionId: string | null, newest: ObjectRow): number | 
 export async function targetIn(reader: RowReader, { bucket, key }: ObjectName): Promise<Target> {
   const row = await bucketIn(reader, bucket);
   if (snapshotAt(row, key) === undefined) return { bucket: row, key };
-  throw new Refusal("read-only", `Cannot change ${key}: snapshots stay as they are; copy the file to another place`);
+  throw new ObjectStoreError(
+    "read-only",
+    `Cannot change ${key}: snapshots stay as they are; copy the file to another place`,
+  );
 }
 
 /** S3 reports no version id for buckets that never had versioning. */

@@ -6,7 +6,7 @@ import { sleep } from "../../ports/clock.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
 import { storedRows } from "../namespace/transaction-rows.ts";
 import { pendingSpaceKey } from "./object-keys.ts";
-import { type ObjectStore, Refusal, type UploadName } from "./object-store.ts";
+import { type ObjectStore, ObjectStoreError, type UploadName } from "./object-store.ts";
 import { EXPIRY_MS, REPORT_MS } from "./pending-space.ts";
 
 const QUOTA = 100;
@@ -37,7 +37,7 @@ const rows = (): Database<Uint8Array> => world.cluster.db.withValues(storedRows)
 const outcome = (call: Promise<unknown>): Promise<string> =>
   world.until(call).then(
     () => "done",
-    (error: unknown) => (error instanceof Refusal ? error.reason : String(error)),
+    (error: unknown) => (error instanceof ObjectStoreError ? error.reason : String(error)),
   );
 
 async function putAndDelete(bytes: number): Promise<void> {

@@ -21,7 +21,7 @@ import type { RowReader } from "../namespace/transaction-rows.ts";
 import { countedIn } from "./bucket-counts.ts";
 import { decodeBucket } from "./bucket-table.ts";
 import { bucketKey, pendingSpaceKey } from "./object-keys.ts";
-import { Refusal } from "./object-store.ts";
+import { ObjectStoreError } from "./object-store.ts";
 
 /** F1. Also the interval between reports. */
 export const REPORT_MS = 2_000;
@@ -85,7 +85,7 @@ export class PendingSpace {
     const why =
       `the quota of the bucket is ${limit} bytes, and ${pendingBytes} bytes of deleted files are still being freed, ` +
       "usually after a running backup or download; nothing was changed, retry later";
-    throw new Refusal("space-pending", `Cannot store the object: ${why}`, { limit, pendingBytes });
+    throw new ObjectStoreError("space-pending", `Cannot store the object: ${why}`, { limit, pendingBytes });
   }
 
   async #reportAll(): Promise<StepResult> {

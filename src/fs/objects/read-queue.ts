@@ -26,7 +26,7 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import { nameOf, TransactionRows } from "../namespace/transaction-rows.ts";
 import { isAboutContents, type Needs } from "./change-queue.ts";
 import { Gathering } from "./gathering.ts";
-import { type ObjectName, Refusal } from "./object-store.ts";
+import { type ObjectName, ObjectStoreError } from "./object-store.ts";
 
 /** The rows of objects that were found while loading. One that is missing here may still exist. */
 export type LoadedObjects = ReadonlyMap<ObjectName, Uint8Array | undefined>;
@@ -75,7 +75,7 @@ export class ReadQueue {
     this.#shared = new Lane(options, { onLate: (late) => this.#separate(late) });
   }
 
-  /** Fails with `Refusal`, and the errors of the database. */
+  /** Fails with `ObjectStoreError`, and the errors of the database. */
   submit<R>(read: Read<R>): Promise<R> {
     return new Promise((resolve, reject) => {
       const lane = this.#apart.size === 0 ? undefined : this.#apart.get(folderOf(read));
@@ -209,7 +209,7 @@ class Lane {
             const result = waiting.read.run(rows, loaded);
             waiting.resolve(result instanceof Promise ? await result : result);
           } catch (error) {
-            if (!(error instanceof Refusal)) throw error;
+            if (!(error instanceof ObjectStoreError)) throw error;
             waiting.reject(error);
           }
           waiting.isAnswered = true;

@@ -18,7 +18,7 @@ import type { Tuple } from "../../keyspace/tuple.ts";
 import { blobCount, bytesIn, FIRST_RUN } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
-import type { Work } from "./change-queue.ts";
+import type { QueuedChange } from "./change-queue.ts";
 import { sharedKey } from "./object-keys.ts";
 
 /**
@@ -55,7 +55,7 @@ export class SharedBlobs {
   }
 
   /** C1. Drops a reference to each blob of each extent, and releases the blobs that have none left. */
-  async drop(work: Work, extents: readonly Extent[], isShared: boolean): Promise<void> {
+  async drop(work: QueuedChange, extents: readonly Extent[], isShared: boolean): Promise<void> {
     const unused = isShared ? await this.#dropShared(work.rows, extents) : extents;
     if (unused.length > 0) work.release({ type: "blobs", byteCount: bytesIn(unused), extents: unused });
   }

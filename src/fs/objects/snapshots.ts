@@ -24,11 +24,11 @@ import { isFolderRow } from "../namespace/tree-rows.ts";
 import { decodeKept, type TreeSnapshot, type TreeSnapshots } from "../namespace/tree-snapshots.ts";
 import { type Amount, difference, NOTHING } from "./bucket-counts.ts";
 import { type BucketRow, type BucketSnapshot, bucketIn, encodeBucket } from "./bucket-table.ts";
-import type { Work } from "./change-queue.ts";
+import type { QueuedChange } from "./change-queue.ts";
 import { dropKept } from "./lineages.ts";
 import { bucketKey, KEPT } from "./object-keys.ts";
 import { decodeObject } from "./object-row.ts";
-import { type ObjectName, Refusal, type SnapshotInfo } from "./object-store.ts";
+import { type ObjectName, ObjectStoreError, type SnapshotInfo } from "./object-store.ts";
 import type { Layouts } from "./stored-content.ts";
 
 /** An object of a bucket, or of one of its snapshots. */
@@ -113,7 +113,10 @@ export async function makeSnapshot(
   }
   const place = await names.find(rows, row.id, folder);
   if (place === undefined) {
-    throw new Refusal("no-such-object", `Cannot make a snapshot of ${bucket}/${folder}: there is no such folder`);
+    throw new ObjectStoreError(
+      "no-such-object",
+      `Cannot make a snapshot of ${bucket}/${folder}: there is no such folder`,
+    );
   }
   const number = snapshotNumber + 1;
   const roots = [place.folders.at(-1)?.id ?? row.id];
@@ -145,7 +148,10 @@ export async function dropSnapshot(
   const { snapshots = [] } = row;
   const left = snapshots.filter((one) => one.folder !== folder || one.name !== name);
   if (left.length === snapshots.length) {
-    throw new Refusal("no-such-object", `Cannot remove the snapshot ${name} of ${bucket}/${folder}: it does not exist`);
+    throw new ObjectStoreError(
+      "no-such-object",
+      `Cannot remove the snapshot ${name} of ${bucket}/${folder}: it does not exist`,
+    );
   }
   rows.put(bucketKey(bucket), encodeBucket({ ...row, snapshots: left }));
   return row.id;
@@ -173,7 +179,7 @@ export function followFolder(
  * resume, and the change in the bucket's usage.
  */
 export async function removeKept(
-  work: Work,
+  work: QueuedChange,
   layouts: Layouts,
   {
     bucket,

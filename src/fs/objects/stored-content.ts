@@ -11,7 +11,7 @@ import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
-import type { Work } from "./change-queue.ts";
+import type { QueuedChange } from "./change-queue.ts";
 import { addGarbage } from "./garbage-rows.ts";
 import { layoutKey } from "./object-keys.ts";
 import type { SharedBlobs } from "./shared-blobs.ts";
@@ -172,14 +172,14 @@ export class Layouts {
   }
 
   /** L1: drops the references of a removed version. */
-  async drop(work: Work, content: StoredContent, isShared: boolean): Promise<void> {
+  async drop(work: QueuedChange, content: StoredContent, isShared: boolean): Promise<void> {
     if (content.type === "inline") return;
     await this.blobs.drop(work, content.extents, isShared);
     if (content.layout !== undefined) await dropUser(work, content.layout);
   }
 
   /** L2. Removes one row of a layout without users. Returns false if there was none. */
-  async removeRow(work: Work, id: string): Promise<boolean> {
+  async removeRow(work: QueuedChange, id: string): Promise<boolean> {
     const span = { from: layoutKey(id, 0), to: layoutKey(id, 2 ** 40), limit: 1 };
     for await (const [key, stored] of work.rows.scan(span)) {
       const { b: base, x = [] } = decodeRow(stored);
@@ -208,7 +208,7 @@ async function headOf(rows: TransactionRows, { id }: Layout): Promise<LayoutHead
   return decodeHead(row);
 }
 
-async function dropUser(work: Work, layout: Layout): Promise<void> {
+async function dropUser(work: QueuedChange, layout: Layout): Promise<void> {
   const { users } = await headOf(work.rows, layout);
   const key = layoutKey(layout.id);
   if (users > 1) return work.rows.put(key, encode({ users: users - 1 }));

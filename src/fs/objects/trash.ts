@@ -16,13 +16,13 @@ import type { NameTree } from "../namespace/name-tree.ts";
 import { listTree } from "../namespace/tree-list.ts";
 import { type Amount, countChange, difference, NOTHING } from "./bucket-counts.ts";
 import { type BucketRow, bucketIn, firstSettings, trashOf } from "./bucket-table.ts";
-import type { ChangeQueue, Work } from "./change-queue.ts";
+import type { ChangeQueue, QueuedChange } from "./change-queue.ts";
 import { newVersionOf } from "./copies.ts";
 import { DAY_MS } from "./lifecycle-rules.ts";
 import { leaveToSnapshots } from "./lineages.ts";
 import { VERSION } from "./object-keys.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
-import { type ObjectName, Refusal, type TrashedObject, type TrashStore } from "./object-store.ts";
+import { type ObjectName, ObjectStoreError, type TrashedObject, type TrashStore } from "./object-store.ts";
 import { countedBucket, type FoundObject, type ObjectVersions, type Target, targetIn } from "./object-versions.ts";
 import { byteCountOf } from "./stored-content.ts";
 
@@ -64,7 +64,7 @@ export class DatabaseTrash implements TrashStore {
   }
 
   /** B1: moves an object into the trash instead of deleting it permanently. */
-  async take(work: Work, target: Target, found: FoundObject): Promise<void> {
+  async take(work: QueuedChange, target: Target, found: FoundObject): Promise<void> {
     const { versions, clock } = this.#options;
     const untilMs = clock.wallMs() + (target.bucket.settings.trashDays ?? 0) * DAY_MS;
     const sharing = await versions.removeNewest(work, target, found, "trash");
@@ -80,12 +80,12 @@ export class DatabaseTrash implements TrashStore {
         const trashed = inTrash(target);
         const found = await versions.find(work.rows, trashed);
         if (found === undefined) {
-          throw new Refusal("no-such-object", `Cannot restore ${name.key}: it is not in the trash`);
+          throw new ObjectStoreError("no-such-object", `Cannot restore ${name.key}: it is not in the trash`);
         }
         const there = await versions.find(work.rows, target);
         if (there !== undefined && !there.newest.isDeleteMarker && !replace) {
           const why = "there is a new object with this name";
-          throw new Refusal("precondition-failed", `Cannot restore ${name.key}: ${why}`);
+          throw new ObjectStoreError("precondition-failed", `Cannot restore ${name.key}: ${why}`);
         }
         const sharing = await versions.removeNewest(work, trashed, found, "object");
         await this.#uncount(work, target.bucket, found.newest);
@@ -149,7 +149,12 @@ export class DatabaseTrash implements TrashStore {
   }
 
   /** B2. `left`: the bytes that snapshots still retain. */
-  async #uncount({ rows }: Work, bucket: BucketRow, { content }: ObjectRow, left: Amount = NOTHING): Promise<void> {
+  async #uncount(
+    { rows }: QueuedChange,
+    bucket: BucketRow,
+    { content }: ObjectRow,
+    left: Amount = NOTHING,
+  ): Promise<void> {
     const change = difference(left, { bytes: byteCountOf(content), objects: 1 });
     await countChange(rows, countedBucket(bucket), this.#options.node, change);
   }

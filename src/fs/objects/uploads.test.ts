@@ -1,4 +1,6 @@
-/** Uploads in parts, and many writers at the end of one object. `object-model.test.ts` has them with everything else. */
+/**
+ * Uploads in parts, and many writers at the end of one object. `object-model.test.ts` has them with everything else.
+ */
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -7,7 +9,7 @@ import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Content } from "../contents/content-store.ts";
 import { ObjectWorld } from "../testing/object-world.ts";
-import { type Checksum, type ChecksumAlgorithm, Refusal, type UploadName } from "./object-store.ts";
+import { type Checksum, type ChecksumAlgorithm, ObjectStoreError, type UploadName } from "./object-store.ts";
 import { storedRows } from "../namespace/transaction-rows.ts";
 import { checksumOfParts, etagOfParts, startSum } from "./part-checksums.ts";
 import { cutExtents } from "./stored-content.ts";
@@ -279,7 +281,7 @@ test("of writers that each expect what they have read, one wins at a time", asyn
       const isWon = await store.put(object).then(
         () => true,
         (error: unknown) => {
-          if (error instanceof Refusal && error.reason === "precondition-failed") return false;
+          if (error instanceof ObjectStoreError && error.reason === "precondition-failed") return false;
           throw error;
         },
       );

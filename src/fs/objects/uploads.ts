@@ -27,7 +27,7 @@ import { encodeFile } from "../namespace/tree-rows.ts";
 import { countChange } from "./bucket-counts.ts";
 import { checkObjectKey } from "./bucket-names.ts";
 import { bucketIn } from "./bucket-table.ts";
-import type { Work } from "./change-queue.ts";
+import type { QueuedChange } from "./change-queue.ts";
 import { checkRead } from "./conditions.ts";
 import { addGarbage, type EndedUpload } from "./garbage-rows.ts";
 import { bucketKey, PENDING, partKey, partsOf, pendingKey, uploadKey } from "./object-keys.ts";
@@ -39,7 +39,7 @@ import {
   type ObjectName,
   type ObjectStore,
   type PartInfo,
-  Refusal,
+  ObjectStoreError,
   type UploadInfo,
   type UploadName,
 } from "./object-store.ts";
@@ -133,7 +133,7 @@ export class Uploads {
       readonly content: Extract<Content, { type: "blobs" }>;
       readonly isShared: boolean;
     },
-    before: (work: Work) => Promise<void> = () => Promise.resolve(),
+    before: (work: QueuedChange) => Promise<void> = () => Promise.resolve(),
   ): Promise<PartInfo> {
     const { partNumber, content, etag, checksum, isShared } = part;
     const key = partKey(upload.uploadId, partNumber);
@@ -163,7 +163,7 @@ export class Uploads {
   }
 
   /** U5 */
-  async #count({ rows }: Work, { bucket }: UploadName, bytes: number): Promise<void> {
+  async #count({ rows }: QueuedChange, { bucket }: UploadName, bytes: number): Promise<void> {
     await countChange(rows, countedBucket(await bucketIn(rows, bucket)), this.#node, { bytes, objects: 0 });
   }
 
@@ -201,7 +201,7 @@ export class Uploads {
     const { from, to } = range ?? { from: 0, to: size };
     if (from >= to || to > size) {
       const why = `bytes ${from} to ${to} are not in the source, which has ${size}`;
-      throw new Refusal("invalid-part", `Cannot copy a part: ${why}`);
+      throw new ObjectStoreError("invalid-part", `Cannot copy a part: ${why}`);
     }
     const etag = `${etagOfParts(kernels, [{ byteCount: 0, etag: newId() }])}`; // the bytes were not read
     const checksum =
@@ -220,12 +220,12 @@ export class Uploads {
       const isSame = now.number === row.number && now.versionId === row.versionId && now.etag === row.etag;
       areReplaced = isSame && JSON.stringify(now.content) !== JSON.stringify(row.content); // U3
       if (!isSame || areReplaced) {
-        throw new Refusal("precondition-failed", `Cannot copy a part of ${source.key}: it has changed`);
+        throw new ObjectStoreError("precondition-failed", `Cannot copy a part of ${source.key}: it has changed`);
       }
       await versions.layouts.blobs.share(work.rows, extents);
     });
     return await copied.catch((error: unknown) => {
-      if (areReplaced && error instanceof Refusal) return "blobs-replaced";
+      if (areReplaced && error instanceof ObjectStoreError) return "blobs-replaced";
       throw error;
     });
   }
@@ -295,8 +295,8 @@ export class Uploads {
   }
 
   #chosenParts(chosen: readonly ChosenPart[], all: ReadonlyMap<number, StoredPart>): readonly StoredPart[] {
-    const refuse = (reason: "invalid-part" | "invalid-part-order" | "part-too-small", why: string): Refusal =>
-      new Refusal(reason, `Cannot complete the upload: ${why}`);
+    const refuse = (reason: "invalid-part" | "invalid-part-order" | "part-too-small", why: string): ObjectStoreError =>
+      new ObjectStoreError(reason, `Cannot complete the upload: ${why}`);
     if (chosen.length === 0) throw refuse("invalid-part", "no parts are named");
     const parts = chosen.map(({ partNumber, etag, checksum }, i) => {
       if (i > 0 && partNumber <= (chosen[i - 1]?.partNumber ?? 0)) {
@@ -316,7 +316,7 @@ export class Uploads {
     }
     const size = parts.reduce((sum, { byteCount }) => sum + byteCount, 0);
     if (size <= OBJECT_BYTES_MAX) return parts;
-    throw new Refusal("object-too-large", `Cannot complete the upload: the object would have ${size} bytes`);
+    throw new ObjectStoreError("object-too-large", `Cannot complete the upload: the object would have ${size} bytes`);
   }
 
   #checkedSum(
@@ -328,12 +328,15 @@ export class Uploads {
     if (about === undefined) return undefined;
     const sum = checksumOfParts(this.#parts.kernels, about, parts);
     if (sum === undefined && wanted !== undefined) {
-      throw new Refusal("invalid-part", `Cannot complete the upload: a part has no checksum ${wanted.algorithm}`);
+      throw new ObjectStoreError(
+        "invalid-part",
+        `Cannot complete the upload: a part has no checksum ${wanted.algorithm}`,
+      );
     }
     if (announced === undefined || (sum?.value === announced.value && sum.algorithm === announced.algorithm))
       return sum;
     const why = `its checksum is ${sum?.value ?? "not known"}, and ${announced.value} was announced`;
-    throw new Refusal("wrong-checksum", `Cannot complete the upload: ${why}`);
+    throw new ObjectStoreError("wrong-checksum", `Cannot complete the upload: ${why}`);
   }
 
   async abort(upload: UploadName): Promise<void> {
@@ -348,7 +351,7 @@ export class Uploads {
 
   /** U4. Also for uploads of a deleted bucket. */
   async #end(
-    work: Work,
+    work: QueuedChange,
     uploadId: string,
     { bucket, key }: UploadRow,
     ended: Omit<EndedUpload, "bucketId">,
@@ -365,7 +368,7 @@ export class Uploads {
   }
 
   /** Aborts some uploads of a bucket. Returns whether there may be more. */
-  async abortSome(work: Work, bucket: string, limit: number): Promise<boolean> {
+  async abortSome(work: QueuedChange, bucket: string, limit: number): Promise<boolean> {
     const { rows } = work;
     const { files, next } = await listTree(this.#pending, rows, bucket, { limit, everything: {} });
     for (const { further } of files) {
@@ -425,8 +428,8 @@ export class Uploads {
   }
 }
 
-const noSuchUpload = ({ key, uploadId }: UploadName): Refusal =>
-  new Refusal(
+const noSuchUpload = ({ key, uploadId }: UploadName): ObjectStoreError =>
+  new ObjectStoreError(
     "no-such-upload",
     `Cannot find the upload ${uploadId} of ${key}: it was completed, aborted or never begun`,
   );
@@ -436,5 +439,8 @@ const checksumIn = ({ checksum }: ObjectRow): { readonly checksum?: Checksum } =
 
 function checkPartNumber(number: number): void {
   if (Number.isInteger(number) && number >= 1 && number <= PARTS_MAX) return;
-  throw new Refusal("invalid-part", `Cannot store the part ${number}: parts have numbers from 1 to ${PARTS_MAX}`);
+  throw new ObjectStoreError(
+    "invalid-part",
+    `Cannot store the part ${number}: parts have numbers from 1 to ${PARTS_MAX}`,
+  );
 }

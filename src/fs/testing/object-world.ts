@@ -44,7 +44,7 @@ export class ObjectWorld {
       observer: this.observer,
       node: `n${node}`,
       tuning: TINY,
-      demandSessions: () => Promise.resolve(),
+      requireSessions: () => Promise.resolve(),
       ...options,
     });
   }

@@ -89,7 +89,8 @@ describe("reconcileMembers()", () => {
     const rig = new Rig(bootstrapMembers, { 2: 200, 3: 301 });
     expect(rig.round()).toBe("1:100 2:200 (3:301)");
     expect(rig.proposed?.[2]?.promote).toBe(true);
-    expect(new Rig(bootstrapMembers, { 2: 201 }).round()).toBe(""); // the leader alone is no majority of the bootstrap members
+    // The leader alone is no majority of the bootstrap members
+    expect(new Rig(bootstrapMembers, { 2: 201 }).round()).toBe("");
   });
 
   test("does nothing while this node is no ready leader, or while another change is in progress", () => {

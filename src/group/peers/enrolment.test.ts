@@ -1,6 +1,6 @@
 /**
- * Who gets the key of a cluster, and who is obeyed. The network delivers at once; the simulator tests founding and joining
- * while links and disks fail.
+ * Who gets the key of a cluster, and who is obeyed. The network delivers at once; the simulator tests founding and
+ * joining while links and disks fail.
  */
 import { describe, expect, test } from "vitest";
 import { equalBytes } from "../../base/bytes.ts";

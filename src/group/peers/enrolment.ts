@@ -22,7 +22,7 @@ import type { Timer } from "../../ports/clock.ts";
 import type { Connection } from "../../ports/network.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { type ClusterKey, drawClusterKey, isSameProof, shortIdentity } from "./cluster-key.ts";
-import type { Membership } from "./handshake.ts";
+import type { PeerMembership } from "./handshake.ts";
 import {
   COOKIE_BYTES,
   encodeRefusal,
@@ -92,7 +92,7 @@ const BUSY = "another node is giving it a key";
 const HELD = Uint8Array.of(3);
 const WELCOMES = Uint8Array.of(4);
 
-export class Enrolment implements Membership {
+export class Enrolment implements PeerMembership {
   readonly #ports: Pick<Ports, "clock" | "network" | "random" | "kernels" | "observer">;
   readonly #self: HandshakeIdentity;
   readonly #options: EnrolmentOptions;

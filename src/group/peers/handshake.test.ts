@@ -3,12 +3,12 @@ import { expect, test } from "vitest";
 import { incarnation, nodeId } from "../../base/ids.ts";
 import { fakeKernels, fakeRandom } from "../../sim/testing/fake-ports.ts";
 import type { ClusterKey } from "./cluster-key.ts";
-import { Handshake, type Membership } from "./handshake.ts";
+import { Handshake, type PeerMembership } from "./handshake.ts";
 
 const key: ClusterKey = { identity: new Uint8Array(16).fill(1), secret: new Uint8Array(32).fill(2) };
 
 function side(id: number, known: ClusterKey | undefined) {
-  const membership: Membership & { key: ClusterKey | undefined } = {
+  const membership: PeerMembership & { key: ClusterKey | undefined } = {
     key: known,
     hasMembers: true,
     heard: () => undefined,

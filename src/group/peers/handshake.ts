@@ -41,7 +41,7 @@ import {
 } from "./hello.ts";
 
 /** This node's view of its cluster. It changes at run time. */
-export interface Membership {
+export interface PeerMembership {
   readonly key: ClusterKey | undefined;
   /** True if this node knows other members, from the settings or its log. */
   readonly hasMembers: boolean;
@@ -54,7 +54,7 @@ export interface Membership {
 export interface HandshakeParts {
   readonly self: HandshakeIdentity;
   readonly bootId: number;
-  readonly membership: Membership;
+  readonly membership: PeerMembership;
   readonly kernels: Pick<Kernels, "hmacSha256">;
   readonly random: Random;
   /** The data directory that this node has on record for the other one; 0: none. */

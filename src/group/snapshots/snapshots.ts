@@ -17,7 +17,7 @@ import type { CoreDriver } from "../driver.ts";
 import { isPlausibleOffer } from "../log-point-check.ts";
 import type { MemberTracker } from "../members/member-tracker.ts";
 import type { PeerFrame } from "../peers/frames.ts";
-import type { Replica } from "../replica.ts";
+import type { GroupReplica } from "../replica.ts";
 import type { Proposer } from "../requests/proposer.ts";
 import type { Reads } from "../requests/reads.ts";
 import { retryWhileDiskFull } from "../retry-while-disk-full.ts";
@@ -43,7 +43,7 @@ interface Transfer {
 
 /** The components that a new state affects. */
 export interface SnapshotsPort<Result> {
-  readonly replica: Replica<Result, unknown, unknown>;
+  readonly replica: GroupReplica<Result, unknown, unknown>;
   readonly applier: Applier;
   readonly checkpoints: Checkpoints;
   readonly members: MemberTracker;

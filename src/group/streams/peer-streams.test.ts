@@ -203,7 +203,9 @@ test("a node that breaks the rules is found out before anything of it is stored"
   expect(() => pair.near.streams.receive(encodeStreamFrame({ type: "complete", id: 1 }))).toThrow(BytesError);
 });
 
-/** Every stream has these bytes, from another place on. So a byte that is missing, repeated or of another stream shows. */
+/**
+ * Every stream has these bytes, from another place on. So a byte that is missing, repeated or of another stream shows.
+ */
 const PERIOD = 65_521;
 const PART_BYTES_MAX = STREAM_WINDOW_BYTES * 0.75;
 const pattern = Uint8Array.from({ length: PERIOD + PART_BYTES_MAX }, (_, i) => ((i % PERIOD) * 2_654_435_761) >>> 24);

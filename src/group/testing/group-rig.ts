@@ -31,7 +31,7 @@ import type { GroupSettings } from "../group-options.ts";
 import type { PeerFrame } from "../peers/frames.ts";
 import type { PeerAddress } from "../peers/peer-address.ts";
 import { Peers } from "../peers/peers.ts";
-import { Replica } from "../replica.ts";
+import { GroupReplica } from "../replica.ts";
 import { receiveChunks } from "../snapshots/chunk-channel.ts";
 import { StreamKind } from "../streams/peer-streams.ts";
 import { enrolled } from "./test-enrolment.ts";
@@ -374,7 +374,7 @@ export async function offerAt9(
   machine.apply(appendCommand(1, 70));
   machine.apply(appendCommand(1, 71));
   const silent = { sessionOpened: () => 0, executed: () => 0, outOfSequence: () => 0, noSession: () => 0 };
-  const replica = new Replica(machine, { sessionsMax: 10, listener: silent });
+  const replica = new GroupReplica(machine, { sessionsMax: 10, listener: silent });
   for (let index = 1; index <= 9; index++) {
     replica.apply({ ...command(index), kind: RecordKind.noop });
   }

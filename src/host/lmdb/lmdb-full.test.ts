@@ -1,6 +1,7 @@
 /**
- * Writes that the file system refuses, many in a row. Up to version 3.5.6 the package wrote the text of such an error past the end of its buffer, and the process
- * aborted some time later, in `malloc` or `free`. The text holds two numbers from an unused part of the stack, so it happened only now and then.
+ * Writes that the file system refuses, many in a row. Up to version 3.5.6 the package wrote the text of such an error
+ * past the end of its buffer, and the process aborted some time later, in `malloc` or `free`. The text holds two
+ * numbers from an unused part of the stack, so it happened only now and then.
  */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

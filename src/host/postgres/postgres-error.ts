@@ -10,7 +10,7 @@ import { AlthingError } from "../../base/errors.ts";
  * - `lost`: the connection broke, and the outcome is unknown.
  * - an error: a retry would not help.
  */
-export type Verdict = "again" | "lost" | Error;
+export type ErrorClassification = "again" | "lost" | Error;
 
 /** Server is starting or stopping, has no free connection, or is a standby; or another transaction came first. */
 const passing: ReadonlySet<string> = new Set(["57P03", "53300", "25006", "40001", "40P01", "55P03"]);
@@ -22,7 +22,7 @@ const ending: ReadonlySet<string> = new Set(["57P01", "57P02", "57P05"]);
 const noAccess: ReadonlySet<string> = new Set(["28000", "28P01", "42501"]);
 
 /** `isSent`: the statement may have reached the server. */
-export function verdictOn(error: unknown, isSent: boolean): Verdict {
+export function verdictOn(error: unknown, isSent: boolean): ErrorClassification {
   if (!(error instanceof Error)) return new Error(String(error));
   const { code } = error as Error & { readonly code?: unknown }; // pg and Node.js put it there
   const state = typeof code === "string" ? code : "";

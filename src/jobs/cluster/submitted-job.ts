@@ -17,7 +17,7 @@ import { NodeRandom } from "../../host/node-random.ts";
 import { JobBook, unknownJob } from "../../mapreduce/cluster/job-book.ts";
 import { type JobHeader, type JobView, outputOf, pack, unpack } from "../../mapreduce/cluster/job-rows.ts";
 import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";
-import type { JobStorage, Place } from "../../mapreduce/job-storage.ts";
+import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
 import { type JobInputs, lastAsRows } from "../job-places.ts";
@@ -28,7 +28,7 @@ import { hashOf } from "../shipped-program.ts";
 export interface JobToSubmit {
   readonly stages: readonly StageDescription[];
   readonly inputs: JobInputs;
-  readonly output: Place;
+  readonly output: StorageLocation;
   /** Its modules or commands, as a string. */
   readonly program: string;
   /** Undefined: it reads no `s3://`. */

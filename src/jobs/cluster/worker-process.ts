@@ -16,7 +16,7 @@ import type { JobProcesses } from "../../mapreduce/cluster/job-tasks.ts";
 import { jobTimings } from "../../mapreduce/cluster/job-timings.ts";
 import { JobWorker } from "../../mapreduce/cluster/job-worker.ts";
 import { WorkBoard } from "../../mapreduce/cluster/work-board.ts";
-import type { JobStorage, Place } from "../../mapreduce/job-storage.ts";
+import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
 import { ExecutorPool } from "../executor-pool.ts";
 import type { S3Access } from "../s3-storage.ts";
 import { unpackProgram } from "../shipped-program.ts";
@@ -41,7 +41,7 @@ async function work({ node, slots, url, folder, runsFolder, reserveBytes }: Work
     const text = await book.s3Of(job);
     return text === undefined ? undefined : unpack<S3Access>(text);
   };
-  const at = async (type: Place["type"], job = ""): Promise<JobStorage> => {
+  const at = async (type: StorageLocation["type"], job = ""): Promise<JobStorage> => {
     if (type !== "s3") return await storages.at(type);
     const s3 = await s3Of(job);
     if (s3 === undefined) throw unknownJob(job);

@@ -14,7 +14,7 @@ import {
   type MergedRow,
   NO_VERSION,
   type RowSpace,
-  type ScanOptions,
+  type VersionScanOptions,
   type Version,
 } from "../tablet-state.ts";
 import { contentBytesOf, packTablet, unpackTablet } from "../tablet-stream.ts";
@@ -57,7 +57,7 @@ export class NaiveTablet implements MergeableTablet {
 
   *scan(
     range: KeyRange,
-    { at, reverse, limit, withDeleted }: ScanOptions,
+    { at, reverse, limit, withDeleted }: VersionScanOptions,
   ): Iterable<readonly [key: Uint8Array, version: Version]> {
     assert(at >= this.horizon, "nothing is read below the horizon", { at, horizon: this.horizon });
     let left = limit ?? Number.POSITIVE_INFINITY;

@@ -20,7 +20,7 @@ import {
   type JobView,
   key,
   pack,
-  type Row,
+  type JobStoreRow,
   readRow,
   restOf,
   rowsBelow,
@@ -197,7 +197,7 @@ export class JobBook {
   ): Promise<{ readonly lines: readonly string[]; readonly isTruncated: boolean }> {
     return await this.#db.snapshot(async (snapshot) => {
       const prefix = key("line", id);
-      const rows: Row[] = [];
+      const rows: JobStoreRow[] = [];
       let chars = 0;
       const lines = (): readonly string[] => linesIn(rows.sort((a, b) => compareRows(a.rest, b.rest)));
       // A queue. Each range yields its last row, and adds two: the workers before that row's, and its earlier rows.
@@ -279,10 +279,10 @@ export class JobBook {
 }
 
 /** By worker, then by number, as their keys are. */
-const compareRows = ([a = "", x]: Row["rest"], [b = "", y]: Row["rest"]): number =>
+const compareRows = ([a = "", x]: JobStoreRow["rest"], [b = "", y]: JobStoreRow["rest"]): number =>
   a === b ? Number(x) - Number(y) : a < b ? -1 : 1;
 
-function linesIn(rows: readonly Row[]): readonly string[] {
+function linesIn(rows: readonly JobStoreRow[]): readonly string[] {
   const lines = rows.flatMap(
     ({ value }) => validRow<readonly (readonly [ms: number, text: string])[]>("line", value) ?? [],
   );

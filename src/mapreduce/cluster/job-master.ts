@@ -19,7 +19,7 @@ import { constantDelay } from "../../base/backoff.ts";
 import { AlthingError, type ErrorCode, hasCode, isCoreError, messageOf } from "../../base/errors.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import { retry } from "../../ports/retry.ts";
-import type { JobStorage, Place, Transact } from "../job-storage.ts";
+import type { JobStorage, StorageLocation, Transact } from "../job-storage.ts";
 import type { JobEntry, JobOutcome, RunningTask } from "../master/job-events.ts";
 import { defaultJobRules } from "../master/job-machine.ts";
 import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "../master/stage-planner.ts";
@@ -35,7 +35,7 @@ export interface MasterPorts {
   readonly board: WorkBoard;
   readonly clock: Clock;
   /** `job`: each job has its own access to `s3://`. */
-  readonly storages: { at(type: Place["type"], job?: string): Promise<JobStorage> };
+  readonly storages: { at(type: StorageLocation["type"], job?: string): Promise<JobStorage> };
   readonly timings: JobTimings;
   /** The number of concurrent tasks across all nodes. */
   readonly slots: () => number;
@@ -79,7 +79,7 @@ export class JobMaster implements Executors {
   readonly #heard = new Set<string>();
 
   constructor(ports: MasterPorts, claimed: ClaimedJob) {
-    const storages = { at: (type: Place["type"]) => ports.storages.at(type, claimed.header.id) };
+    const storages = { at: (type: StorageLocation["type"]) => ports.storages.at(type, claimed.header.id) };
     this.#ports = { ...ports, storages };
     this.#claimed = claimed;
     this.#hold = new InputHold(storages);
@@ -166,7 +166,7 @@ export class JobMaster implements Executors {
   async #runStages(): Promise<JobOutcome> {
     const { header } = this.#claimed;
     let outcome: JobOutcome = { type: "done", counters: {} };
-    let before: Place | undefined;
+    let before: StorageLocation | undefined;
     for (const stage of header.stages.keys()) {
       const isLast = stage === header.stages.length - 1;
       const output = isLast ? header.output : { ...header.output, path: `${header.staging}/stage-${stage}` };
@@ -178,7 +178,7 @@ export class JobMaster implements Executors {
   }
 
   /** M3 */
-  async #runStage(stage: number, before: Place | undefined, output: Place): Promise<JobOutcome> {
+  async #runStage(stage: number, before: StorageLocation | undefined, output: StorageLocation): Promise<JobOutcome> {
     const { mastership, logs } = this.#claimed;
     const entries = logs[stage] ?? [];
     const ended = entries.find((entry) => entry.type === "ended");
@@ -212,7 +212,7 @@ export class JobMaster implements Executors {
     }
   }
 
-  async #open(stage: number, planned: PlannedStage, output: Place, log: StageLog): Promise<StageRun> {
+  async #open(stage: number, planned: PlannedStage, output: StorageLocation, log: StageLog): Promise<StageRun> {
     const { header } = this.#claimed;
     const { storages, clock, tell, timings } = this.#ports;
     const { maxAttempts, silenceMs, params, staging } = header;
@@ -251,7 +251,7 @@ export class JobMaster implements Executors {
   }
 
   /** Returns the plan of a previous master, or creates one. */
-  async #planOf(stage: number, before: Place | undefined): Promise<PlannedStage> {
+  async #planOf(stage: number, before: StorageLocation | undefined): Promise<PlannedStage> {
     const { header, plans, mastership } = this.#claimed;
     const { board, clock, timings } = this.#ports;
     const made = plans[stage];

@@ -27,7 +27,7 @@ import { fromBase64, toBase64 } from "../../base/base64.ts";
 import type { Key } from "../../database/database-key.ts";
 import type { Reader } from "../../database/database-transaction.ts";
 import type { Counters } from "../engine/task.ts";
-import type { Place } from "../job-storage.ts";
+import type { StorageLocation } from "../job-storage.ts";
 import type { PhaseProgress } from "../master/stage-run.ts";
 import type { StageDescription } from "../master/task-messages.ts";
 import { invalidRow, isInvalidRow, isValidKey, type KeyKind, problemIn, type ValueKind } from "./row-schemas.ts";
@@ -38,8 +38,8 @@ export interface JobHeader {
   readonly createdMs: number;
   readonly stages: readonly StageDescription[];
   /** For each stage, what each of its inputs reads. Null: the output of the previous stage. */
-  readonly inputs: readonly (readonly (readonly Place[] | null)[])[];
-  readonly output: Place;
+  readonly inputs: readonly (readonly (readonly StorageLocation[] | null)[])[];
+  readonly output: StorageLocation;
   /** The key prefix under which output records become rows. Null: the output stays in its files. */
   readonly rows: string | null;
   /** The key of the row that points to them once all are written. Absent: they are written atomically. */
@@ -144,13 +144,13 @@ export async function rowsOfJob(
   reader: Reader<string>,
   kind: KeyKind,
   ...below: readonly string[]
-): Promise<readonly Row[]> {
+): Promise<readonly JobStoreRow[]> {
   const rows = await rowsBelow(reader, [kind, ...below]);
   if (rows.every(({ rest }) => isValidKey(kind, [...below, ...rest]))) return rows;
   throw invalidRow(kind, "its key is not valid");
 }
 
-export interface Row {
+export interface JobStoreRow {
   /** The key parts after the prefix. They may have other types until `isValidKey` has checked them. */
   readonly rest: readonly (string | number)[];
   readonly value: string;
@@ -160,9 +160,9 @@ export async function rowsBelow(
   reader: Reader<string>,
   below: readonly (string | number)[],
   limit?: number,
-): Promise<readonly Row[]> {
+): Promise<readonly JobStoreRow[]> {
   const prefix = key(...below);
-  const found: Row[] = [];
+  const found: JobStoreRow[] = [];
   for await (const [row, value] of reader.scan({ prefix, ...(limit === undefined ? {} : { limit }) })) {
     found.push({ rest: restOf(row, prefix.length), value });
   }

@@ -26,7 +26,7 @@ import { textOfKey } from "../../database/database-key.ts";
 import { ExpiryTracker, LivenessSession, newSessionId } from "../../database/liveness.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
-import type { Place } from "../job-storage.ts";
+import type { StorageLocation } from "../job-storage.ts";
 import { ignoreInvalidRow, type JobBook } from "./job-book.ts";
 import { JobMaster, type MasterPorts, removeAll } from "./job-master.ts";
 import type { JobHeader, JobView } from "./job-rows.ts";
@@ -254,7 +254,7 @@ export class JobWorker {
   }
 
   /** Fails only if a retry may succeed: a directory that cannot be removed must not block other work. */
-  async #removeStaging(type: Place["type"], staging: string): Promise<void> {
+  async #removeStaging(type: StorageLocation["type"], staging: string): Promise<void> {
     try {
       await removeAll(await this.#ports.storages.at(type), staging);
     } catch (error) {

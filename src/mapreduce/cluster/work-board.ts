@@ -30,7 +30,7 @@ import {
   type JobView,
   key,
   pack,
-  type Row,
+  type JobStoreRow,
   readRow,
   rowsBelow,
   rowsOfJob,
@@ -461,7 +461,7 @@ const rowOf = (part: string, job: string, executor: string): readonly (string | 
   return key(part, job, executor.slice(0, slash), executor.slice(slash + 1));
 };
 
-function plansIn(rows: readonly Row[]): readonly PlannedStage[] {
+function plansIn(rows: readonly JobStoreRow[]): readonly PlannedStage[] {
   const plans: PlannedStage[] = [];
   let text = "";
   for (const { rest, value } of rows) {
@@ -473,7 +473,7 @@ function plansIn(rows: readonly Row[]): readonly PlannedStage[] {
   return plans;
 }
 
-function logsIn(rows: readonly Row[]): readonly (readonly JobEntry[])[] {
+function logsIn(rows: readonly JobStoreRow[]): readonly (readonly JobEntry[])[] {
   const logs: JobEntry[][] = [];
   for (const { rest, value } of rows) {
     const stage = Number(rest[0]);

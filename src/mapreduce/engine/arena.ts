@@ -100,7 +100,7 @@ export function copyRange(target: Uint8Array, at: number, source: Uint8Array, fr
 }
 
 /** Reads values sequentially. */
-export class Cursor {
+export class ArenaCursor {
   bytes: Uint8Array;
   at: number;
   end: number;

@@ -5,7 +5,7 @@
  * G1. Each record is in exactly one group, even if a function stops before the end of its group.
  */
 import { type Codec, type KeyCodec, prefixEnd } from "../codecs.ts";
-import { copyRange, Cursor } from "./arena.ts";
+import { copyRange, ArenaCursor } from "./arena.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
 /** The values of a group, in key order. They can be iterated only once. */
@@ -23,7 +23,7 @@ interface GroupCodecs {
 export class GroupReader {
   readonly #records: SortedRecords;
   readonly #codecs: GroupCodecs;
-  readonly #cursor = new Cursor(new Uint8Array(0));
+  readonly #cursor = new ArenaCursor(new Uint8Array(0));
   /** Each group's access to the records. */
   readonly #source: GroupSource = {
     advance: () => this.#advance(),

@@ -5,7 +5,7 @@
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { prefixEnd } from "../codecs.ts";
-import { Arena, Cursor } from "./arena.ts";
+import { Arena, ArenaCursor } from "./arena.ts";
 import type { MapDestination } from "./map-task.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
 
@@ -52,7 +52,7 @@ export class KeySample {
     codec.write(this.#arena, key, true);
     const { bytes, length } = this.#arena;
     this.#keys.push(
-      bytes.slice(0, groupBy === undefined ? length : prefixEnd(codec, groupBy, new Cursor(bytes, 0, length))),
+      bytes.slice(0, groupBy === undefined ? length : prefixEnd(codec, groupBy, new ArenaCursor(bytes, 0, length))),
     );
   }
 }

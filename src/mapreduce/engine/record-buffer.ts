@@ -5,7 +5,7 @@
  * B1. The buffer reports full before it exceeds its memory budget, except for a single record that is larger.
  */
 import { prefixEnd } from "../codecs.ts";
-import { Arena, Cursor } from "./arena.ts";
+import { Arena, ArenaCursor } from "./arena.ts";
 import type { Partitioner } from "./partitioner.ts";
 import { RecordRows, ROW_BYTES } from "./record-rows.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
@@ -85,7 +85,7 @@ export class RecordBuffer implements MapBuffer {
   }
 }
 
-const cursor = new Cursor(new Uint8Array(0));
+const cursor = new ArenaCursor(new Uint8Array(0));
 
 /** `bytes[from, to)` is the whole key. With `groupBy` its first elements decide. */
 export function partitionOf(

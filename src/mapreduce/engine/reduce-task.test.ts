@@ -1,4 +1,7 @@
-/** `identityReduce` copies records of bytes itself: with the same result as the function would have. The other reduces are tested in `../inline.test.ts`. */
+/**
+ * `identityReduce` copies records of bytes itself: with the same result as the function would have. The other reduces
+ * are tested in `../inline.test.ts`.
+ */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";

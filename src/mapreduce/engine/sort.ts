@@ -22,7 +22,7 @@ const DIGITS = 1 << DIGIT_BITS;
 /** Shorter ranges are sorted by comparing whole keys. */
 const SHORT = 24;
 /** Smaller ranges use the native sort, because a radix pass costs more. */
-const FEW = 1_024;
+const NATIVE_SORT_MAX = 1_024;
 
 /** The columns of `RecordRows`. */
 export interface SortedColumns {
@@ -108,7 +108,7 @@ class Sorter {
   readonly #prefix: Uint32Array;
   readonly #scratch: Lane;
   readonly #counts = new Uint32Array(DIGITS);
-  readonly #few = new Float64Array(FEW);
+  readonly #few = new Float64Array(NATIVE_SORT_MAX);
 
   constructor(bytes: Uint8Array, cells: Uint32Array, order: Uint32Array, prefix: Uint32Array) {
     this.#bytes = bytes;
@@ -196,20 +196,20 @@ class Sorter {
     const prefix = this.#prefix;
     const scratch = this.#scratch.order;
     for (let i = from; i < to; i++) {
-      few[i - from] = (prefix[i] as number) * FEW + i - from; // 42 bits: exact
+      few[i - from] = (prefix[i] as number) * NATIVE_SORT_MAX + i - from; // 42 bits: exact
       scratch[i] = order[i] as number;
     }
     few.sort();
     for (let i = from; i < to; i++) {
       const packed = few[i - from] as number;
-      const value = Math.floor(packed / FEW);
+      const value = Math.floor(packed / NATIVE_SORT_MAX);
       prefix[i] = value;
-      order[i] = scratch[from + packed - value * FEW] as number;
+      order[i] = scratch[from + packed - value * NATIVE_SORT_MAX] as number;
     }
   }
 
   #radix(from: number, to: number): void {
-    if (to - from <= FEW) return this.#sortFew(from, to);
+    if (to - from <= NATIVE_SORT_MAX) return this.#sortFew(from, to);
     const counts = this.#counts;
     let source: Lane = { order: this.#order, prefix: this.#prefix };
     let target = this.#scratch;

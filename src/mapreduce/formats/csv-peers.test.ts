@@ -1,4 +1,7 @@
-/** `csv()` against Python's `csv` module and DuckDB, on generated files with quotes, mixed line ends and a byte order mark. */
+/**
+ * `csv()` against Python's `csv` module and DuckDB, on generated files with quotes, mixed line ends and a byte order
+ * mark.
+ */
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -84,7 +84,8 @@ test("csv() reads quoted line ends, and names what is wrong", () => {
 
 test("F1 Q1 csv() gives the same rows and errors however a file with quoted line ends is cut", () => {
   const unit = fc.constantFrom('"', '"', "\n", "\r\n", ",", "a", "ä", "\xff", '"x\ny"', '""');
-  const bytes = (text: string): Uint8Array => utf8(text).filter((_, i, all) => all[i] !== 0xc3 || all[i + 1] !== 0xbf); // "ÿ" is one wrong byte
+  // "ÿ" is one wrong byte
+  const bytes = (text: string): Uint8Array => utf8(text).filter((_, i, all) => all[i] !== 0xc3 || all[i + 1] !== 0xbf);
   fc.assert(
     fc.property(fc.string({ unit, maxLength: 50 }), fc.boolean(), cut, (text, header, { splitBytes, pageBytes }) => {
       const file = bytes(`${header ? "name,n\n" : ""}${text}`);

@@ -1,6 +1,7 @@
 /**
- * The master in a world of its own, made from a seed: executors that die, hang, and report late or twice; disks that lose what maps have written; masters
- * that die between any two effects. Each attempt writes something else, as a non-deterministic map does, so that mixing attempts shows.
+ * The master in a world of its own, made from a seed: executors that die, hang, and report late or twice; disks that
+ * lose what maps have written; masters that die between any two effects. Each attempt writes something else, as a
+ * non-deterministic map does, so that mixing attempts shows.
  */
 import { expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";
@@ -184,7 +185,10 @@ class World {
     }
   }
 
-  /** The master dies: what it had not written down never happened. The executors die with it, or work on and join the next one. */
+  /**
+   * The master dies: what it had not written down never happened. The executors die with it, or work on and join the
+   * next one.
+   */
   #changeMaster(): void {
     this.seen.masterDeaths++;
     if (this.#random.below(3) === 0) this.#executors.clear();

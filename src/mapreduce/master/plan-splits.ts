@@ -1,10 +1,10 @@
 /** Divides a job's input into tasks: splits large files into ranges, and groups small ones. */
-import { hasFrames, isCompressed, type Place, type StoredFile } from "../job-storage.ts";
+import { hasFrames, isCompressed, type StorageLocation, type StoredFile } from "../job-storage.ts";
 import type { JobInput, Split } from "./task-messages.ts";
 
 export interface InputFile {
   readonly input: number;
-  readonly type: Place["type"];
+  readonly type: StorageLocation["type"];
   readonly file: StoredFile;
 }
 

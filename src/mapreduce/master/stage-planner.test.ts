@@ -13,7 +13,8 @@ test("rows are held while a job waits for an executor that samples them, and unt
     return { end: () => Promise.resolve(end()), leave: end };
   };
   const files = [{ path: "[]", size: 9, version: "snapshot" }];
-  const storage = { list: () => Promise.resolve(files), hold } as unknown as JobStorage; // the planner uses nothing else
+  // The planner uses nothing else
+  const storage = { list: () => Promise.resolve(files), hold } as unknown as JobStorage;
   const storages = { at: () => Promise.resolve(storage) };
   let heldWhileWaiting = 0;
   let user: ExecutorUser | undefined;

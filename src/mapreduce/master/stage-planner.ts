@@ -4,7 +4,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Holding } from "../../database/held-snapshot.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { PARTITIONS_MAX } from "../job.ts";
-import { type BlockPlace, hasFrames, type JobStorage, type Place, type StoredFile } from "../job-storage.ts";
+import { type BlockPlace, hasFrames, type JobStorage, type StorageLocation, type StoredFile } from "../job-storage.ts";
 import { type InputFile, partitionCountFor, planSplits } from "./plan-splits.ts";
 import type { StagePlan } from "./stage-run.ts";
 import {
@@ -21,7 +21,7 @@ import {
 
 export interface PlannerPorts {
   readonly executors: Executors;
-  readonly storages: { at(type: Place["type"]): Promise<JobStorage> };
+  readonly storages: { at(type: StorageLocation["type"]): Promise<JobStorage> };
   /**
    * The job's hold. It lists the input, and so holds it immediately: an executor for sampling may not be free for
    * hours.
@@ -57,7 +57,7 @@ export async function planStage(
   ports: PlannerPorts,
   stage: number,
   description: StageDescription,
-  places: readonly (readonly Place[])[],
+  places: readonly (readonly StorageLocation[])[],
   options: PlannerOptions,
 ): Promise<PlannedStage> {
   const files = await inputFiles(ports, places);
@@ -84,7 +84,7 @@ export class InputHold {
   }
 
   /** As `JobStorage.list`. */
-  async list({ type, path }: Place): Promise<readonly StoredFile[]> {
+  async list({ type, path }: StorageLocation): Promise<readonly StoredFile[]> {
     const files = await (await this.#storages.at(type)).list(path, type === "keyspace" ? this.#first : undefined);
     await this.adopt(files.map((file) => ({ type, file })));
     return files;
@@ -116,7 +116,7 @@ export class InputHold {
 
 async function inputFiles(
   { hold }: PlannerPorts,
-  places: readonly (readonly Place[])[],
+  places: readonly (readonly StorageLocation[])[],
 ): Promise<readonly InputFile[]> {
   const found: InputFile[] = [];
   for (const [input, named] of places.entries()) {

@@ -18,7 +18,7 @@ import { hasCode } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { retry } from "../../ports/retry.ts";
 import { counterNames } from "../engine/task.ts";
-import type { JobStorage, Place } from "../job-storage.ts";
+import type { JobStorage, StorageLocation } from "../job-storage.ts";
 import type { JobEffect, JobEntry, JobEvent, JobOutcome, RunningTask, TaskSpec, Winner } from "./job-events.ts";
 import { JobMachine, type JobRules } from "./job-machine.ts";
 import {
@@ -44,7 +44,7 @@ export interface StagePlan {
   readonly nodes?: readonly (readonly string[])[];
   /** Undefined: there is no reduce. */
   readonly spread: Spread | undefined;
-  readonly output: Place;
+  readonly output: StorageLocation;
   /** Where attempts write, in the same storage as the output. */
   readonly staging: string;
   /** If the job has several stages: where named outputs wait for the last one. */

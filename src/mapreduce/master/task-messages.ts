@@ -5,7 +5,7 @@
 import type { Run } from "../engine/run-file.ts";
 import type { KeptRuns } from "../engine/run-index.ts";
 import type { Counters } from "../engine/task.ts";
-import type { Place, StoredFile } from "../job-storage.ts";
+import type { StorageLocation, StoredFile } from "../job-storage.ts";
 import type { RunningTask } from "./job-events.ts";
 
 export interface JobInput {
@@ -34,13 +34,13 @@ export interface StageDescription {
 
 /** A file that the job's functions open directly. */
 export interface SideFile {
-  readonly type: Place["type"];
+  readonly type: StorageLocation["type"];
   readonly file: StoredFile;
 }
 
 export interface Split {
   readonly input: number;
-  readonly type: Place["type"];
+  readonly type: StorageLocation["type"];
   readonly file: StoredFile;
   readonly start: number;
   /** Undefined: to the end of the file. */
@@ -103,7 +103,7 @@ export type TaskOrder =
       readonly spread: Spread | undefined;
       /** Compress the map output. */
       readonly compress: boolean;
-      readonly output: Place;
+      readonly output: StorageLocation;
       readonly runsAt: RunPlace;
     } & Common)
   | ({
@@ -113,7 +113,7 @@ export type TaskOrder =
       readonly runs: readonly Run[];
       /** Runs on nodes. One of the two lists is empty. */
       readonly kept: readonly KeptRuns[];
-      readonly output: Place;
+      readonly output: StorageLocation;
       readonly runsAt: RunPlace;
     } & Common);
 

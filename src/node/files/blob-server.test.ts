@@ -17,7 +17,8 @@ test("Q3, Q5: bytes that come before there is memory for their blob are copied, 
   const put = async ({ parts, isCold }: NewBlob): Promise<void> => void stored.push([...concatBytes(parts)], isCold);
   let receive: StreamHandler | undefined;
   const calls = { handle: () => undefined, onStream: (_: StreamKind, handler: StreamHandler) => (receive = handler) };
-  serveBlobs({ calls, local: { memory, bodies: new BodyBuffers(), put } } as unknown as BlobServerOptions); // all that a stream needs
+  // All that a stream needs
+  serveBlobs({ calls, local: { memory, bodies: new BodyBuffers(), put } } as unknown as BlobServerOptions);
   await memory.acquire(4);
 
   const header = encodeBlobHeader({ id: { session: 1, counter: 1 }, slot: 0, replaces: false, bodyBytes: 4 });

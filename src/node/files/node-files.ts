@@ -12,7 +12,7 @@ import { jsonValues } from "../../database/value-codec.ts";
 import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
-import { demandSession, liveSessions, sessionCount } from "../../fs/contents/sessions.ts";
+import { requireSession, liveSessions, sessionCount } from "../../fs/contents/sessions.ts";
 import { type ObjectStoreTuning, openObjectStore } from "../../fs/objects/database-object-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
@@ -138,7 +138,7 @@ export class NodeFiles implements BlobExport {
       observer: ports.observer,
       tasks: ports.tasks,
       node: String(self),
-      demandSessions: demandSession,
+      requireSessions: requireSession,
       tuning: options.tuning,
     });
     objects.beginLifecycle();

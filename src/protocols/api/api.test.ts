@@ -224,7 +224,8 @@ describe("JsonApi", () => {
     for (const deep of ["[".repeat(30_000), `{"value":${'{"a":'.repeat(6_000)}1${"}".repeat(6_000)}}`]) {
       expect(await refused(deep)).toEqual({ error: expect.objectContaining({ code: "VALUE_TOO_DEEP" }) });
     }
-    expect(await refused(`{"a":"${'[\\"'.repeat(6_000)}"}`)).toEqual(invalid("a is not a known field")); // text is not nested
+    // Text is not nested
+    expect(await refused(`{"a":"${'[\\"'.repeat(6_000)}"}`)).toEqual(invalid("a is not a known field"));
     expect((await get("transactions?limit=x")).json).toEqual(invalid("limit must be a whole number from 1"));
     expect((await get("tablets?all")).json).toEqual(invalid("all is not a known field"));
     expect(Object.getPrototypeOf({})).toBe(Object.prototype);

@@ -1,4 +1,7 @@
-/** What `althing backup` asks a port about the contents of files, with blobs in memory. With a real node: `backup/saved-files.test.ts`. */
+/**
+ * What `althing backup` asks a port about the contents of files, with blobs in memory. With a real node:
+ * `backup/saved-files.test.ts`.
+ */
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";

@@ -18,7 +18,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { OpenedFile, WriteTarget } from "../../fs/files/file-service.ts";
 import type { PieceDigest, StoredFiles, VersionRequest } from "../../fs/files/stored-files.ts";
-import { Refusal } from "../../fs/objects/object-store.ts";
+import { ObjectStoreError } from "../../fs/objects/object-store.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { isSameOriginScript } from "../http/origin-guard.ts";
@@ -100,7 +100,7 @@ export class FileContents {
     try {
       await this.#read(method, wanted, headers, response);
     } catch (error) {
-      if (!(error instanceof Refusal) || error.reason !== "not-modified") throw error;
+      if (!(error instanceof ObjectStoreError) || error.reason !== "not-modified") throw error;
       response.writeHead(304, { etag: `"${String(error.details["etag"])}"` }).end();
     }
   }

@@ -26,7 +26,7 @@ import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { keyOf, whenCaughtUp } from "../s3/authentication.ts";
 import { type Access, isAllowed, isBucketVisible, type Listing, type RequestContext } from "../s3/permission.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import type { Caller } from "../s3/s3-request.ts";
+import type { S3Caller } from "../s3/s3-request.ts";
 import { readClaim, SignatureVerifier, UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 
 /** An action of `access/policy/actions.ts` on a path. */
@@ -163,7 +163,7 @@ export class FileGuard {
   }
 
   /** Fails with ACCESS_DENIED, and as `Users.refresh` does. */
-  async #callerOf(request: IncomingMessage, doing = "use files here"): Promise<Caller> {
+  async #callerOf(request: IncomingMessage, doing = "use files here"): Promise<S3Caller> {
     const { users } = this.#options;
     const { method = "", url = "" } = request;
     const [path = "", ...query] = url.split("?");

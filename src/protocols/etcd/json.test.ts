@@ -242,7 +242,8 @@ describe("fromJson()", () => {
         visit(nested.fields);
       }
     };
-    for (const value of Object.values(m)) if ("fields" in value) visit(value.fields as Record<string, FieldInfo>); // the codecs among the exports
+    // The codecs among the exports
+    for (const value of Object.values(m)) if ("fields" in value) visit(value.fields as Record<string, FieldInfo>);
     expect(seen.size).toBeGreaterThan(10);
   });
 });

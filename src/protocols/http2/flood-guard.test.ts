@@ -58,7 +58,8 @@ describe("FloodGuard", () => {
       rig.guard.gaveUpLate();
     }
     rig.allows(1_000, "reset");
-    expect(() => rig.guard.gaveUpLate()).toThrow("too many resets"); // there is no answer left that it could have crossed
+    // There is no answer left that it could have crossed
+    expect(() => rig.guard.gaveUpLate()).toThrow("too many resets");
   });
 
   it("counts resets of a client that does not wait", () => {

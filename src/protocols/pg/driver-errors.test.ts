@@ -1,4 +1,6 @@
-/** Errors, cancellation and COPY through each npm driver of `docs/reference/sql.md`. After each, the connection works. */
+/**
+ * Errors, cancellation and COPY through each npm driver of `docs/reference/sql.md`. After each, the connection works.
+ */
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { sql as drizzleSql } from "drizzle-orm";

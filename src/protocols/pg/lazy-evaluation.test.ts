@@ -1,7 +1,7 @@
 /**
- * Expressions run for the same rows as in PostgreSQL 15. A probe that counts its calls, or fails for one row, is put into
- * each place of a query, and the consumer stops in each way just before, at and after that row. Guarding conditions are
- * combined with each way to nest a query. `ALTHING_LONG=1` runs more seeds.
+ * Expressions run for the same rows as in PostgreSQL 15. A probe that counts its calls, or fails for one row, is put
+ * into each place of a query, and the consumer stops in each way just before, at and after that row. Guarding
+ * conditions are combined with each way to nest a query. `ALTHING_LONG=1` runs more seeds.
  */
 import { expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";

@@ -1,6 +1,7 @@
 /**
- * The client `pg` gets from us what it gets from PostgreSQL 15: for all files of `test/sql/`, and for random queries over random tables, which here go
- * through sessions, transactions and tablets. Those of TLP and NoREC are among them. Random programs change rows and schemas.
+ * The client `pg` gets from us what it gets from PostgreSQL 15: for all files of `test/sql/`, and for random queries
+ * over random tables, which here go through sessions, transactions and tablets. Those of TLP and NoREC are among them.
+ * Random programs change rows and schemas.
  *
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */

@@ -1,4 +1,7 @@
-/** Clients that break the protocol, leave in the middle, or never read. Ordinary use is in `test/e2e/sql/sql-clients.test.ts`. */
+/**
+ * Clients that break the protocol, leave in the middle, or never read. Ordinary use is in
+ * `test/e2e/sql/sql-clients.test.ts`.
+ */
 import pg from "pg";
 import { describe, expect, test, vi } from "vitest";
 import { scramVerifier } from "../../access/scram-verifier.ts";

@@ -1,4 +1,6 @@
-/** Who may do what: signatures in headers, presigned URLs and forms; rights, policies and ACLs; pages of other origins. */
+/**
+ * Who may do what: signatures in headers, presigned URLs and forms; rights, policies and ACLs; pages of other origins.
+ */
 import { createHmac, hash } from "node:crypto";
 import * as s3 from "@aws-sdk/client-s3";
 import { getSignedUrl } from "@aws-sdk/s3-request-presigner";

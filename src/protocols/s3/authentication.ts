@@ -4,12 +4,12 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 import { withAllHoistedHeaders } from "./request-checks.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import type { Caller } from "./s3-request.ts";
+import type { S3Caller } from "./s3-request.ts";
 import { formClaim, readClaim, type SignedRequest, SignatureVerifier } from "../aws/signature.ts";
 import { readOldClaim, verifyOldText, verifyOldUrl } from "./signature-v2.ts";
 
 export interface Sender {
-  readonly caller: Caller;
+  readonly caller: S3Caller;
   /** The signer of the body's chunks, if they are signed. */
   readonly signer: ChunkSigner | undefined;
 }
@@ -66,7 +66,7 @@ export class Authentication {
   }
 
   /** A form is signed in its fields. `sender`: the caller of the HTTP request itself. */
-  callerOfForm(sender: Caller, fields: ReadonlyMap<string, string>): Caller {
+  callerOfForm(sender: S3Caller, fields: ReadonlyMap<string, string>): S3Caller {
     if (sender.type !== "anonymous") return sender;
     const policy = fields.get("policy") ?? "";
     const [oldId, oldSignature] = [fields.get("awsaccesskeyid"), fields.get("signature")];
@@ -85,7 +85,7 @@ export class Authentication {
 }
 
 /** Fails with InvalidAccessKeyId. */
-export function keyOf(users: Users, id: string): { readonly caller: Caller; readonly secret: string } {
+export function keyOf(users: Users, id: string): { readonly caller: S3Caller; readonly secret: string } {
   const key = users.accessKey(id);
   const user = key === undefined ? undefined : users.user(key.user);
   if (key === undefined || user === undefined) throw new S3Error("InvalidAccessKeyId");

@@ -11,7 +11,7 @@ import type {
   ObjectStore,
   StoredObject,
 } from "../../fs/objects/object-store.ts";
-import { Refusal } from "../../fs/objects/object-store.ts";
+import { ObjectStoreError } from "../../fs/objects/object-store.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumField, namedAlgorithm, startDigest, typeText } from "./checksums.ts";
 import { readConditions, writeConditions } from "./conditions.ts";
@@ -124,7 +124,8 @@ async function withSource<Result>(
     try {
       return await copy(found, { bucket, key, ...version, conditions: { ifMatch: [found.info.etag] } });
     } catch (error) {
-      const mayBeLate = error instanceof Refusal && error.reason === "precondition-failed" && attempt < ATTEMPTS_MAX;
+      const mayBeLate =
+        error instanceof ObjectStoreError && error.reason === "precondition-failed" && attempt < ATTEMPTS_MAX;
       if (!mayBeLate) throw error;
       const { etag } = found.info;
       found = await read();
@@ -135,7 +136,7 @@ async function withSource<Result>(
 
 /** A failed condition on the source is always 412, even where a read would return 304. */
 function asSource(error: unknown): never {
-  if (error instanceof Refusal && error.reason === "not-modified") throw new S3Error("PreconditionFailed");
+  if (error instanceof ObjectStoreError && error.reason === "not-modified") throw new S3Error("PreconditionFailed");
   throw error;
 }
 

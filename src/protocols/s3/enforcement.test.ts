@@ -86,7 +86,8 @@ describe("a valid signature", () => {
           // In version 2 a header that is sent hides the parameter, from the signature and from the operation.
           if (part === "x-amz-acl=x" && scheme === "URL of version 2" && plain.headers?.["x-amz-acl"] !== undefined)
             continue;
-          const { status, code = "SignatureDoesNotMatch" } = await rawCall(rig.endpoint, { ...call, spoil }); // HEAD has no code
+          // HEAD has no code
+          const { status, code = "SignatureDoesNotMatch" } = await rawCall(rig.endpoint, { ...call, spoil });
           expect([name, part, status, code]).toEqual([name, part, 403, "SignatureDoesNotMatch"]);
         }
         if (plain.method === "GET") expect([name, (await rawCall(rig.endpoint, call)).status]).toEqual([name, 200]);

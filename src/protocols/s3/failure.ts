@@ -2,11 +2,11 @@
 import { MalformedPolicy } from "../../access/policy/malformed-policy.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { type ErrorCode, isCoreError } from "../../base/errors.ts";
-import { Refusal, type RefusalReason } from "../../fs/objects/object-store.ts";
+import { ObjectStoreError, type ObjectStoreErrorReason } from "../../fs/objects/object-store.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
 
-const codeOfRefusal: { readonly [Reason in RefusalReason]: S3ErrorCode } = {
+const codeOfRefusal: { readonly [Reason in ObjectStoreErrorReason]: S3ErrorCode } = {
   "no-such-bucket": "NoSuchBucket",
   "no-such-object": "NoSuchKey",
   "no-such-version": "NoSuchVersion",
@@ -87,7 +87,7 @@ export function s3Failure(
   if (error instanceof AssertionError) throw error;
   if (error instanceof S3Error) return error;
   if (error instanceof MalformedPolicy) return new S3Error("MalformedPolicy", error.message);
-  if (error instanceof Refusal) return refusalError(error, options.hasVersion);
+  if (error instanceof ObjectStoreError) return refusalError(error, options.hasVersion);
   const message = error instanceof Error ? error.message : String(error);
   if (isCoreError(error)) {
     const code = codeOfError[error.code];
@@ -98,9 +98,9 @@ export function s3Failure(
 }
 
 /** Errors whose own message is more specific than S3's, for example by naming the limit. */
-const speaking: ReadonlySet<RefusalReason> = new Set(["quota-exceeded", "space-pending", "read-only"]);
+const speaking: ReadonlySet<ObjectStoreErrorReason> = new Set(["quota-exceeded", "space-pending", "read-only"]);
 
-function refusalError({ reason, details, message }: Refusal, hasVersion: boolean): S3Error {
+function refusalError({ reason, details, message }: ObjectStoreError, hasVersion: boolean): S3Error {
   const headers: Record<string, string> = {};
   const { etag, versionId } = details;
   if (typeof etag === "string") headers["etag"] = `"${etag}"`;
@@ -114,5 +114,8 @@ function refusalError({ reason, details, message }: Refusal, hasVersion: boolean
 
 /** Whether the error says that an object or version does not exist, which a caller who may not list must not learn. */
 export function isMissing(error: unknown): boolean {
-  return error instanceof Refusal && ["no-such-object", "no-such-version", "is-delete-marker"].includes(error.reason);
+  return (
+    error instanceof ObjectStoreError &&
+    ["no-such-object", "no-such-version", "is-delete-marker"].includes(error.reason)
+  );
 }

@@ -1,6 +1,7 @@
 /**
- * Random requests against S3 and against flat maps in memory, results equal: bodies cut anywhere, ranges, conditions, copies, uploads in parts,
- * listings in pages. The database and the contents are in memory; parts, blobs and pages are tiny.
+ * Random requests against S3 and against flat maps in memory, results equal: bodies cut anywhere, ranges, conditions,
+ * copies, uploads in parts, listings in pages. The database and the contents are in memory; parts, blobs and pages are
+ * tiny.
  */
 import { createHash } from "node:crypto";
 import fc from "fast-check";

@@ -9,7 +9,7 @@ import {
   type Checksum,
   type ChosenPart,
   type ObjectStore,
-  Refusal,
+  ObjectStoreError,
   type UploadInfo,
   type UploadName,
 } from "../../fs/objects/object-store.ts";
@@ -213,7 +213,7 @@ async function checkSize(
 
 /** The request may be a retry for an upload that is already completed. The store decides. */
 function whenOver(error: unknown): undefined {
-  if (error instanceof Refusal && error.reason === "no-such-upload") return undefined;
+  if (error instanceof ObjectStoreError && error.reason === "no-such-upload") return undefined;
   throw error;
 }
 

@@ -1,4 +1,6 @@
-/** Objects over HTTP, as `@aws-sdk/client-s3` asks for them with its defaults: checksums in trailers, signed headers. */
+/**
+ * Objects over HTTP, as `@aws-sdk/client-s3` asks for them with its defaults: checksums in trailers, signed headers.
+ */
 import { Readable } from "node:stream";
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

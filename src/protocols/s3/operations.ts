@@ -22,7 +22,7 @@ import { PATH_STYLE_HINT } from "./s3-address.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { S3Answer, S3Parts, S3Request } from "./s3-request.ts";
 
-export interface Operation {
+export interface S3Operation {
   /** As in the API reference and in SDKs. */
   readonly name: string;
   readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
@@ -40,7 +40,7 @@ const service = { on: "service" } as const;
 const bucket = { on: "bucket" } as const;
 const object = { on: "object" } as const;
 
-export const operations: readonly Operation[] = [
+export const operations: readonly S3Operation[] = [
   { name: "ListBuckets", method: "GET", ...service, action: "s3:ListAllMyBuckets" },
 
   {
@@ -395,10 +395,10 @@ export const laterFeatures: Readonly<Record<string, string>> = {
 };
 
 /** Operations by method, for one kind of resource: `PUT object`. */
-type ByMethod = ReadonlyMap<string, readonly Operation[]>;
+type ByMethod = ReadonlyMap<string, readonly S3Operation[]>;
 
-function byKind(all: readonly Operation[]): Readonly<Record<Operation["on"], ByMethod>> {
-  const on = (kind: Operation["on"]): ByMethod =>
+function byKind(all: readonly S3Operation[]): Readonly<Record<S3Operation["on"], ByMethod>> {
+  const on = (kind: S3Operation["on"]): ByMethod =>
     Map.groupBy(
       all.filter((one) => one.on === kind),
       ({ method }) => method,
@@ -411,7 +411,7 @@ const allOperations = byKind(operations);
 const plainOperations = byKind(operations.filter(({ query = [] }) => query.length === 0));
 
 /** Fails with MethodNotAllowed. `request-checks.ts` checks the other parameters. */
-export function operationOf({ method, bucket, key, query, headers }: S3Request): Operation {
+export function operationOf({ method, bucket, key, query, headers }: S3Request): S3Operation {
   const on = bucket === "" ? "service" : key === "" ? "bucket" : "object";
   const found = (query.size === 0 ? plainOperations : allOperations)[on].get(method)?.find(
     (one) =>

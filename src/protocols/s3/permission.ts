@@ -18,11 +18,11 @@ import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { isMissing } from "./failure.ts";
 import { type BucketPolicy, parsePolicy } from "../../access/policy/policy.ts";
 import type { ConditionKey, PolicyFacts } from "../../access/policy/policy-conditions.ts";
-import type { Caller } from "./s3-request.ts";
+import type { S3Caller } from "./s3-request.ts";
 
 /** The caller of a request, and how it was sent. */
 export interface RequestContext extends HttpClient {
-  readonly caller: Caller;
+  readonly caller: S3Caller;
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly nowMs: number;
 }
@@ -90,7 +90,7 @@ export function isAllowed(
 }
 
 /** Whether a list of buckets shows this one to the caller. */
-export function isBucketVisible(caller: Caller, bucket: string): boolean {
+export function isBucketVisible(caller: S3Caller, bucket: string): boolean {
   if (caller.type !== "user") return caller.type === "everybody";
   return caller.user.isAdmin || caller.user.rights.some((right) => right.bucket === "*" || right.bucket === bucket);
 }

@@ -10,7 +10,7 @@
 import { s3Actions } from "../../access/policy/actions.ts";
 import { METADATA_PREFIX, responseOverrides } from "./attributes.ts";
 import { checksumAlgorithms } from "./checksums.ts";
-import { laterFeatures, type Operation, operations } from "./operations.ts";
+import { laterFeatures, type S3Operation, operations } from "./operations.ts";
 import { PATH_STYLE_HINT } from "./s3-address.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { headerBytes, type S3Request } from "./s3-request.ts";
@@ -38,14 +38,14 @@ export function hasS3Parameter(query: string): boolean {
 }
 
 /** Q1, Q2. Fails with NotImplemented, MethodNotAllowed, InvalidArgument. */
-export function checkRequest(operation: Operation, request: S3Request): void {
+export function checkRequest(operation: S3Operation, request: S3Request): void {
   for (const name of request.query.keys()) checkParameter(operation, name, request);
   checkHeaders(operation, request.headers);
 }
 
-const isRead = ({ method }: Operation): boolean => method === "GET" || method === "HEAD";
+const isRead = ({ method }: S3Operation): boolean => method === "GET" || method === "HEAD";
 
-function checkParameter(operation: Operation, name: string, { query, caller }: S3Request): void {
+function checkParameter(operation: S3Operation, name: string, { query, caller }: S3Request): void {
   if (operation.query?.includes(name) === true || signatureParameter.test(name) || hoistedHeader.test(name)) return;
   const value = query.get(name) ?? "";
   if (name === "x-id") {
@@ -120,7 +120,7 @@ const writeHeaders: ReadonlyMap<string, true | readonly string[]> = new Map<stri
 ]);
 
 /** Also for the fields of a form. Fails with NotImplemented, InvalidStorageClass. */
-export function checkHeaders(operation: Operation, headers: S3Request["headers"]): void {
+export function checkHeaders(operation: S3Operation, headers: S3Request["headers"]): void {
   const reads = isRead(operation);
   for (const name in headers) {
     const isAccepted = reads ? !name.startsWith("x-amz-server-side-") : acceptsOnWrite(operation, name, headers[name]);
@@ -129,7 +129,7 @@ export function checkHeaders(operation: Operation, headers: S3Request["headers"]
   }
 }
 
-function acceptsOnWrite(operation: Operation, name: string, value: string | undefined): boolean {
+function acceptsOnWrite(operation: S3Operation, name: string, value: string | undefined): boolean {
   const users = writeHeaders.get(name);
   if (users !== undefined) return users === true || users.includes(operation.name);
   if (!name.startsWith("x-amz-") || name.startsWith(METADATA_PREFIX) || value === undefined) return true;

@@ -9,7 +9,7 @@ import type { HttpClient } from "../http/trusted-proxies.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 import { S3Error } from "../aws/s3-error.ts";
 
-export type Caller =
+export type S3Caller =
   /** The cluster has no users yet, so every client on this machine has all permissions. */
   { readonly type: "everybody" } | { readonly type: "anonymous" } | { readonly type: "user"; readonly user: User };
 
@@ -36,7 +36,7 @@ export interface S3Request extends HttpClient {
   readonly query: ReadonlyMap<string, string>;
   /** By their names in lower case. A presigned URL may have some of them in its query. */
   readonly headers: Readonly<Record<string, string | undefined>>;
-  readonly caller: Caller;
+  readonly caller: S3Caller;
   readonly nowMs: number;
   readonly body: ByteSource;
   /** The signer of the body's chunks, if they are signed. */
@@ -68,7 +68,7 @@ export interface S3Parts {
 }
 
 /** The owner name for resources that a caller creates. */
-export function nameOf(caller: Caller): string {
+export function nameOf(caller: S3Caller): string {
   return caller.type === "user" ? caller.user.name : "";
 }
 

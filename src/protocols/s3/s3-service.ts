@@ -35,13 +35,20 @@ import { corsHeaders, readCors } from "./cors.ts";
 import { deleteObjects } from "./delete-operation.ts";
 import { isMissing, s3Failure } from "./failure.ts";
 import { FormBody } from "./form-body.ts";
-import { type Operation, operationOf } from "./operations.ts";
+import { type S3Operation, operationOf } from "./operations.ts";
 import { type Access, isAllowed, type Listing } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
 import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import { type ByteSource, type Caller, type S3Answer, type S3Parts, type S3Request, versionOf } from "./s3-request.ts";
+import {
+  type ByteSource,
+  type S3Caller,
+  type S3Answer,
+  type S3Parts,
+  type S3Request,
+  versionOf,
+} from "./s3-request.ts";
 import type { SignedRequest } from "../aws/signature.ts";
 
 export interface S3ServiceOptions extends S3Parts {
@@ -230,7 +237,7 @@ export class S3Service {
   }
 
   /** The body must be read before the caller is known. Only the fields are read, and their size is limited. */
-  async #postObject(request: S3Request, operation: Operation, bucket: Bucket | undefined): Promise<S3Answer> {
+  async #postObject(request: S3Request, operation: S3Operation, bucket: Bucket | undefined): Promise<S3Answer> {
     if (!isForm(request))
       throw new S3Error("InvalidRequest", "A POST of a bucket needs ?delete, or a form as multipart/form-data");
     const file = new FormBody(request.body, request.headers["content-type"] ?? "");
@@ -269,7 +276,7 @@ type Bucket = BucketInfo & { readonly settings: BucketSettings };
 const creations: ReadonlySet<string> = new Set(["PutObject", "PostObject", "CopyObject", "CreateMultipartUpload"]);
 
 /** The permissions that a request needs for its own bucket and key. */
-function accessesOf({ name, action, on }: Operation, { bucket, key, query, headers }: S3Request): readonly Access[] {
+function accessesOf({ name, action, on }: S3Operation, { bucket, key, query, headers }: S3Request): readonly Access[] {
   const { versionId } = on === "object" ? versionOf(query) : {};
   const listing = action.startsWith("s3:ListBucket") ? listingOf(query) : undefined;
   const accesses: Access[] = [{ action, bucket, key, versionId, listing }];
@@ -294,12 +301,12 @@ function checkOwner(bucket: BucketInfo | undefined, expected: string | undefined
   throw new S3Error("AccessDenied", `The bucket ${bucket.name} is not owned by ${expected}; nothing was changed`);
 }
 
-function runnerOf({ name, run }: Operation): NonNullable<Operation["run"]> {
+function runnerOf({ name, run }: S3Operation): NonNullable<S3Operation["run"]> {
   if (run === undefined) throw new S3Error("NotImplemented", `${name} is not supported`);
   return run;
 }
 
-function denied(caller: Caller, action: S3Action): S3Error {
+function denied(caller: S3Caller, action: S3Action): S3Error {
   if (caller.type !== "user") return new S3Error("AccessDenied");
   const { name } = caller.user;
   const next = `'althing user show ${name}' prints the user's permissions; the bucket policy may deny more`;

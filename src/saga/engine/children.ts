@@ -8,7 +8,7 @@ import { type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import { Mistake, SagaAbort } from "../failure.ts";
 import type { ChildId } from "../run/live-run.ts";
-import { cancelled, type Outcome } from "../run/outcome.ts";
+import { cancelled, type CallOutcome } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
 import { ID_BYTES_MAX } from "../stored-data.ts";
 import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent } from "./engine-options.ts";
@@ -66,7 +66,7 @@ export class Children {
    * Cancels the run and resolves when it has ended. Resolves with undefined if it does not exist or `isWanted` has
    * become false. Never fails.
    */
-  async withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined> {
+  async withdraw(id: string, isWanted: () => boolean): Promise<CallOutcome | undefined> {
     const { clock } = this.#ports;
     for (let isTold = false; isWanted(); ) {
       try {

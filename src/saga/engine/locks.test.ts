@@ -163,7 +163,8 @@ describe("a queue", () => {
     for (const run of runs) await rig.until(run.result());
     for (const [index, ms] of begunMs.entries()) {
       const before = begunMs[index - 3];
-      if (before !== undefined) expect(ms - before).toBeGreaterThanOrEqual(9_900); // the first one began a moment after it was let in
+      // The first one began a moment after it was let in
+      if (before !== undefined) expect(ms - before).toBeGreaterThanOrEqual(9_900);
     }
     expect((begunMs.at(-1) ?? 0) - (begunMs[0] ?? 0)).toBeLessThan(25_000);
   });

@@ -19,7 +19,7 @@ import type { Timer } from "../../ports/clock.ts";
 import { Cancelled, SagaAbort } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import type { LockService, LockWait } from "../run/run-services.ts";
-import { enterLine, headOf, leaveLine, type Share, type SharedRows } from "../shared-rows.ts";
+import { enqueue, headOf, dequeue, type Share, type SharedRows } from "../shared-rows.ts";
 import { arrayOf, isString, parseStored } from "../stored-data.ts";
 import { type EnginePorts, type SagaEvent, sizesOf } from "./engine-options.ts";
 
@@ -44,7 +44,7 @@ export class Locks implements LockService {
   readonly #ports: EnginePorts;
   readonly #page: number;
   readonly #share: Share;
-  readonly #tell: (event: SagaEvent) => void;
+  readonly #emit: (event: SagaEvent) => void;
   readonly #waiting = new Set<Waiting>();
   #timer: Timer | undefined;
   #isLooking = false;
@@ -56,14 +56,14 @@ export class Locks implements LockService {
     this.#ports = ports;
     this.#page = sizesOf(ports).page;
     this.#share = share;
-    this.#tell = tell;
+    this.#emit = tell;
   }
 
   async acquire(name: string, run: string, { step, signal, untilMs }: LockWait): Promise<void> {
     const owner = ownerOf(run);
     await this.#share(async (rows) => {
-      const steps = await stepsOf(rows, owner, name, this.#tell);
-      await enterLine(rows, lineOf(name), owner);
+      const steps = await stepsOf(rows, owner, name, this.#emit);
+      await enqueue(rows, lineOf(name), owner);
       rows.put(`owner/${owner}/${name}`, JSON.stringify([...steps.filter((other) => other !== step), step]));
     });
     const waiting: Waiting = { name, owner, untilMs, entered: new Deferred() };
@@ -73,7 +73,7 @@ export class Locks implements LockService {
     };
     if (signal.aborted) stop();
     else signal.addEventListener("abort", stop, { once: true });
-    this.#look(0);
+    this.#schedulePoll(0);
     try {
       await waiting.entered.promise;
     } catch (error) {
@@ -96,10 +96,10 @@ export class Locks implements LockService {
         await this.#leave(run, names);
       }
       this.#polls = 0;
-      this.#look(0);
+      this.#schedulePoll(0);
     };
     // K2
-    release().catch((error: unknown) => this.#tell({ type: "journal-failed", operation: "release locks", error }));
+    release().catch((error: unknown) => this.#emit({ type: "journal-failed", operation: "release locks", error }));
   }
 
   close(): void {
@@ -110,12 +110,12 @@ export class Locks implements LockService {
   /** K4 */
   async #giveUp(owner: string, name: string, step: string): Promise<void> {
     await this.#share(async (rows) => {
-      const others = (await stepsOf(rows, owner, name, this.#tell)).filter((other) => other !== step);
+      const others = (await stepsOf(rows, owner, name, this.#emit)).filter((other) => other !== step);
       if (others.length > 0) {
         rows.put(`owner/${owner}/${name}`, JSON.stringify(others));
         return;
       }
-      await leaveLine(rows, lineOf(name), owner);
+      await dequeue(rows, lineOf(name), owner);
       rows.delete(`owner/${owner}/${name}`);
     });
   }
@@ -123,13 +123,13 @@ export class Locks implements LockService {
   async #leave(owner: string, names: readonly string[]): Promise<void> {
     await this.#share(async (rows) => {
       for (const name of names) {
-        await leaveLine(rows, lineOf(name), owner);
+        await dequeue(rows, lineOf(name), owner);
         rows.delete(`owner/${owner}/${name}`);
       }
     });
   }
 
-  #look(delayMs: number): void {
+  #schedulePoll(delayMs: number): void {
     if (this.#isClosed || this.#isLooking || this.#waiting.size === 0) return;
     this.#timer?.cancel();
     this.#timer = this.#ports.clock.timer(delayMs, () => void this.#lookAll());
@@ -140,13 +140,13 @@ export class Locks implements LockService {
     try {
       const waiting = [...this.#waiting];
       for (let at = 0; at < waiting.length; at += this.#page) await this.#settle(waiting.slice(at, at + this.#page));
-      if (this.#polls > 0) await this.#endCircles(waiting.slice(0, CHECKS));
+      if (this.#polls > 0) await this.#breakDeadlocks(waiting.slice(0, CHECKS));
     } catch (error) {
-      this.#tell({ type: "journal-failed", operation: "check locks", error });
+      this.#emit({ type: "journal-failed", operation: "check locks", error });
     }
     this.#isLooking = false;
     this.#polls++;
-    this.#look(backoffMs(POLL_BACKOFF, this.#polls + 1));
+    this.#schedulePoll(backoffMs(POLL_BACKOFF, this.#polls + 1));
   }
 
   async #settle(waiting: readonly Waiting[]): Promise<void> {
@@ -164,7 +164,7 @@ export class Locks implements LockService {
   }
 
   /** Breaks deadlocks (K3), checking a few waiters per call. */
-  async #endCircles(waiting: readonly Waiting[]): Promise<void> {
+  async #breakDeadlocks(waiting: readonly Waiting[]): Promise<void> {
     for (const one of waiting) {
       if (!this.#waiting.delete(one)) continue;
       this.#waiting.add(one); // the next call checks other waiters

@@ -17,7 +17,7 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Journal, Resumption } from "../journal.ts";
 import { begun, notParkedError, queuedIn } from "../journals/journal-rules.ts";
 import { NAME_MAX } from "../saga.ts";
-import { enterLine, enterLineFirst, leaveLine, type SharedRows } from "../shared-rows.ts";
+import { enqueue, enqueueFirst, dequeue, type SharedRows } from "../shared-rows.ts";
 import { isId } from "../stored-data.ts";
 
 export const lineOf = (queue: string): string => `queue/${queue}`;
@@ -33,11 +33,11 @@ async function queueOf(rows: SharedRows, run: string): Promise<string | undefine
 export async function enterQueue(rows: SharedRows, queue: string, run: string): Promise<void> {
   if ((await rows.get(placesOf(queue) + run)) !== undefined) return;
   rows.put(`queued/${run}`, queue);
-  await enterLine(rows, lineOf(queue), run);
+  await enqueue(rows, lineOf(queue), run);
 }
 
 export async function takePlace(rows: SharedRows, queue: string, run: string, value: string): Promise<void> {
-  await leaveLine(rows, lineOf(queue), run);
+  await dequeue(rows, lineOf(queue), run);
   rows.put(placesOf(queue) + run, value);
 }
 
@@ -69,7 +69,7 @@ export const byPerson =
       return begun;
     }
     if (status === "queued") throw notParkedError(run, status);
-    await enterLineFirst(rows, lineOf(queue), run);
+    await enqueueFirst(rows, lineOf(queue), run);
     return queuedIn(queue);
   };
 
@@ -90,7 +90,7 @@ const toBeUndone =
   async (rows) => {
     const queue = await queueOf(rows, run);
     if (queue === undefined) return begun;
-    await leaveLine(rows, lineOf(queue), run);
+    await dequeue(rows, lineOf(queue), run);
     rows.delete(`queued/${run}`);
     return begun;
   };

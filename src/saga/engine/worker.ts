@@ -31,7 +31,7 @@ import { Mistake } from "../failure.ts";
 import type { ClaimedRun, RunHeader, Served, WorkerView } from "../journal.ts";
 import { isResting } from "../journals/journal-rules.ts";
 import { type ChildId, LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
-import type { Outcome } from "../run/outcome.ts";
+import type { CallOutcome } from "../run/outcome.ts";
 import type { StatusChange } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
 import type { AnySaga } from "../saga.ts";
@@ -241,7 +241,7 @@ export class Worker implements RunHost {
     return await this.#host.children.child(id, saga, input, signal);
   }
 
-  async withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined> {
+  async withdraw(id: string, isWanted: () => boolean): Promise<CallOutcome | undefined> {
     return await this.#host.children.withdraw(id, isWanted);
   }
 

@@ -1,4 +1,7 @@
-/** Services over HTTP: what their answers mean, signatures, and a participant that does each effect once. All in virtual time. */
+/**
+ * Services over HTTP: what their answers mean, signatures, and a participant that does each effect once. All in virtual
+ * time.
+ */
 import * as v from "valibot";
 import { expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";

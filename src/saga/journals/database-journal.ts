@@ -61,7 +61,7 @@ import {
   type Parts,
   pagesOf,
   putText,
-  type Row,
+  type JournalRow,
   rowsIn,
   rowsOf,
   rowValues,
@@ -272,7 +272,7 @@ export class DatabaseJournal implements Journal {
     return mail.length < limit;
   }
 
-  async #release(worker: string, owned: readonly Row[], hasCrashed: boolean): Promise<void> {
+  async #release(worker: string, owned: readonly JournalRow[], hasCrashed: boolean): Promise<void> {
     if (owned.some((row) => listedIn(row) === undefined)) {
       this.#report(`a list of the runs of the worker ${worker}; it is rebuilt from the runs`);
       const runs = await findOwned(this.#db, worker);
@@ -286,7 +286,12 @@ export class DatabaseJournal implements Journal {
     );
   }
 
-  async #setFree(worker: string, runs: readonly string[], owned: readonly Row[], hasCrashed: boolean): Promise<void> {
+  async #setFree(
+    worker: string,
+    runs: readonly string[],
+    owned: readonly JournalRow[],
+    hasCrashed: boolean,
+  ): Promise<void> {
     await this.#db.transaction(async (tx) => {
       for (const run of await readRuns(tx, runs)) {
         if (isCorrupt(run)) this.#report(`the header or state of the run ${run?.header.id}; it is parked`);
@@ -542,8 +547,8 @@ export class DatabaseJournal implements Journal {
 }
 
 /** Groups the rows of owned runs into at most `MOVES` transactions. */
-function movesOf(owned: readonly Row[]): readonly (readonly Row[])[] {
-  const moves: Row[][] = [];
+function movesOf(owned: readonly JournalRow[]): readonly (readonly JournalRow[])[] {
+  const moves: JournalRow[][] = [];
   let room = 0;
   for (const row of owned) {
     const length = listedIn(row)?.length ?? 1;

@@ -1,4 +1,6 @@
-/** Entries in the homes of embedded nodes, and where a home is placed. On whole nodes: `test/sim/saga-homes.test.ts`. */
+/**
+ * Entries in the homes of embedded nodes, and where a home is placed. On whole nodes: `test/sim/saga-homes.test.ts`.
+ */
 import { describe, expect, it } from "vitest";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { groupId, nodeId } from "../../base/ids.ts";

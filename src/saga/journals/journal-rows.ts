@@ -31,7 +31,7 @@ const HISTORY_DEPTH = 5;
 export const ELSEWHERE: string = MARK;
 
 export type Tx = DatabaseTransaction<string>;
-export type Row = readonly [key: Key, value: string];
+export type JournalRow = readonly [key: Key, value: string];
 export type Parts = readonly (string | number)[];
 
 /** JSON omits undefined properties. */
@@ -98,7 +98,7 @@ export async function getText(reader: Reader<string>, at: Parts): Promise<string
 }
 
 /** Reassembles chunked history rows, in key order. Skips chunks whose first row was deleted. */
-export function wholeRows(rows: readonly Row[]): readonly Row[] {
+export function wholeRows(rows: readonly JournalRow[]): readonly JournalRow[] {
   const whole: [key: Key, value: string][] = [];
   let left = 0;
   for (const [at, text] of rows) {
@@ -115,7 +115,7 @@ export function wholeRows(rows: readonly Row[]): readonly Row[] {
 }
 
 /** Returns the chunks whose first row was deleted. */
-export function leftPieces(rows: readonly Row[]): readonly Key[] {
+export function leftPieces(rows: readonly JournalRow[]): readonly Key[] {
   const left: Key[] = [];
   let first: unknown;
   for (const [at] of rows) {
@@ -132,15 +132,15 @@ const nameOf = (at: Key): unknown => (Array.isArray(at) ? at[HISTORY_DEPTH - 1] 
 export const isFirst = (at: Key): boolean => Array.isArray(at) && at.length === HISTORY_DEPTH;
 
 /** `rows`: reassembled inbox rows. */
-export function messagesOf(rows: readonly Row[]): readonly InboxMessage[] {
+export function messagesOf(rows: readonly JournalRow[]): readonly InboxMessage[] {
   return rows
     .filter(([row]) => isString(nameOf(row)))
     .map(([row, text]) => messageOf(lastOf(row), text))
     .sort((a, b) => (a.sentMs === b.sentMs ? (a.id < b.id ? -1 : 1) : a.sentMs - b.sentMs));
 }
 
-export async function scanned(reader: Reader<string>, span: ScanOptions): Promise<readonly Row[]> {
-  const rows: Row[] = [];
+export async function scanned(reader: Reader<string>, span: ScanOptions): Promise<readonly JournalRow[]> {
+  const rows: JournalRow[] = [];
   for await (const row of reader.scan(span)) rows.push(row);
   return rows;
 }
@@ -156,7 +156,7 @@ export async function rowsOf(
 }
 
 /** Like `rowsOf`, for rows that were already read. */
-export function rowsIn(rows: readonly Row[], below: Parts): readonly (readonly [string, string])[] {
+export function rowsIn(rows: readonly JournalRow[], below: Parts): readonly (readonly [string, string])[] {
   const prefix = key(...below);
   return rows
     .filter(([row]) => Array.isArray(row) && prefix.every((part, index) => row[index] === part))

@@ -4,7 +4,7 @@
  */
 import type { Database } from "../../database/database.ts";
 import type { Key } from "../../database/database-key.ts";
-import { entryParts, isFirst, key, lastOf, numberOf, pagesOf, type Row, scanned } from "./journal-rows.ts";
+import { entryParts, isFirst, key, lastOf, numberOf, pagesOf, type JournalRow, scanned } from "./journal-rows.ts";
 import { hasEnded } from "./journal-rules.ts";
 import { listedIn, putList } from "./run-lists.ts";
 import { isCorrupt, readRuns, rowsOfRuns } from "./run-rows.ts";
@@ -21,7 +21,7 @@ const READ_TOGETHER = 16;
  */
 export async function trimEntries(db: Database<string>, run: string, before: number): Promise<void> {
   const [{ homes = [] } = {}] = await readRuns(db, [run]);
-  const oldest = (part: string): Promise<readonly Row[]> =>
+  const oldest = (part: string): Promise<readonly JournalRow[]> =>
     scanned(db, { from: key(part, run, "entry"), to: key(part, run, "entry", before + 1), limit: TRIM_ROWS });
   const found = (await Promise.all(entryParts(homes).map(oldest))).flat().map(([row]) => row);
   const rows = found.toSorted((a, b) => numberOf(a) - numberOf(b)).slice(0, TRIM_ROWS);
@@ -88,7 +88,7 @@ export async function forgetRuns(
 
 interface Gone {
   /** The row that records when the run ended. */
-  readonly list: Row;
+  readonly list: JournalRow;
   readonly run: string;
   readonly rows: readonly Key[];
   readonly isWhole: boolean;

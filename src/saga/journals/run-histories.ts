@@ -23,7 +23,7 @@ import {
   messagesOf,
   numberOf,
   pagesOf,
-  type Row,
+  type JournalRow,
   scanned,
   wholeRows,
 } from "./journal-rows.ts";
@@ -112,13 +112,14 @@ export async function readNewestEntries(
   for (const part of entryParts(homes)) {
     const scan = snapshot.scan({ prefix: key(part, id, "entry"), reverse: true, pageRows: PAGE_ROWS });
     const iterator = scan[Symbol.asyncIterator]();
-    cursors.push({ iterator, next: await iterator.next(), rows: [] as Row[] });
+    cursors.push({ iterator, next: await iterator.next(), rows: [] as JournalRow[] });
   }
-  const numberIn = ({ value }: IteratorResult<Row>): number => numberOf((value as Row)[0]); // the iterator is not done
+  // The iterator is not done
+  const numberIn = ({ value }: IteratorResult<JournalRow>): number => numberOf((value as JournalRow)[0]);
   let open = cursors.filter(({ next }) => next.done !== true);
   for (let rows = 0, chars = 0; open.length > 0 && rows < limits.rows && chars < limits.chars; rows++) {
     const newest = open.reduce((a, b) => (numberIn(b.next) > numberIn(a.next) ? b : a));
-    const row = newest.next.value as Row; // the iterator is not done
+    const row = newest.next.value as JournalRow; // the iterator is not done
     newest.rows.push(row);
     chars += row[1].length;
     newest.next = await newest.iterator.next();
@@ -129,7 +130,7 @@ export async function readNewestEntries(
 }
 
 /** A retried write may have stored the same row in two places. */
-function inOrder(rows: readonly Row[]): readonly string[] {
+function inOrder(rows: readonly JournalRow[]): readonly string[] {
   const byNumber = new Map(rows.map(([row, text]) => [numberOf(row), text]));
   return [...byNumber].toSorted(([a], [b]) => a - b).map(([, text]) => text);
 }
@@ -193,7 +194,7 @@ async function readLong(
   room: Room,
   isNeeded = false,
 ): Promise<readonly ClaimedRun[]> {
-  const rows: Row[] = [];
+  const rows: JournalRow[] = [];
   for (const part of entryParts(homes)) {
     for await (const row of db.scan({ prefix: key(part, run.id), pageRows: PAGE_ROWS })) {
       room.left -= row[1].length;
@@ -202,7 +203,8 @@ async function readLong(
     }
   }
   const whole = wholeRows(rows);
-  const rowsOf = (part: string): readonly Row[] => whole.filter(([row]) => Array.isArray(row) && row.at(-2) === part);
+  const rowsOf = (part: string): readonly JournalRow[] =>
+    whole.filter(([row]) => Array.isArray(row) && row.at(-2) === part);
   const input = run.input === ELSEWHERE ? rowsOf("input")[0]?.[1] : run.input;
   const messages = messagesOf(rowsOf("inbox"));
   return [{ ...run, input, entries: inOrder(rowsOf("entry")), messages }];

@@ -12,7 +12,7 @@
 import type { Reader } from "../../database/database-transaction.ts";
 import type { JournalChange } from "../journal.ts";
 import { arrayOf, isId, parseStored } from "../stored-data.ts";
-import { key, keyAfter, lastOf, type Parts, pagesOf, type Row, scanned, type Tx } from "./journal-rows.ts";
+import { key, keyAfter, lastOf, type Parts, pagesOf, type JournalRow, scanned, type Tx } from "./journal-rows.ts";
 import { readRuns } from "./run-rows.ts";
 
 /** An id has at most 600 bytes. */
@@ -24,7 +24,7 @@ const CLAIM_KEY_PARTS = key("owned", "worker", "run").length;
 const isList = arrayOf(isId);
 
 /** Undefined: the row is corrupt. */
-export function listedIn([row, text]: Row): readonly string[] | undefined {
+export function listedIn([row, text]: JournalRow): readonly string[] | undefined {
   if (text === "") return row.length === CLAIM_KEY_PARTS && isId(lastOf(row)) ? [lastOf(row)] : undefined;
   const runs = parseStored<readonly string[]>(text, isList);
   return runs !== undefined && runs.length > 0 && runs.length <= LISTED_TOGETHER ? runs : undefined;
@@ -46,7 +46,7 @@ export async function findOwned(reader: Reader<string>, worker: string): Promise
   }
 }
 
-export function putList(tx: Tx, row: Row[0], runs: readonly string[]): void {
+export function putList(tx: Tx, row: JournalRow[0], runs: readonly string[]): void {
   if (runs.length === 0) tx.delete(row);
   else tx.put(row, JSON.stringify(runs));
 }

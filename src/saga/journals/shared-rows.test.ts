@@ -1,7 +1,10 @@
-/** The part of the contract of `journal.ts` on which locks, queues and checkpoints stand, on each journal. Their rules: `engine/locks.test.ts`. */
+/**
+ * The part of the contract of `journal.ts` on which locks, queues and checkpoints stand, on each journal. Their rules:
+ * `engine/locks.test.ts`.
+ */
 import { describe, expect, it } from "vitest";
 import { type Entry, encodeEntry } from "../entry.ts";
-import { enterLine, headOf, leaveLine } from "../shared-rows.ts";
+import { enqueue, headOf, dequeue } from "../shared-rows.ts";
 import { journalKinds, SagaRig } from "../testing/saga-rig.ts";
 
 describe.each(journalKinds)("shared rows on the %s journal", (kind) => {
@@ -9,8 +12,7 @@ describe.each(journalKinds)("shared rows on the %s journal", (kind) => {
     const rig = new SagaRig(kind);
     const journals = [rig.openJournal(), rig.openJournal()];
     const enter = (run: string, index: number): Promise<string> =>
-      journals[index % 2]?.share?.((rows) => enterLine(rows, "lock/x", run)) ??
-      Promise.reject(new Error("it has none"));
+      journals[index % 2]?.share?.((rows) => enqueue(rows, "lock/x", run)) ?? Promise.reject(new Error("it has none"));
     const runs = ["d", "a", "c", "b", "e", "a"];
     const places = await rig.until(Promise.all(runs.map(enter)));
     expect(new Set(places).size).toBe(5);
@@ -24,7 +26,7 @@ describe.each(journalKinds)("shared rows on the %s journal", (kind) => {
     expect(await head(10)).toEqual(all);
     expect(await head(2)).toEqual(all.slice(0, 2));
     for (const run of all)
-      await rig.until(journal?.share?.((rows) => leaveLine(rows, "lock/x", run)) ?? Promise.resolve());
+      await rig.until(journal?.share?.((rows) => dequeue(rows, "lock/x", run)) ?? Promise.resolve());
     expect(await rig.until(journal?.share?.((rows) => rows.scan("lock/", 10)) ?? Promise.resolve([]))).toEqual([]);
   });
 
@@ -32,7 +34,7 @@ describe.each(journalKinds)("shared rows on the %s journal", (kind) => {
     const rig = new SagaRig(kind);
     const journal = rig.openJournal();
     const failing = journal.share?.(async (rows) => {
-      await enterLine(rows, "lock/y", "r");
+      await enqueue(rows, "lock/y", "r");
       throw new Error("no");
     });
     expect(await rig.failureOf(failing ?? Promise.resolve())).toMatchObject({ message: "no" });

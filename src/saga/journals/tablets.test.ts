@@ -1,6 +1,7 @@
 /**
- * Why the journal as a whole has no tablet of its own, but only the entries of embedded nodes (`home.ts`): a step would not become cheaper, and `ctx.tx`, which commits data of the program together with a row of the
- * journal, would need two-phase commit.
+ * Why the journal as a whole has no tablet of its own, but only the entries of embedded nodes (`home.ts`): a step would
+ * not become cheaper, and `ctx.tx`, which commits data of the program together with a row of the journal, would need
+ * two-phase commit.
  */
 import { expect, it } from "vitest";
 import { encodeKey, type Key } from "../../database/database-key.ts";

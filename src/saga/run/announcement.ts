@@ -1,6 +1,6 @@
 /** How an operation starts: with a journal entry, or not at all. */
 import type { Entry } from "../entry.ts";
-import { cancelled, type Outcome } from "./outcome.ts";
+import { cancelled, type CallOutcome } from "./outcome.ts";
 import type { Call } from "./run-events.ts";
 
 export function announcementOf(path: string, call: Call, nowMs: number): Entry {
@@ -40,5 +40,5 @@ export const isPatch = (path: string): boolean => path.includes("#patched/");
 /**
  * The outcome of an operation that may no longer start. A timestamp is harmless, and its caller cannot await an error.
  */
-export const outcomeWhenClosed = (path: string, call: Call): Outcome =>
+export const outcomeWhenClosed = (path: string, call: Call): CallOutcome =>
   call.type === "value" ? { type: "done", data: call.data } : cancelled(path);

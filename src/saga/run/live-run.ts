@@ -25,8 +25,8 @@ import type { AnySaga } from "../saga.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
 import { quote } from "./divergence.ts";
 import { LazyAbort } from "./lazy-abort.ts";
-import type { Outcome } from "./outcome.ts";
-import { isLock, type ProgramHost, Scope, type StepWork } from "./program.ts";
+import type { CallOutcome } from "./outcome.ts";
+import { isLock, type ProgramHost, BranchScope, type StepWork } from "./program.ts";
 import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from "./run-events.ts";
 import { RunMachine } from "./run-machine.ts";
 import type { RunServices } from "./run-services.ts";
@@ -64,7 +64,7 @@ export interface RunHost {
   /**
    * Cancels that run, and resolves when it has ended; with undefined if there is none, or `isWanted` has become false.
    */
-  withdraw(id: string, isWanted: () => boolean): Promise<Outcome | undefined>;
+  withdraw(id: string, isWanted: () => boolean): Promise<CallOutcome | undefined>;
   /** Called when an attempt starts, and when it has ended but is not recorded yet. */
   attempting(at: "begin" | "end", timeoutMs: number): void;
   /** `run` has written a checkpoint, and `next` continues from it. */
@@ -282,7 +282,7 @@ export class LiveRun implements ProgramHost {
     }
     this.#hasLocks ||= isLock(path);
     return new Promise((resolve, reject) => {
-      const settle = (outcome: Outcome): void => {
+      const settle = (outcome: CallOutcome): void => {
         if (outcome.type === "done" && call.type === "step" && call.role === "pivot") this.hasPivoted = true;
         if (outcome.type === "done") resolve(outcome.data);
         // The end of the function cancels its timers. A rejection would be unhandled in `void ctx.sleep(ms).then(…)`.
@@ -305,7 +305,7 @@ export class LiveRun implements ProgramHost {
   /** Returns the recorded value, or records and returns `otherwise`. */
   #value(path: string, otherwise: string): string {
     let data: JsonValue;
-    const settle = (outcome: Outcome): void => {
+    const settle = (outcome: CallOutcome): void => {
       if (outcome.type === "done") data = outcome.data;
     };
     this.#calls.set(path, { settle, work: undefined, isImmediate: true });
@@ -365,7 +365,7 @@ export class LiveRun implements ProgramHost {
     const { saga } = this.#start;
     const { input } = this.#beginning;
     try {
-      const output = await saga.run(new Scope(this, this.prefix), decodePayload(input));
+      const output = await saga.run(new BranchScope(this, this.prefix), decodePayload(input));
       const data = this.#json("the result of the saga", output);
       this.tell({ type: "returned", data });
     } catch (error) {

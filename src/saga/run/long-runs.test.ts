@@ -87,7 +87,10 @@ describe("ctx.checkpoint()", () => {
 });
 
 describe("ctx.patched()", () => {
-  /** Runs `before` until it sleeps for the second time, or the first, and then `after`, with a replay in the middle of it too. */
+  /**
+   * Runs `before` until it sleeps for the second time, or the first, and then `after`, with a replay in the middle of
+   * it too.
+   */
   async function changed(sleeps: number): Promise<{ readonly output: unknown; readonly done: readonly string[] }> {
     const rig = new SagaRig();
     const done: string[] = [];

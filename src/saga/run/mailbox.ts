@@ -9,12 +9,12 @@
  *     without S8       both branches get their signal together, "add" wins, and "remove" is lost with the loser
  */
 import type { Message } from "./run-events.ts";
-import type { Operation } from "./run-record.ts";
+import type { RunOperation } from "./run-record.ts";
 
 export class Mailbox {
   readonly #messages: Message[] = [];
   /** By signal name, in start order. Operations that have an outcome are removed when they reach the front. */
-  readonly #listeners = new Map<string, Operation[]>();
+  readonly #listeners = new Map<string, RunOperation[]>();
   #hasAsked = false;
 
   /** A message can be delivered several times, until its entry is durable. */
@@ -31,7 +31,7 @@ export class Mailbox {
     return (this.#messages[this.#next()]?.sentMs ?? wallMs) < wallMs;
   }
 
-  listen(operation: Operation, name: string): void {
+  listen(operation: RunOperation, name: string): void {
     const listeners = this.#listenersOf(name);
     listeners.push(operation);
     this.#listeners.set(name, listeners);
@@ -48,7 +48,7 @@ export class Mailbox {
     return this.#hasAsked;
   }
 
-  take(): readonly [Operation, Message] | undefined {
+  take(): readonly [RunOperation, Message] | undefined {
     this.#hasAsked = false;
     const at = this.#next();
     const [message] = at < 0 ? [] : this.#messages.splice(at, 1);
@@ -60,7 +60,7 @@ export class Mailbox {
     return this.#listeners.size === 0 ? -1 : this.#messages.findIndex(({ name }) => this.#listenersOf(name).length > 0);
   }
 
-  #listenersOf(name: string): Operation[] {
+  #listenersOf(name: string): RunOperation[] {
     const listeners = this.#listeners.get(name) ?? [];
     while (listeners[0]?.outcome !== undefined) listeners.shift();
     if (listeners.length === 0) this.#listeners.delete(name);

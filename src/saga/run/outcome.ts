@@ -3,11 +3,11 @@ import type { JsonValue } from "../entry.ts";
 import type { Failure } from "../failure.ts";
 import { quote } from "./divergence.ts";
 
-export type Outcome =
+export type CallOutcome =
   | { readonly type: "done"; readonly data: JsonValue }
   | { readonly type: "failed"; readonly failure: Failure };
 
-export const cancelled = (path: string): Outcome => ({
+export const cancelled = (path: string): CallOutcome => ({
   type: "failed",
   failure: { type: "cancelled", message: `Cannot continue ${path}: it was cancelled` },
 });

@@ -47,7 +47,7 @@ import { approvalOf } from "./approval.ts";
 import { httpStep } from "./http-step.ts";
 import { retryOf } from "./retry-rule.ts";
 import type { Call, StepRole } from "./run-events.ts";
-import { clusterStep, poolStep, type Transaction, type TxHost } from "./tx-step.ts";
+import { clusterStep, poolStep, type StepTransaction, type TxHost } from "./tx-step.ts";
 
 /** The code that this process executes in the attempts of a step. */
 export interface StepWork {
@@ -107,13 +107,13 @@ interface PathOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
 const LOCK = "lock ";
 export const isLock = (path: string): boolean => path.startsWith(LOCK, path.lastIndexOf("/") + 1);
 
-type BranchWork = readonly [name: string, work: (ctx: Scope) => Promise<unknown>];
+type BranchWork = readonly [name: string, work: (ctx: BranchScope) => Promise<unknown>];
 type Ended =
   | { readonly branch: string; readonly isOk: true; readonly value: unknown }
   | { readonly branch: string; readonly isOk: false; readonly error: unknown };
 
 /** One class implements all contexts. The types in `context.ts` decide which methods a program sees. */
-export class Scope<I = unknown> implements SagaContext<I> {
+export class BranchScope<I = unknown> implements SagaContext<I> {
   readonly #host: ProgramHost;
   /** "" for the whole run, else it ends in `/`. */
   readonly #prefix: string;
@@ -136,7 +136,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
     return this.#step(name, action, options);
   }
 
-  tx<T>(name: string, work: (tx: Transaction) => T | Promise<T>, options?: TxStepOptions<T, I>): Promise<T>;
+  tx<T>(name: string, work: (tx: StepTransaction) => T | Promise<T>, options?: TxStepOptions<T, I>): Promise<T>;
   tx<T, D extends SqlDatabase>(
     name: string,
     database: D,
@@ -182,7 +182,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       this.#checkIsOutermost(`do the pivot ${name}`); // a branch can lose, and would be undone after it
       checkKnownOptions(`do the pivot ${name}`, options, ["retry", "timeoutMs"]);
       const output = await this.#step(name, action, options, "pivot");
-      const scope: unknown = new Scope<I>(this.#host, `${this.#path("forward")}/`, output);
+      const scope: unknown = new BranchScope<I>(this.#host, `${this.#path("forward")}/`, output);
       return scope as ForwardContext<T>; // it has more methods than this type shows
     };
     return this.#handled(forward());
@@ -290,7 +290,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       const { concurrency = CONCURRENCY } = options;
       if (!(concurrency >= 1)) throw invalid("map", "concurrency must be a number from 1");
       const branches = items.map(
-        (item, index): BranchWork => [String(index), (ctx) => work(ctx as Scope<I>, item, index)],
+        (item, index): BranchWork => [String(index), (ctx) => work(ctx as BranchScope<I>, item, index)],
       );
       const values = await this.#all("map", branches, concurrency);
       return items.map((_, index) => values.get(String(index)) as R); // `work` returned it
@@ -330,7 +330,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
   scope<R>(name: string, work: (ctx: SagaContext<I>) => Promise<R>): Promise<R> {
     return this.#alone("begin a scope", name, async (path) => {
       try {
-        return await work(new Scope<I>(this.#host, `${path}/`));
+        return await work(new BranchScope<I>(this.#host, `${path}/`));
       } catch (error) {
         if (isBug(error)) throw error; // an operator must intervene, and then the run resumes
         await this.#host.call(path, { type: "choice", branch: "", undoes: true });
@@ -441,7 +441,7 @@ export class Scope<I = unknown> implements SagaContext<I> {
       };
       const start = ([name, work]: BranchWork): void => {
         open++;
-        void endOf(name, () => work(new Scope(this.#host, `${path}/${name}/`))).then(end);
+        void endOf(name, () => work(new BranchScope(this.#host, `${path}/${name}/`))).then(end);
       };
       const begin = (): void => {
         while (open < concurrency && next < branches.length) start(branches[next++] ?? ["", () => Promise.resolve()]);

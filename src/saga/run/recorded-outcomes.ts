@@ -5,11 +5,11 @@
  * decision to compensate, because the operation's own entry is written only when its attempt has ended.
  */
 import type { Entry } from "../entry.ts";
-import { cancelled, type Outcome } from "./outcome.ts";
+import { cancelled, type CallOutcome } from "./outcome.ts";
 import type { RunRecord } from "./run-record.ts";
 
 export class RecordedOutcomes {
-  readonly byPath: Map<string, Outcome> = new Map();
+  readonly byPath: Map<string, CallOutcome> = new Map();
   /** Choices whose losers are still being compensated. */
   readonly #choices = new Set<string>();
 
@@ -27,7 +27,7 @@ export class RecordedOutcomes {
     }
   }
 
-  #add(path: string, outcome: Outcome | undefined): void {
+  #add(path: string, outcome: CallOutcome | undefined): void {
     if (outcome !== undefined && !this.byPath.has(path)) this.byPath.set(path, outcome);
   }
 }

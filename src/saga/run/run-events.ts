@@ -1,7 +1,7 @@
 /** The events and effects of the run machine. The comment on each effect states what the driver must do. */
 import type { Entry, JsonValue } from "../entry.ts";
 import type { Failure } from "../failure.ts";
-import type { Outcome } from "./outcome.ts";
+import type { CallOutcome } from "./outcome.ts";
 import type { RetryRule } from "./retry-rule.ts";
 
 /**
@@ -55,7 +55,7 @@ export type RunEvent =
   | { readonly type: "succeeded"; readonly path: string; readonly data: JsonValue }
   | { readonly type: "threw"; readonly path: string; readonly failure: Failure; readonly notStarted?: boolean }
   /** A cancelled child has ended. `outcome` is undefined if it never started. */
-  | { readonly type: "withdrawn"; readonly path: string; readonly outcome: Outcome | undefined }
+  | { readonly type: "withdrawn"; readonly path: string; readonly outcome: CallOutcome | undefined }
   /** The timer with this number has fired. */
   | { readonly type: "due"; readonly path: string; readonly timer: number }
   | { readonly type: "message"; readonly message: Message }
@@ -103,7 +103,7 @@ export type RunEffect =
   /** Report `turn` when the program can make no more progress without waiting. */
   | { readonly type: "turn" }
   /** The program's call gets its outcome. `reject`: the call was made in a cancelled branch, and has no entry. */
-  | { readonly type: "settle" | "reject"; readonly path: string; readonly outcome: Outcome }
+  | { readonly type: "settle" | "reject"; readonly path: string; readonly outcome: CallOutcome }
   /** This message is a duplicate: remove it from the inbox. */
   | { readonly type: "drop"; readonly message: string }
   /** Restart the program in a new machine, with the messages that are still pending. */

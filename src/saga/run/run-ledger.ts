@@ -5,10 +5,10 @@
  */
 import type { Entry } from "../entry.ts";
 import { quote } from "./divergence.ts";
-import type { Outcome } from "./outcome.ts";
+import type { CallOutcome } from "./outcome.ts";
 import { RecordedOutcomes } from "./recorded-outcomes.ts";
 import type { RunEffect, RunStatus } from "./run-events.ts";
-import { type Operation, RunRecord } from "./run-record.ts";
+import { type RunOperation, RunRecord } from "./run-record.ts";
 
 /** After this many failed attempts of one step or compensation, the run needs an operator's attention. */
 const STUCK_AFTER = 10;
@@ -16,7 +16,7 @@ const STUCK_AFTER = 10;
 export class RunLedger {
   readonly record: RunRecord;
   /** The outcomes that earlier executions delivered to the program, by path and in order. */
-  readonly outcomes: Map<string, Outcome>;
+  readonly outcomes: Map<string, CallOutcome>;
   status: RunStatus = "running";
   /** Entries of the run so far, those before its last checkpoint included. */
   recorded: number;
@@ -68,14 +68,14 @@ export class RunLedger {
     }
   }
 
-  settle(operation: Operation, outcome: Outcome): void {
+  settle(operation: RunOperation, outcome: CallOutcome): void {
     if (operation.isSettled) return;
     operation.isSettled = true;
     this.tell({ type: "settle", path: operation.path, outcome });
     if (operation.outcome !== undefined) this.record.forget(operation);
   }
 
-  wait(operation: Operation, delayMs: number): void {
+  wait(operation: RunOperation, delayMs: number): void {
     const timer = ++this.#timers;
     operation.work = { type: "waiting", timer };
     this.tell({ type: "timer", path: operation.path, timer, delayMs });

@@ -30,11 +30,11 @@ import type { Failure } from "../failure.ts";
 import { announcementOf, isPatch, outcomeWhenClosed } from "./announcement.ts";
 import { quote, whatCannotBeUndone, whatIsMissing, whatWasThrown } from "./divergence.ts";
 import { Mailbox } from "./mailbox.ts";
-import { cancelled, lastFailure, type Outcome } from "./outcome.ts";
+import { cancelled, lastFailure, type CallOutcome } from "./outcome.ts";
 import { pauseAfter, type RetryRule, undoRetry } from "./retry-rule.ts";
 import type { Call, Message, RunEffect, RunEvent, RunMachineOptions, RunStatus } from "./run-events.ts";
 import { RunLedger } from "./run-ledger.ts";
-import type { Operation, RunRecord } from "./run-record.ts";
+import type { RunOperation, RunRecord } from "./run-record.ts";
 
 /**
  * The limit of consecutive calls that are rejected as cancelled. A loop that catches this error and retries would block
@@ -57,14 +57,14 @@ export class RunMachine {
   /** Calls that wait for the end of the replay (S6). */
   #held: { readonly path: string; readonly call: Call }[] = [];
   /** Steps that wait for the journal (S1). */
-  #ready: Operation[] = [];
+  #ready: RunOperation[] = [];
   /** Operations with an attempt in flight, of the action or the compensation. */
-  readonly #running = new Set<Operation>();
+  readonly #running = new Set<RunOperation>();
   /** Choices whose losers are not undone yet. */
-  readonly #choices = new Set<Operation>();
+  readonly #choices = new Set<RunOperation>();
   readonly #mailbox = new Mailbox();
   /** Timers that expired while no process executed the run. They fire after the replay, the earliest one first. */
-  readonly #overdue: Operation[] = [];
+  readonly #overdue: RunOperation[] = [];
   #cancelled: Failure | undefined;
   #ending: Ending | undefined;
   #isParked = false;
@@ -101,7 +101,7 @@ export class RunMachine {
   }
 
   /** As `RunLedger.outcomes`. Valid until the first event. */
-  get outcomes(): ReadonlyMap<string, Outcome> {
+  get outcomes(): ReadonlyMap<string, CallOutcome> {
     return this.#ledger.outcomes;
   }
 
@@ -187,7 +187,7 @@ export class RunMachine {
     this.#ledger.tell({ type: "reject", path, outcome: outcomeWhenClosed(path, call) });
   }
 
-  #callAgain(operation: Operation, call: Call): void {
+  #callAgain(operation: RunOperation, call: Call): void {
     const { path, type } = operation;
     assert(operation.call === undefined, "a path is asked for once", { path });
     if (type !== call.type) {
@@ -219,7 +219,7 @@ export class RunMachine {
   }
 
   /** Continues an operation that has no outcome: a new one, or one taken over from another process. */
-  #resume(operation: Operation, call: Call): void {
+  #resume(operation: RunOperation, call: Call): void {
     const leftMs = operation.dueMs === undefined ? undefined : Math.max(0, operation.dueMs - this.#ledger.nowMs);
     const expire = (forMs: number): void => {
       if (leftMs === 0 && operation.mayHaveBegun) this.#overdue.push(operation);
@@ -246,7 +246,7 @@ export class RunMachine {
 
   // Attempts
 
-  #enqueue(operation: Operation): void {
+  #enqueue(operation: RunOperation): void {
     operation.work = { type: "ready", after: this.#ledger.recorded };
     this.#ready.push(operation);
   }
@@ -274,7 +274,7 @@ export class RunMachine {
     }
   }
 
-  #attempted(path: string, outcome: Outcome, notStarted = false): void {
+  #attempted(path: string, outcome: CallOutcome, notStarted = false): void {
     const operation = this.#record.operations.get(path);
     if (operation === undefined || !this.#running.delete(operation)) return; // it had timed out
     operation.work = { type: "none" };
@@ -284,7 +284,7 @@ export class RunMachine {
     if (operation.skipped) this.#skip(path);
   }
 
-  #actionEnded(operation: Operation, outcome: Outcome): void {
+  #actionEnded(operation: RunOperation, outcome: CallOutcome): void {
     const { path, call } = operation;
     assert(call?.type === "step", "only steps have attempts", { path });
     const isClosed = this.#isClosed(path);
@@ -295,7 +295,7 @@ export class RunMachine {
     if (outcome.type === "done") this.#ledger.settle(operation, outcome);
   }
 
-  #actionFailed(operation: Operation, failure: Failure, retry: RetryRule): void {
+  #actionFailed(operation: RunOperation, failure: Failure, retry: RetryRule): void {
     const { path } = operation;
     const { afterMs } = failure;
     const number = operation.failures + (afterMs === undefined ? 1 : 0); // "not yet" does not count as a failure
@@ -370,7 +370,7 @@ export class RunMachine {
   /**
    * Notifies the program immediately that the operation is cancelled. An attempt in flight is recorded when it ends.
    */
-  #stop(operation: Operation): void {
+  #stop(operation: RunOperation): void {
     const { path } = operation;
     if (this.#running.has(operation)) this.#ledger.tell({ type: "stop", path });
     else this.#abandon(operation);
@@ -378,7 +378,7 @@ export class RunMachine {
   }
 
   /** No attempt is in flight, and none will start. A child counts as an attempt until it has ended (S7). */
-  #abandon(operation: Operation): void {
+  #abandon(operation: RunOperation): void {
     operation.work = { type: "none" };
     if (operation.child && operation.mayHaveBegun) {
       this.#running.add(operation);
@@ -386,7 +386,7 @@ export class RunMachine {
     } else this.#writeCancelled(operation);
   }
 
-  #withdrawn(path: string, outcome: Outcome | undefined): void {
+  #withdrawn(path: string, outcome: CallOutcome | undefined): void {
     const operation = this.#record.operations.get(path);
     assert(operation !== undefined && this.#running.has(operation), "S7: a child is withdrawn once", { path });
     this.#running.delete(operation);
@@ -397,7 +397,7 @@ export class RunMachine {
     if (operation.skipped) this.#skip(path);
   }
 
-  #writeCancelled({ path, mayHaveBegun }: Operation): void {
+  #writeCancelled({ path, mayHaveBegun }: RunOperation): void {
     this.#ledger.write({ type: "cancelled", path, ...(mayHaveBegun ? {} : { notStarted: true }) }); // S4
   }
 
@@ -429,10 +429,10 @@ export class RunMachine {
   }
 
   /** Compensates the losers of a race, or the steps of a savepoint. */
-  #unwindChoice(choice: Operation): void {
+  #unwindChoice(choice: RunOperation): void {
     const { path, call } = choice;
     assert(call?.type === "choice", "a choice is called as one", { path });
-    const isLoser = (operation: Operation): boolean =>
+    const isLoser = (operation: RunOperation): boolean =>
       operation.path.startsWith(`${path}/`) && !operation.path.startsWith(`${path}/${call.branch}/`);
     for (const operation of this.#running) if (isLoser(operation) && operation.outcome === undefined) return;
     // Includes what a race nested in a loser still has to undo. Otherwise the saga would continue now, but a replay
@@ -449,7 +449,7 @@ export class RunMachine {
     this.#ledger.settle(choice, { type: "done", data: undefined });
   }
 
-  #undo(operation: Operation, reason: string): void {
+  #undo(operation: RunOperation, reason: string): void {
     const { path, outcome, call } = operation;
     if (this.#isParked || operation.work.type !== "none" || this.#undoAfter > this.#ledger.durable) return;
     if (call === undefined) return; // only the replay can supply its compensation: `#quiet` handles that
@@ -461,7 +461,7 @@ export class RunMachine {
     this.#ledger.tell({ type: "undo", path, number: operation.undoFailures + 1, data, reason });
   }
 
-  #undoEnded(operation: Operation, outcome: Outcome): void {
+  #undoEnded(operation: RunOperation, outcome: CallOutcome): void {
     const { path } = operation;
     if (outcome.type === "done") {
       this.#ledger.write({ type: "undone", path });

@@ -5,11 +5,11 @@
  */
 import type { Entry } from "../entry.ts";
 import type { Failure } from "../failure.ts";
-import { cancelled, type Outcome } from "./outcome.ts";
+import { cancelled, type CallOutcome } from "./outcome.ts";
 import type { Call } from "./run-events.ts";
 
 /** This process's current activity for an operation. It is not in the journal. */
-export type Work =
+export type RunWork =
   | { readonly type: "none" }
   /** An attempt begins when entries up to `after` are durable. */
   | { readonly type: "ready"; readonly after: number }
@@ -17,7 +17,7 @@ export type Work =
   /** Waiting for the timer with this number. */
   | { readonly type: "waiting"; readonly timer: number };
 
-export interface Operation {
+export interface RunOperation {
   readonly path: string;
   readonly type: Call["type"];
   readonly pivot: boolean;
@@ -29,11 +29,11 @@ export interface Operation {
   failures: number;
   /** When a sleep, a wait for a signal, or a retry delay ends. */
   dueMs: number | undefined;
-  outcome: Outcome | undefined;
+  outcome: CallOutcome | undefined;
   undoFailures: number;
   /** The call made in this process. Undefined until the replay reaches it. */
   call: Call | undefined;
-  work: Work;
+  work: RunWork;
   /** An attempt may have begun, here or in another process. */
   mayHaveBegun: boolean;
   /** The program knows the outcome. */
@@ -43,11 +43,11 @@ export interface Operation {
 }
 
 export class RunRecord {
-  readonly operations: Map<string, Operation> = new Map();
+  readonly operations: Map<string, RunOperation> = new Map();
   /** Operations without an outcome, in start order. */
-  readonly open: Set<Operation> = new Set();
+  readonly open: Set<RunOperation> = new Set();
   /** Steps with a compensation, in the order in which they began. Those at the end may be undone already. */
-  readonly owed: Operation[] = [];
+  readonly owed: RunOperation[] = [];
   /** The winning branch, by path of the choice. */
   readonly #chosen = new Map<string, string>();
   /** Choices whose other branches are compensated. */
@@ -124,7 +124,7 @@ export class RunRecord {
   }
 
   /** Frees an operation that will not be requested again, so that a long run does not slow down. */
-  forget(operation: Operation): void {
+  forget(operation: RunOperation): void {
     if (!operation.owes) this.operations.delete(operation.path);
   }
 
@@ -161,11 +161,11 @@ export class RunRecord {
 
   #begin(
     path: string,
-    type: Operation["type"],
-    given: Partial<Pick<Operation, "owes" | "pivot" | "child" | "dueMs">> = {},
-  ): Operation {
+    type: RunOperation["type"],
+    given: Partial<Pick<RunOperation, "owes" | "pivot" | "child" | "dueMs">> = {},
+  ): RunOperation {
     const { owes = false, pivot = false, child = false, dueMs } = given;
-    const operation: Operation = {
+    const operation: RunOperation = {
       path,
       type,
       pivot,
@@ -187,7 +187,7 @@ export class RunRecord {
     return operation;
   }
 
-  #end(operation: Operation, outcome: Outcome): void {
+  #end(operation: RunOperation, outcome: CallOutcome): void {
     operation.outcome = outcome;
     this.open.delete(operation);
   }

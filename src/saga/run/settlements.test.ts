@@ -15,7 +15,10 @@ async function nested<T>(depth: number, work: Promise<T>): Promise<T> {
 
 type Program = (ctx: SagaContext) => Promise<unknown>;
 
-/** The first process runs for `forMs`. After `downMs` a second one replays `next`. Resolves with what each execution saw. */
+/**
+ * The first process runs for `forMs`. After `downMs` a second one replays `next`. Resolves with what each execution
+ * saw.
+ */
 async function replayed(program: Program, { forMs = 5_000, downMs = 0, next = program, signalAtMs = 2_000 } = {}) {
   const rig = new SagaRig();
   const seen: unknown[] = [];

@@ -15,12 +15,12 @@
  *     replay      both outcomes are known when the calls are made; the sleep is delivered first, and wins again
  */
 import { afterMicrotasks, type Clock } from "../../ports/clock.ts";
-import type { Outcome } from "./outcome.ts";
+import type { CallOutcome } from "./outcome.ts";
 
-export type Settle = (outcome: Outcome) => void;
+export type Settle = (outcome: CallOutcome) => void;
 
 interface Settlement {
-  readonly outcome: Outcome;
+  readonly outcome: CallOutcome;
   /** Undefined: the replay has not made the call yet. */
   settle: Settle | undefined;
   next: Settlement | undefined;
@@ -37,7 +37,7 @@ export class Settlements {
   #isStrict = true;
 
   /** `recorded`: the outcomes that earlier executions delivered, in their order. */
-  constructor(clock: Clock, recorded: ReadonlyMap<string, Outcome>) {
+  constructor(clock: Clock, recorded: ReadonlyMap<string, CallOutcome>) {
     this.#clock = clock;
     for (const [path, outcome] of recorded) this.#uncalled.set(path, this.#append(outcome, undefined));
   }
@@ -53,7 +53,7 @@ export class Settlements {
   }
 
   /** A recorded outcome takes precedence: a step that was cancelled may have completed afterwards. */
-  add(path: string, outcome: Outcome, settle: Settle): void {
+  add(path: string, outcome: CallOutcome, settle: Settle): void {
     const recorded = this.#uncalled.get(path);
     if (recorded === undefined) this.#append(outcome, settle);
     else {
@@ -64,7 +64,7 @@ export class Settlements {
   }
 
   /** L5 */
-  addRejection(outcome: Outcome, settle: Settle): void {
+  addRejection(outcome: CallOutcome, settle: Settle): void {
     this.#rejections.push({ outcome, settle, next: undefined });
     this.#schedule();
   }
@@ -78,7 +78,7 @@ export class Settlements {
     this.#schedule();
   }
 
-  #append(outcome: Outcome, settle: Settle | undefined): Settlement {
+  #append(outcome: CallOutcome, settle: Settle | undefined): Settlement {
     const settlement = { outcome, settle, next: undefined };
     if (this.#last === undefined) this.#first = settlement;
     else this.#last.next = settlement;

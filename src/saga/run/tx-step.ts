@@ -14,14 +14,14 @@ import { Mistake } from "../failure.ts";
 import { decodePayload } from "../payload.ts";
 import { doOnce, undoOnce } from "./sql-step.ts";
 
-export type Transaction = DatabaseTransaction<JsonCompatible>;
+export type StepTransaction = DatabaseTransaction<JsonCompatible>;
 
 export interface TxHost {
   readonly run: string;
   /** Differs between two runs that have the same id, one after the other. */
   readonly instance: string;
   /** Commits the writes of `work` together with its result. A second call for the path returns the first result. */
-  once(path: string, work: (tx: Transaction) => unknown): Promise<unknown>;
+  once(path: string, work: (tx: StepTransaction) => unknown): Promise<unknown>;
   /** The value as the journal stores it. Throws an error that parks the run if the journal cannot store it. */
   stored(value: unknown): JsonValue;
 }
@@ -43,7 +43,7 @@ const resultOf = <T>(recorded: string): T => decodePayload<T>(recorded === "" ? 
 
 export function clusterStep<T, I>(
   host: TxHost,
-  work: (tx: Transaction) => T | Promise<T>,
+  work: (tx: StepTransaction) => T | Promise<T>,
   compensate: TxStepOptions<T, I>["compensate"],
 ): TxStep<T, I> {
   const undo = async (attempt: Attempt, known: Undo<T, I>, path: string): Promise<void> => {

@@ -291,7 +291,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   }
   if (listen === peerListen) throw invalid(`the public and the peer address are the same, ${listen}`);
   const first = merged.initialCluster ?? [{ id, name, peer: peerAddress, client: advertise }];
-  demandDistinct(first);
+  requireDistinct(first);
   const join = merged.join === true;
   if (!join && !first.some((member) => member.id === id)) {
     throw invalid(
@@ -360,7 +360,7 @@ function initialMember({ id, name, peer, client, acceptor }: FirstMember): Initi
   };
 }
 
-function demandDistinct(first: readonly FirstMember[]): void {
+function requireDistinct(first: readonly FirstMember[]): void {
   if (new Set(first.map((member) => member.peer)).size !== first.length) {
     throw invalid("the initial cluster names a peer address twice");
   }
@@ -373,7 +373,7 @@ export function firstMembers(first: readonly FirstMember[]): readonly InitialMem
   if (new Set(initialCluster.map((member) => member.id)).size !== initialCluster.length) {
     throw invalid("the initial cluster names an id twice");
   }
-  demandDistinct(initialCluster);
+  requireDistinct(initialCluster);
   return initialCluster.map(initialMember);
 }
 

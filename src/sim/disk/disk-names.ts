@@ -11,21 +11,21 @@
 import { assert } from "../../base/assert.ts";
 import type { Prng } from "../../base/prng.ts";
 
-export type Entry<File> = { readonly type: "file"; readonly file: File } | { readonly type: "folder" };
+export type DiskEntry<File> = { readonly type: "file"; readonly file: File } | { readonly type: "folder" };
 
 interface Change<File> {
   readonly folders: readonly string[];
   readonly removes: string | undefined;
-  readonly puts: { readonly path: string; readonly entry: Entry<File> } | undefined;
+  readonly puts: { readonly path: string; readonly entry: DiskEntry<File> } | undefined;
 }
 
 export class DiskNames<File> {
-  readonly #seen = new Map<string, Entry<File>>();
-  readonly #durable = new Map<string, Entry<File>>();
+  readonly #seen = new Map<string, DiskEntry<File>>();
+  readonly #durable = new Map<string, DiskEntry<File>>();
   /** Changes that are not durable yet, the oldest first. */
   #pending: Change<File>[] = [];
 
-  get(path: string): Entry<File> | undefined {
+  get(path: string): DiskEntry<File> | undefined {
     return path === "" ? { type: "folder" } : this.#seen.get(path);
   }
 
@@ -136,7 +136,7 @@ export class DiskNames<File> {
   }
 }
 
-function apply<File>(names: Map<string, Entry<File>>, change: Change<File>): void {
+function apply<File>(names: Map<string, DiskEntry<File>>, change: Change<File>): void {
   if (change.removes !== undefined) names.delete(change.removes);
   if (change.puts !== undefined) names.set(change.puts.path, change.puts.entry);
 }

@@ -53,9 +53,9 @@ export class FakeDisk implements Disk {
       if (!options.create) return undefined;
       this.files.set(path, new Uint8Array(0));
     }
-    const demandOpen = (): void => assert(this.opened.has(file), "a closed file cannot be used", { path });
+    const requireOpen = (): void => assert(this.opened.has(file), "a closed file cannot be used", { path });
     const read = (target: Uint8Array, offset: number): number => {
-      demandOpen();
+      requireOpen();
       this.#maybeFail(path);
       const part = this.#bytes(path).subarray(offset, offset + target.length);
       target.set(part);
@@ -64,7 +64,7 @@ export class FakeDisk implements Disk {
     const file: DiskFile = {
       path,
       write: async (buffers, offset) => {
-        demandOpen();
+        requireOpen();
         let at = offset;
         for (const buffer of buffers) {
           if (buffer.length > this.roomBytes) throw new AlthingError("DISK_FULL", `Cannot write ${path}: no space`);
@@ -80,17 +80,17 @@ export class FakeDisk implements Disk {
       read: async (target, offset) => read(target, offset),
       readNow: read,
       sync: async () => {
-        demandOpen();
+        requireOpen();
         await this.syncGate;
         this.#maybeFail(path);
       },
       truncate: async (length) => {
-        demandOpen();
+        requireOpen();
         this.files.set(path, this.#bytes(path).slice(0, length));
       },
-      allocate: async () => demandOpen(),
+      allocate: async () => requireOpen(),
       length: async () => {
-        demandOpen();
+        requireOpen();
         return this.#bytes(path).length;
       },
       close: async () => void this.opened.delete(file),

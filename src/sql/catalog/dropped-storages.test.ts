@@ -1,4 +1,7 @@
-/** The cleaner of dropped storages, at the boundaries of its parts, with a second cleaner, and across a change of leaders. */
+/**
+ * The cleaner of dropped storages, at the boundaries of its parts, with a second cleaner, and across a change of
+ * leaders.
+ */
 import { describe, expect, test } from "vitest";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";

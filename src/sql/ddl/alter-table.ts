@@ -22,7 +22,7 @@ import { freeName } from "./object-names.ts";
 import { alteredSequence, columnSequence, followIdentity } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { columnExpression } from "./stored-expression.ts";
-import { changeRows, dropColumn, noWork, readsColumn, type Work } from "./table-changes.ts";
+import { changeRows, dropColumn, noWork, readsColumn, type TableWork } from "./table-changes.ts";
 import { needsColumn } from "./view-columns.ts";
 import { integers, isWider } from "./wider-types.ts";
 
@@ -153,7 +153,7 @@ function passOf({ subtype, def }: AlterTableCmd): number {
   }
 }
 
-async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work: Work): Promise<Table> {
+async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work: TableWork): Promise<Table> {
   const { subtype, name = "", def } = command;
   switch (subtype) {
     case "AT_AddColumn":
@@ -246,7 +246,7 @@ function alterConstraint(ddl: DdlContext, table: Table, def: Node | undefined): 
   });
 }
 
-async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, work: Work): Promise<Table> {
+async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, work: TableWork): Promise<Table> {
   const definition = as(command.def, "ColumnDef");
   if (definition === undefined) throw notSupported("ADD COLUMN without a definition");
   const name = definition.colname ?? "";
@@ -276,7 +276,7 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
  * A constant default, or `now()`, is stored once in the catalog for all existing rows. Volatile defaults are computed
  * per row.
  */
-async function withInitialValue(ddl: DdlContext, table: Table, column: Column, work: Work): Promise<Column> {
+async function withInitialValue(ddl: DdlContext, table: Table, column: Column, work: TableWork): Promise<Column> {
   const expression = column.default ?? column.generated;
   if (column.sequence !== undefined) work.values.set(column.number, `nextval(${column.sequence}::regclass)`);
   if (expression === undefined || column.sequence !== undefined) return column;
@@ -334,7 +334,13 @@ function dropNamedColumn(ddl: DdlContext, table: Table, command: AlterTableCmd):
   return table;
 }
 
-function changeType(ddl: DdlContext, table: Table, name: string, definition: ColumnDef | undefined, work: Work): Table {
+function changeType(
+  ddl: DdlContext,
+  table: Table,
+  name: string,
+  definition: ColumnDef | undefined,
+  work: TableWork,
+): Table {
   const { collname, location } = definition?.collClause ?? {};
   const collation = collationOf(ddl, collname, ddl.type(definition?.typeName).type, location);
   const column = { ...columnOf(ddl, table, name), collation, storageMode: undefined };
@@ -396,7 +402,7 @@ function isCastOf(ddl: DdlContext, using: Node, column: Pick<Column, "name" | "t
  * Runs after all columns have their new types: updates the types of index columns, and schedules checks and foreign
  * keys for revalidation.
  */
-function withNewTypes(ddl: DdlContext, table: Table, work: Work): Table {
+function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
   const plan = { ...ddl.plan, catalog: ddl.change.catalog };
   for (const constraint of table.constraints) {
     if (constraint.type !== "check" || !constraint.isValidated || work.newConstraints.includes(constraint)) continue;
@@ -419,7 +425,7 @@ function withNewTypes(ddl: DdlContext, table: Table, work: Work): Table {
  * For foreign keys from and to a retyped column: both sides must be compatible, and need revalidation if values may
  * have changed.
  */
-function checkReferencesOf(ddl: DdlContext, table: Table, number: number, isSameValue: boolean, work: Work): void {
+function checkReferencesOf(ddl: DdlContext, table: Table, number: number, isSameValue: boolean, work: TableWork): void {
   const { catalog } = ddl.change;
   const tableOf = (oid: number): Table | undefined => {
     const found = oid === table.oid ? table : catalog.relationOf(oid);
@@ -463,7 +469,7 @@ async function addConstraintTo(
   ddl: DdlContext,
   table: Table,
   node: ConstraintNode | undefined,
-  work: Work,
+  work: TableWork,
 ): Promise<Table> {
   if (node === undefined) throw notSupported("an empty constraint");
   const added = await addConstraint(ddl, table, node);
@@ -477,7 +483,7 @@ async function addConstraintTo(
   return added.table;
 }
 
-function dropConstraint(ddl: DdlContext, table: Table, command: AlterTableCmd, work: Work): Table {
+function dropConstraint(ddl: DdlContext, table: Table, command: AlterTableCmd, work: TableWork): Table {
   const { name = "", behavior } = command;
   const constraint = table.constraints.find((candidate) => candidate.name === name);
   if (constraint === undefined) {

@@ -13,7 +13,7 @@ import { dropDependents, dropSequences } from "./dependents.ts";
 import { putWithViews } from "./view-columns.ts";
 
 /** The work on rows that the commands require. */
-export interface Work {
+export interface TableWork {
   /** Columns whose rows get new values: an expression over the old row, or over the new one for generated columns. */
   readonly values: Map<number, string>;
   readonly newIndexes: Index[];
@@ -25,7 +25,7 @@ export interface Work {
   readonly fromChildren: { readonly child: Oid; readonly constraint: Constraint }[];
 }
 
-export const noWork = (): Work => ({
+export const noWork = (): TableWork => ({
   values: new Map(),
   newIndexes: [],
   newConstraints: [],
@@ -94,7 +94,7 @@ export async function changeRows(
   ddl: DdlContext,
   before: Table,
   after: Table,
-  work: Work,
+  work: TableWork,
   beside?: Beside,
 ): Promise<void> {
   let table = withRows(after);
@@ -156,7 +156,7 @@ const childrenOf = (ddl: DdlContext, { oid }: Table): readonly Table[] =>
     (it): it is Table => it.kind === "table" && it.oid !== oid && referencesOf(it).some(({ parent }) => parent === oid),
   );
 
-async function checkReferences(ddl: DdlContext, table: Table, work: Work, isCopied: boolean): Promise<void> {
+async function checkReferences(ddl: DdlContext, table: Table, work: TableWork, isCopied: boolean): Promise<void> {
   const references = work.newConstraints.filter(({ type }) => type === "foreign-key");
   if (references.length + work.fromChildren.length === 0) return;
   if (!ddl.rows.seesCopies && (isCopied || work.newIndexes.length > 0)) {

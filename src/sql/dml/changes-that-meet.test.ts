@@ -1,4 +1,7 @@
-/** Changes of rows that meet changes of tables: loads of private tables, foreign keys that are made while rows go, catalogs that change between two steps. */
+/**
+ * Changes of rows that meet changes of tables: loads of private tables, foreign keys that are made while rows go,
+ * catalogs that change between two steps.
+ */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";

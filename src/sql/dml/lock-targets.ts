@@ -2,7 +2,7 @@
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { BATCH_BYTES } from "../budget/budget.ts";
 import { rowChanged, type TargetRows } from "../query/query-plan.ts";
-import type { Soon } from "../soon.ts";
+import type { MaybePromise } from "../soon.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
 import type { ChangeRun } from "./planned-change.ts";
@@ -17,7 +17,7 @@ import type { ChangeRun } from "./planned-change.ts";
 export function changeLocked(
   targets: TargetRows,
   strength: LockStrength | ((row: SqlRow) => LockStrength),
-  change: (row: SqlRow, execution: ChangeExecution) => Soon<SqlRow>,
+  change: (row: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow>,
 ): ChangeRun {
   const { table, returning } = targets;
   return async (plain, give) => {

@@ -19,7 +19,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { tableFields } from "./change-work.ts";
 import { assignedKeys, assignments } from "./plan-update.ts";
-import { type Entry, isKey, type TableWriter } from "./table-writer.ts";
+import { type TableEntry, isKey, type TableWriter } from "./table-writer.ts";
 
 /**
  * Writes the rows, and returns the new values of those that were inserted or updated. An updated row has its `xmax`
@@ -83,7 +83,7 @@ async function arbiterEntries(
   arbiters: readonly Index[],
   writer: TableWriter,
   execution: ChangeExecution,
-): Promise<readonly Entry[] | "own"> {
+): Promise<readonly TableEntry[] | "own"> {
   const deferrable = arbiters.find(({ isDeferrable }) => isDeferrable === true);
   if (deferrable !== undefined) {
     const message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
@@ -99,7 +99,7 @@ async function arbiterEntries(
 
 /** Returns the first entry that exists, with its row's key. undefined: none exists, and all are locked. */
 async function findConflict(
-  entries: readonly Entry[],
+  entries: readonly TableEntry[],
   { rows }: Table,
   { writes }: ChangeExecution,
 ): Promise<{ readonly entry: Uint8Array; readonly key: Uint8Array } | undefined> {
@@ -120,7 +120,7 @@ interface ConflictTarget {
 
 /** Locks the row that has one of the entries. undefined: there is none, and the entries are locked instead. */
 async function lockExisting(
-  entries: readonly Entry[] | "own",
+  entries: readonly TableEntry[] | "own",
   { writer, reader, strength }: ConflictTarget,
   execution: ChangeExecution,
 ): Promise<{ readonly key: Uint8Array; readonly before: SqlRow } | undefined> {

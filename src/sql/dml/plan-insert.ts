@@ -8,7 +8,7 @@ import type { Column, Table } from "../catalog/relation.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { DEFAULT_VALUE, type PlanContext, type QueryRows } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
-import { follow, type Soon } from "../soon.ts";
+import { follow, type MaybePromise } from "../soon.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -53,7 +53,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
       let rest: readonly SqlRow[] | undefined;
       try {
         for (;;) {
-          const next: Soon<readonly SqlRow[] | undefined> = rest ?? given.next();
+          const next: MaybePromise<readonly SqlRow[] | undefined> = rest ?? given.next();
           const batch: readonly SqlRow[] | undefined = next instanceof Promise ? await next : next;
           if (batch === undefined) {
             const finished = sink?.finish();
@@ -114,7 +114,7 @@ class RowSink {
     this.#load = service && new PrivateLoad(writer, execution, service);
   }
 
-  add(rows: readonly SqlRow[]): Soon<void> {
+  add(rows: readonly SqlRow[]): MaybePromise<void> {
     return this.#load === undefined ? this.#insert(rows) : this.#addTo(this.#load, rows);
   }
 
@@ -136,18 +136,18 @@ class RowSink {
     }
   }
 
-  #insert(rows: readonly SqlRow[]): Soon<void> {
+  #insert(rows: readonly SqlRow[]): MaybePromise<void> {
     return follow(this.#execution.session.lockForWrites(this.#writer.table), () => this.#insertFrom(rows, 0));
   }
 
-  #insertFrom(rows: readonly SqlRow[], from: number): Soon<void> {
+  #insertFrom(rows: readonly SqlRow[], from: number): MaybePromise<void> {
     for (let i = from; i < rows.length; i++) {
       const inserted = this.#writer.insert(rows[i] as SqlRow, this.#execution); // in bounds
       if (inserted instanceof Promise) return inserted.then(() => this.#insertFrom(rows, i + 1));
     }
   }
 
-  finish(): Soon<void> {
+  finish(): MaybePromise<void> {
     return this.#load?.hasBegun === true ? this.#load.finish() : this.#insert(this.#waiting);
   }
 }

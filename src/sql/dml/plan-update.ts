@@ -3,7 +3,7 @@ import type { UpdateStmt } from "@pgsql/types";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { Assigned, PlanContext } from "../query/query-plan.ts";
-import { follow, type Soon } from "../soon.ts";
+import { follow, type MaybePromise } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -65,7 +65,7 @@ export function assignments(
   writer: TableWriter,
   assigned: readonly Assigned[],
   context: PlanContext,
-): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => Soon<SqlRow> {
+): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow> {
   const { table } = writer;
   const places = assigned.map(({ column }) => table.columns.findIndex(({ number }) => number === column));
   for (const [i, place] of places.entries()) {

@@ -9,13 +9,13 @@ import { claimStorages } from "../catalog/dropped-storages.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { BulkWriter } from "./bulk-writer.ts";
 import type { ChangeExecution } from "./change-execution.ts";
-import type { Entry, TableWriter } from "./table-writer.ts";
+import type { TableEntry, TableWriter } from "./table-writer.ts";
 
 export class PrivateLoad {
   readonly #writer: TableWriter;
   readonly #execution: ChangeExecution;
   readonly #service: TransactionService;
-  readonly #bulk: BulkWriter<Entry>;
+  readonly #bulk: BulkWriter<TableEntry>;
   #hasBegun = false;
 
   constructor(writer: TableWriter, execution: ChangeExecution, service: TransactionService) {
@@ -46,9 +46,9 @@ export class PrivateLoad {
   }
 
   /** Returns a promise if a batch is full. */
-  #add(entries: readonly Entry[], from: number): Promise<void> | undefined {
+  #add(entries: readonly TableEntry[], from: number): Promise<void> | undefined {
     for (let i = from; i < entries.length; i++) {
-      const full = this.#bulk.add(entries[i] as Entry); // in bounds
+      const full = this.#bulk.add(entries[i] as TableEntry); // in bounds
       if (full === undefined) continue;
       return full.then((duplicate) => {
         this.#refuse(duplicate);
@@ -59,7 +59,7 @@ export class PrivateLoad {
     return undefined;
   }
 
-  #refuse(duplicate: Entry | undefined): void {
+  #refuse(duplicate: TableEntry | undefined): void {
     if (duplicate === undefined) return;
     throw this.#execution.work.duplicate({ ...duplicate, table: this.#writer.table, writer: this.#writer });
   }

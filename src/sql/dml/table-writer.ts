@@ -14,7 +14,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import type { Column, Index, Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
-import type { Soon } from "../soon.ts";
+import type { MaybePromise } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import { type EntryOfIndex, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../catalog/table-entries.ts";
 import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
@@ -39,7 +39,7 @@ interface IndexWriter {
   readonly includedColumns: readonly StoredColumn[];
 }
 
-export interface Entry extends EntryOfIndex {
+export interface TableEntry extends EntryOfIndex {
   readonly index: Index;
   readonly values: readonly SqlValue[];
 }
@@ -125,7 +125,7 @@ export class TableWriter {
    * Computes generated columns in place, and checks the row. Fails with 23502 or 23514. A promise only if an expression
    * needs one.
    */
-  complete(values: SqlValue[], execution: ChangeExecution): Soon<SqlRow> {
+  complete(values: SqlValue[], execution: ChangeExecution): MaybePromise<SqlRow> {
     if (this.#generated.length + this.#checks.length > 0) return this.#evaluate(values, execution);
     this.#checkNulls(values, execution);
     return values;
@@ -204,7 +204,7 @@ export class TableWriter {
       if (!writes.insert(key, bytes)) throw work.duplicateOf(key);
     }
     this.#log(key, execution);
-    const insertAll = (entries: readonly Entry[]): Uint8Array => {
+    const insertAll = (entries: readonly TableEntry[]): Uint8Array => {
       for (const entry of entries) if (entry.index.state !== "delete-only") this.#insertEntry(entry, execution);
       work.noteInserted(this.table, values, this);
       return key;
@@ -217,7 +217,7 @@ export class TableWriter {
    * `before` are the values of the stored row, which the statement has locked. A promise only if the table has other
    * indexes.
    */
-  update(key: Uint8Array, before: SqlRow, after: SqlRow, execution: ChangeExecution): Soon<void> {
+  update(key: Uint8Array, before: SqlRow, after: SqlRow, execution: ChangeExecution): MaybePromise<void> {
     const { writes, work } = execution;
     const newKey = this.table.rows.key.length === 0 ? key : this.keyOf(after, execution);
     const bytes = encodeRow(after, this.storedColumns, this.#types);
@@ -282,7 +282,7 @@ export class TableWriter {
   }
 
   /** The entries that a stored row has in the other indexes. */
-  entriesOf(values: SqlRow, key: Uint8Array, execution: ChangeExecution): Soon<readonly Entry[]> {
+  entriesOf(values: SqlRow, key: Uint8Array, execution: ChangeExecution): MaybePromise<readonly TableEntry[]> {
     return this.#entries(values, key, execution);
   }
 
@@ -292,7 +292,7 @@ export class TableWriter {
     values: SqlRow,
     key: Uint8Array,
     execution: ChangeExecution,
-  ): Promise<Entry | undefined> {
+  ): Promise<TableEntry | undefined> {
     return (await this.#entries(values, key, execution)).find((entry) => entry.index.oid === index.oid);
   }
 
@@ -301,7 +301,7 @@ export class TableWriter {
     values: SqlRow,
     execution: ChangeExecution,
     stored?: Uint8Array,
-  ): readonly Entry[] | Promise<readonly Entry[]> {
+  ): readonly TableEntry[] | Promise<readonly TableEntry[]> {
     const key = this.keyOf(values, execution);
     const value = stored ?? encodeRow(values, this.storedColumns, this.#types);
     // Hidden row numbers never collide, so they need no existence check.
@@ -311,7 +311,7 @@ export class TableWriter {
     return entries instanceof Promise ? entries.then((others) => [row, ...others]) : [row, ...entries];
   }
 
-  #insertEntry(entry: Entry, execution: ChangeExecution): void {
+  #insertEntry(entry: TableEntry, execution: ChangeExecution): void {
     const { index, key, value, values } = entry;
     if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
       execution.work.noteDeferrable(this.table, index, { values: valuesOfEntry(key, value) });
@@ -320,7 +320,7 @@ export class TableWriter {
     if (!execution.writes.insert(entry.key, entry.value)) throw execution.work.duplicateOf(entry.key);
   }
 
-  async #removeEntries(entries: Iterable<Entry>, execution: ChangeExecution): Promise<void> {
+  async #removeEntries(entries: Iterable<TableEntry>, execution: ChangeExecution): Promise<void> {
     for (const entry of entries) {
       const removed = this.#removeEntry(entry, execution);
       if (removed !== undefined) await removed;
@@ -328,7 +328,7 @@ export class TableWriter {
   }
 
   /** Returns a promise only while the index is being backfilled. */
-  #removeEntry(entry: Entry, execution: ChangeExecution): Promise<void> | undefined {
+  #removeEntry(entry: TableEntry, execution: ChangeExecution): Promise<void> | undefined {
     const remove = (): void => execution.writes.remove(entry.key, entry.isUnique || entry.index.isDeferrable === true);
     if (mayBeShared(entry)) return this.#owns(entry, execution).then((isOwn) => (isOwn ? remove() : undefined));
     remove();
@@ -336,7 +336,7 @@ export class TableWriter {
   }
 
   /** W2 */
-  async #owns(entry: Entry, { writes }: ChangeExecution): Promise<boolean> {
+  async #owns(entry: TableEntry, { writes }: ChangeExecution): Promise<boolean> {
     if (!mayBeShared(entry)) return true;
     const [stored] = await writes.getLocked([entry.key], "update");
     return stored !== undefined && equalBytes(stored, entry.value);
@@ -350,7 +350,11 @@ export class TableWriter {
     return this.referablePositions.some((at) => !isSame(this.columnTypes[at], before[at] ?? null, after[at] ?? null));
   }
 
-  #entries(values: SqlRow, key: Uint8Array, execution: ChangeExecution): readonly Entry[] | Promise<readonly Entry[]> {
+  #entries(
+    values: SqlRow,
+    key: Uint8Array,
+    execution: ChangeExecution,
+  ): readonly TableEntry[] | Promise<readonly TableEntry[]> {
     if (this.#indexes.length === 0) return NO_ENTRIES;
     if (this.#hasExpressions) return this.#evaluateEntries(values, key, execution);
     return this.#indexes.map((writer) => {
@@ -363,8 +367,8 @@ export class TableWriter {
     });
   }
 
-  async #evaluateEntries(values: SqlRow, key: Uint8Array, execution: ChangeExecution): Promise<readonly Entry[]> {
-    const entries: Entry[] = [];
+  async #evaluateEntries(values: SqlRow, key: Uint8Array, execution: ChangeExecution): Promise<readonly TableEntry[]> {
+    const entries: TableEntry[] = [];
     for (const writer of this.#indexes) {
       const { parts, where } = writer;
       if (where !== undefined && (await where.evaluate(values, execution)) !== true) continue;
@@ -383,7 +387,7 @@ export class TableWriter {
     columns: readonly SqlValue[],
     values: SqlRow,
     key: Uint8Array,
-  ): Entry {
+  ): TableEntry {
     const more =
       included.length === 0
         ? undefined
@@ -399,10 +403,10 @@ export class TableWriter {
 /** Whether no two committed rows can have the same values in the index. */
 export const isKey = ({ isUnique, isDeferrable }: Index): boolean => isUnique || isDeferrable === true;
 
-const NO_ENTRIES: readonly Entry[] = [];
+const NO_ENTRIES: readonly TableEntry[] = [];
 
 /** W2: another row may have this entry. */
-const mayBeShared = ({ index, isUnique }: Entry): boolean => isUnique && index.state !== "public";
+const mayBeShared = ({ index, isUnique }: TableEntry): boolean => isUnique && index.state !== "public";
 
 /**
  * The index that stores a table's rows. Without a primary key it is synthetic, and never visible because rows cannot

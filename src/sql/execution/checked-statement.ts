@@ -15,10 +15,16 @@ import type { RowLockState } from "../../txn/transaction-service.ts";
 import { decodeHeader, headerKey } from "../catalog/catalog-store.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
 import type { RowsByKey } from "../dml/planned-change.ts";
-import { follow, type Soon } from "../soon.ts";
+import { follow, type MaybePromise } from "../soon.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { LockedReadWish, SqlStatement } from "../storage/sql-statement.ts";
-import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "../storage/statement-reads.ts";
+import type {
+  LockWait,
+  StatementScanOptions,
+  StatementWrites,
+  StoredRow,
+  StoredValues,
+} from "../storage/statement-reads.ts";
 
 /** The statement has had no effect yet, and is retried with the newest catalog. */
 export class CatalogOutdated extends Error {
@@ -59,7 +65,7 @@ export class CheckedStatement implements StatementWrites {
   readonly #inner: SqlStatement;
   readonly #header: CatalogHeaderRow;
   readonly #version: number | undefined;
-  #check: Soon<void> | undefined;
+  #check: MaybePromise<void> | undefined;
   #isChecked: boolean;
   /** The parameters of the statement's locked read. undefined: it makes no (further) locked read. */
   #wish: (LockedReadWish & { readonly isByKey: boolean }) | undefined;
@@ -97,13 +103,13 @@ export class CheckedStatement implements StatementWrites {
     this.#wish = { lock: undefined, isShown: true, isByKey: true };
   }
 
-  get(keys: readonly Uint8Array[]): Soon<StoredValues> {
+  get(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
     const wish = this.#wish;
     if (wish?.isByKey === true) return follow(this.#lockedRead(keys, wish), (values) => values ?? this.get(keys));
     return this.#isChecked ? this.#inner.get(keys) : this.#firstGet(keys);
   }
 
-  #lockedRead(keys: readonly Uint8Array[], wish: LockedReadWish): Soon<StoredValues | undefined> {
+  #lockedRead(keys: readonly Uint8Array[], wish: LockedReadWish): MaybePromise<StoredValues | undefined> {
     this.#wish = undefined;
     const guard = this.#header.guardFor(this.#version);
     if (guard === undefined) return undefined;
@@ -119,19 +125,19 @@ export class CheckedStatement implements StatementWrites {
   }
 
   /** Reads the rows and the catalog version in one call. */
-  #firstGet(keys: readonly Uint8Array[]): Soon<StoredValues> {
+  #firstGet(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
     return follow(this.#inner.get([...keys, this.#header.key]), (values) => {
       this.#compare(values.at(-1));
       return values.slice(0, -1);
     });
   }
 
-  async *scan(range: KeyRange, options?: ScanOptions): AsyncGenerator<readonly StoredRow[]> {
+  async *scan(range: KeyRange, options?: StatementScanOptions): AsyncGenerator<readonly StoredRow[]> {
     if (!this.#isChecked) await this.check();
     yield* this.#inner.scan(range, options);
   }
 
-  lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): Soon<readonly RowLockState[]> {
+  lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): MaybePromise<readonly RowLockState[]> {
     if (this.#hasLockedAll) return keys.map(() => "locked");
     return follow(this.check(), () => this.#inner.lock(keys, strength, wait));
   }
@@ -171,7 +177,7 @@ export class CheckedStatement implements StatementWrites {
   }
 
   /** Fails with CatalogOutdated. */
-  check(): Soon<void> {
+  check(): MaybePromise<void> {
     if (!this.#isChecked) return (this.#check ??= follow(this.#firstGet([]), () => undefined));
   }
 
@@ -183,18 +189,18 @@ export class CheckedStatement implements StatementWrites {
   }
 
   /** L5. Locks each table once per transaction. */
-  lockForWrites(table: Table): Soon<void> {
+  lockForWrites(table: Table): MaybePromise<void> {
     return follow(this.guard(table), (isLocked) => (isLocked ? undefined : this.#lockTable(table)));
   }
 
   /** Makes a locked read of no rows, if allowed. Returns true if the table is locked and the statement may write. */
-  guard({ rows }: Table): Soon<boolean> {
+  guard({ rows }: Table): MaybePromise<boolean> {
     if (this.#wish?.isByKey !== false) return false;
     const lock = { shared: storagePrefix(rows.storage), strength: "update" } as const;
     return follow(this.#lockedRead([], { lock, isShown: this.#wish.isShown }), (found) => found !== undefined);
   }
 
-  #lockTable({ rows }: Table): Soon<void> {
+  #lockTable({ rows }: Table): MaybePromise<void> {
     const inner = this.#inner;
     const key = storagePrefix(rows.storage);
     // Locking checks for changes since the snapshot, so a snapshot must exist.
@@ -207,7 +213,11 @@ export class CheckedStatement implements StatementWrites {
    * Locks the table and the first rows in one call. The statement has read these rows, so the catalog was valid at its
    * snapshot.
    */
-  lockFirstRows({ rows }: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]> {
+  lockFirstRows(
+    { rows }: Table,
+    keys: readonly Uint8Array[],
+    strength: LockStrength,
+  ): MaybePromise<readonly RowLockState[]> {
     if (this.#hasLockedAll) return keys.map(() => "locked");
     return follow(this.#inner.lock(keys, strength, "wait", storagePrefix(rows.storage)), withoutTable);
   }

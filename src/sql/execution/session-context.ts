@@ -12,7 +12,7 @@ import type { PlannedChange } from "../dml/planned-change.ts";
 import type { Binding } from "../query/bind/binding.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { TemporaryFiles } from "../query/run/temporary-files.ts";
-import type { Soon } from "../soon.ts";
+import type { MaybePromise } from "../soon.ts";
 import type { SqlError } from "../sql-error.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -147,7 +147,7 @@ export interface StatementServices {
     execution: SessionExecution,
   ): Promise<{ readonly rows: readonly SqlRow[]; readonly count: number }>;
   /** Sends the statement's buffered writes, then checks its immediate constraints. */
-  finish(execution: SessionExecution): Soon<void>;
+  finish(execution: SessionExecution): MaybePromise<void>;
   readonly setup: {
     /** Wall-clock time in microseconds. */
     now(): bigint;

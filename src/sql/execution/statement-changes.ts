@@ -8,7 +8,7 @@ import type { RowLockState, TransactionService } from "../../txn/transaction-ser
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { ChangeSession } from "../dml/change-execution.ts";
-import { follow, type Soon } from "../soon.ts";
+import { follow, type MaybePromise } from "../soon.ts";
 import { type BatchSizes, defaultBatchSizes } from "../storage/batch-sizes.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -77,7 +77,7 @@ export class StatementChanges implements ChangeSession {
     });
   }
 
-  lockForWrites(table: Table): Soon<void> {
+  lockForWrites(table: Table): MaybePromise<void> {
     const { checked } = this.#place;
     if (this.#needsLock(table)) return follow(checked.lockForWrites(table), () => this.#locked(table));
     return follow(checked.guard(table), () => undefined); // avoids taking a snapshot for the catalog check
@@ -96,7 +96,7 @@ export class StatementChanges implements ChangeSession {
     return this.#place.block.isPrivate(table.rows.storage) ? this.#parts.transactions : undefined;
   }
 
-  lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]> {
+  lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): MaybePromise<readonly RowLockState[]> {
     if (keys.length === 0) return [];
     const { checked } = this.#place;
     if (!this.#needsLock(table)) return checked.lock(keys, strength, "wait");

@@ -7,20 +7,20 @@ import type { SqlType, SqlTypes, TypeCategory } from "../values/sql-type.ts";
 import { canCoerce, isPolymorphic, matchGenerics } from "./common-type.ts";
 
 /** A definition expanded to the call's argument count, by repeating its variadic argument. */
-export interface Candidate<T> {
+export interface OverloadCandidate<T> {
   readonly definition: T;
   readonly arguments: readonly string[];
 }
 
 export type Choice<T> =
-  | { readonly type: "found"; readonly candidate: Candidate<T> }
+  | { readonly type: "found"; readonly candidate: OverloadCandidate<T> }
   | { readonly type: "missing" }
   | { readonly type: "ambiguous" };
 
 const isUnknown = (type: SqlType): boolean => type.name === "unknown";
 
 export function chooseCandidate<T>(
-  candidates: readonly Candidate<T>[],
+  candidates: readonly OverloadCandidate<T>[],
   actual: readonly SqlType[],
   types: SqlTypes,
 ): Choice<T> {
@@ -49,10 +49,10 @@ function fits(declared: readonly string[], actual: readonly SqlType[], types: Sq
 }
 
 function select<T>(
-  candidates: readonly Candidate<T>[],
+  candidates: readonly OverloadCandidate<T>[],
   actual: readonly SqlType[],
   types: SqlTypes,
-): Candidate<T> | undefined {
+): OverloadCandidate<T> | undefined {
   const isExact = (name: string, i: number): boolean =>
     // One for each argument, here and below
     !isUnknown(actual[i] as SqlType) && types.byName(name)?.oid === actual[i]?.oid;
@@ -75,9 +75,9 @@ function select<T>(
 
 /** The candidates that pass the test for the most arguments; all of them if none passes for any. */
 function withMost<T>(
-  candidates: readonly Candidate<T>[],
+  candidates: readonly OverloadCandidate<T>[],
   test: (name: string, index: number) => boolean,
-): readonly Candidate<T>[] {
+): readonly OverloadCandidate<T>[] {
   const counts = candidates.map((candidate) => candidate.arguments.filter(test).length);
   const most = Math.max(...counts);
   return candidates.filter((_, i) => counts[i] === most);
@@ -88,10 +88,10 @@ function withMost<T>(
  * candidates agree on. Returns undefined if they disagree.
  */
 function byCategories<T>(
-  candidates: readonly Candidate<T>[],
+  candidates: readonly OverloadCandidate<T>[],
   actual: readonly SqlType[],
   types: SqlTypes,
-): readonly Candidate<T>[] | undefined {
+): readonly OverloadCandidate<T>[] | undefined {
   const categories: (TypeCategory | undefined)[] = [];
   const arePreferred: boolean[] = [];
   for (const [i, given] of actual.entries()) {
@@ -115,10 +115,10 @@ function byCategories<T>(
 
 /** If all typed arguments have the same type, assumes that type for the untyped ones. */
 function sameAsKnown<T>(
-  candidates: readonly Candidate<T>[],
+  candidates: readonly OverloadCandidate<T>[],
   actual: readonly SqlType[],
   types: SqlTypes,
-): Candidate<T> | undefined {
+): OverloadCandidate<T> | undefined {
   const known = actual.filter((type) => !isUnknown(type));
   const [first] = known;
   if (first === undefined || known.some((type) => type.oid !== first.oid)) return undefined;

@@ -10,7 +10,7 @@ import { SqlError } from "../sql-error.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { findCast } from "./casts.ts";
-import { type Candidate, chooseCandidate } from "./choose-candidate.ts";
+import { type OverloadCandidate, chooseCandidate } from "./choose-candidate.ts";
 import { actualType, type Generics, matchGenerics } from "./common-type.ts";
 import type { CallTypes, FunctionDefinition } from "./define-function.ts";
 import { functionsNamed, operatorsNamed } from "./function-catalog.ts";
@@ -119,7 +119,7 @@ function candidateOf(
   definition: FunctionDefinition,
   count: number,
   { argumentNames, isVariadic = false }: CallForm,
-): readonly Candidate<FunctionDefinition>[] {
+): readonly OverloadCandidate<FunctionDefinition>[] {
   const declared = definition.arguments;
   if (argumentNames?.some((name) => name !== undefined) === true) {
     const positions = positionsOf(definition, argumentNames);
@@ -173,7 +173,7 @@ function castCall(name: string, actual: readonly SqlType[], types: SqlTypes): Re
 const noGenerics: Generics = { element: undefined, compatible: undefined };
 
 function finish(
-  { definition, arguments: declared }: Candidate<FunctionDefinition>,
+  { definition, arguments: declared }: OverloadCandidate<FunctionDefinition>,
   actual: readonly SqlType[],
   types: SqlTypes,
   form: CallForm,

@@ -21,7 +21,7 @@ import { Binding } from "./bind/binding.ts";
 import { coerce, toBoolean, toKnown } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
 import { bindFrom, bindTable, findRelation, join } from "./bind/from.ts";
-import { Scope, type ScopeTable } from "./bind/scope.ts";
+import { NameScope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery } from "./bind/select.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
 import { bindWith, mentions } from "./bind/with.ts";
@@ -45,7 +45,7 @@ import { mapInOrder, type Operator, start } from "./run/operator.ts";
 /** Binds one DML statement. All its parts share the parameter types, so they use one instance. */
 export class ChangeBinding {
   readonly binding: Binding;
-  readonly scope: Scope;
+  readonly scope: NameScope;
   /** The columns that INSERT lists. */
   #targets: readonly Node[] = [];
   readonly #finish: (node: QueryNode) => QueryNode;
@@ -54,10 +54,10 @@ export class ChangeBinding {
 
   /** `outer`: the binding passed to `ChangePlanner.plan`, for a statement inside WITH. */
   constructor(context: PlanContext, text: string, statement: InsertStmt | UpdateStmt | DeleteStmt, outer?: unknown) {
-    const given = outer as { readonly binding: Binding; readonly scope: Scope } | undefined;
+    const given = outer as { readonly binding: Binding; readonly scope: NameScope } | undefined;
     this.binding = given?.binding ?? new Binding(context, text, binders);
     this.binding.isWriting = true;
-    this.scope = new Scope(undefined);
+    this.scope = new NameScope(undefined);
     if (given !== undefined) this.scope.ctes = given.scope.ctes;
     const { withClause, returningClause } = statement;
     if (returningClause?.options !== undefined) throw notSupported("RETURNING WITH");
@@ -354,15 +354,18 @@ export class ChangeBinding {
     return returningRows(binding, scope, list, [...row, xmax]);
   }
 
-  #rowScope(relation: RangeVar, hasExcluded: boolean): { readonly scope: Scope; readonly row: readonly Variable[] } {
+  #rowScope(
+    relation: RangeVar,
+    hasExcluded: boolean,
+  ): { readonly scope: NameScope; readonly row: readonly Variable[] } {
     const { binding } = this;
-    const scope = new Scope(undefined);
+    const scope = new NameScope(undefined);
     const { ctes } = this.scope;
     const target = bindTable(binding, scope, relation);
     scope.ctes = ctes;
     const tables = [...target.tables];
     if (hasExcluded) {
-      const excluded = bindTable(binding, new Scope(undefined), { ...relation, alias: { aliasname: "excluded" } });
+      const excluded = bindTable(binding, new NameScope(undefined), { ...relation, alias: { aliasname: "excluded" } });
       tables.push(...excluded.tables);
     }
     scope.tables = tables;
@@ -442,7 +445,7 @@ function mismatch(binding: Binding, e: Expression, name: string, type: string): 
 }
 
 /** The target is the first table that SET sees. */
-function storedColumn(scope: Scope, { number }: Column): Expression | undefined {
+function storedColumn(scope: NameScope, { number }: Column): Expression | undefined {
   const columns = scope.tables[0]?.columns ?? [];
   return columns
     .map(({ expression }) => expression)

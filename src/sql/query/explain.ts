@@ -7,7 +7,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { showDetail } from "./plan/show-expression.ts";
 import type { Execution, Measure } from "./query-plan.ts";
-import { type Cursor, type Operator, start } from "./run/operator.ts";
+import { type BatchCursor, type Operator, start } from "./run/operator.ts";
 
 export interface ExplainOptions {
   readonly isAnalyzed: boolean;
@@ -86,7 +86,7 @@ export function changeOperator(title: string, source: Operator | undefined): Ope
   };
 }
 
-async function runToEnd(cursor: Cursor): Promise<void> {
+async function runToEnd(cursor: BatchCursor): Promise<void> {
   try {
     let rows: readonly SqlRow[] | undefined;
     do rows = await cursor.next();

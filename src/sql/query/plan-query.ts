@@ -19,7 +19,7 @@ import { Planner } from "./plan/planner.ts";
 import { pushDown } from "./plan/push-down.ts";
 import type { PlanContext, QueryPlan } from "./query-plan.ts";
 import { type Operator, start } from "./run/operator.ts";
-import { type Place, Slots } from "./run/place.ts";
+import { type RowLayout, Slots } from "./run/place.ts";
 
 /** As in PostgreSQL. The protocol counts columns with 16 bits. */
 const columnsMax = 1664;
@@ -61,7 +61,7 @@ export function planNode(binding: Binding, node: QueryNode, columns: readonly Va
 export function planReady(
   binding: Binding,
   variables: readonly Variable[],
-): { readonly place: Place; readonly ready: (e: Expression) => Expression } {
+): { readonly place: RowLayout; readonly ready: (e: Expression) => Expression } {
   const planner = new Planner(binding.context, new Slots());
   const ready = (e: Expression): Expression => {
     const mapped = mapChildren(e, ready);

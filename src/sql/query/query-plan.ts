@@ -8,7 +8,7 @@ import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
-import type { Soon } from "../soon.ts";
+import type { MaybePromise } from "../soon.ts";
 import type { StatementReads, StatementWrites } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
@@ -98,9 +98,9 @@ export interface Execution {
 
 export interface TableLocks {
   /** Called before the first write to a table. */
-  lockForWrites(table: Table): Soon<void>;
+  lockForWrites(table: Table): MaybePromise<void>;
   /** Locks rows that the statement has read. Locks the table together with the first of them. */
-  lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): Soon<readonly RowLockState[]>;
+  lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): MaybePromise<readonly RowLockState[]>;
 }
 
 export interface Measure {

@@ -1,7 +1,7 @@
 /** Expressions that DML statements evaluate directly on their rows, outside any operator. */
 import type { Binding } from "./bind/binding.ts";
 import { toKnown } from "./bind/coercion.ts";
-import type { Scope } from "./bind/scope.ts";
+import type { NameScope } from "./bind/scope.ts";
 import { bindTargets } from "./bind/select.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import type { Node } from "@pgsql/types";
@@ -29,7 +29,7 @@ export function rowExpression(binding: Binding, e: Expression, variables: readon
 
 export function returningRows(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   list: readonly Node[],
   variables: readonly Variable[],
 ): ReturningRows {

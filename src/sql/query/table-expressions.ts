@@ -11,7 +11,7 @@ import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
 import { coerce, toKnown } from "./bind/coercion.ts";
 import { scanOf } from "./bind/from.ts";
-import { type Clause, Scope } from "./bind/scope.ts";
+import { type Clause, NameScope } from "./bind/scope.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import { isVolatile, some, startOf, variablesIn } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
@@ -75,7 +75,7 @@ export function bindOverTable(
   node: Node,
   { clause, column }: TableExpressionUse,
 ): { readonly expression: Expression; readonly variables: readonly Variable[] } {
-  const scope = new Scope(undefined);
+  const scope = new NameScope(undefined);
   const { columns } = scanOf(binding, table, table.name);
   const isDefault = clause === "DEFAULT expressions";
   const scoped = columns.map((variable) => ({

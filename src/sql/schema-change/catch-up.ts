@@ -2,7 +2,7 @@
  * The catch-up phase of an online schema change. It updates what DDL built from one snapshot of a table by replaying
  * the table's change log in rounds, and takes the table lock for the last round (ADR 49).
  * Owns    the order of rounds, throttling writers, and the final locks.
- * Leaves  what is derived from a row to its `Follower`; the log to `change-log.ts`.
+ * Leaves  what is derived from a row to its `CatchUpTarget`; the log to `change-log.ts`.
  *
  * G3. After a round, each follower reflects exactly the rows of the round's snapshot. All old entries of changed rows
  *     are removed before any new entry is added. So any duplicate existed in the table at that snapshot.
@@ -30,7 +30,7 @@ export interface RoundReads {
 }
 
 /** A table copy, a new index, or a row validation. Both methods may receive the same row several times in a round. */
-export interface Follower {
+export interface CatchUpTarget {
   /** Removes what was written for the rows with these keys. */
   remove(keys: readonly Uint8Array[], reads: RoundReads): Promise<void>;
   /** Validates these rows and writes their entries. */
@@ -53,7 +53,7 @@ export interface CatchUpOptions {
 export class CatchUp {
   readonly #options: CatchUpOptions;
   readonly #log: LogReader;
-  readonly #followers: Follower[] = [];
+  readonly #followers: CatchUpTarget[] = [];
   #reads: StatementReads;
   /** G5: the entries that arrived during this round, minus half of those that it has processed. */
   #debt = 0;
@@ -81,7 +81,7 @@ export class CatchUp {
   }
 
   /** Adds a follower, which must reflect all rows of `reads`. */
-  follow(follower: Follower): void {
+  follow(follower: CatchUpTarget): void {
     this.#followers.push(follower);
   }
 

@@ -1,4 +1,7 @@
-/** ALTER TABLE and CREATE INDEX beside the writers of their table (ADR 49), in portions of one row. Their twin is the form that keeps writers waiting. */
+/**
+ * ALTER TABLE and CREATE INDEX beside the writers of their table (ADR 49), in portions of one row. Their twin is the
+ * form that keeps writers waiting.
+ */
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { CatalogStore, encodeCatalogValue, garbageKey, storagesOf } from "../catalog/catalog-store.ts";
@@ -13,7 +16,10 @@ const TABLES = `create table p (id int primary key); insert into p values (1), (
   create table c (id int primary key, s text references t (s) on update cascade);
   insert into t select i, i, 's' || i, 2 + i % 2 from generate_series(1, 6) i; insert into c values (1, 's1')`;
 
-/** `a` runs the statement, and stops at each of its pauses after the first, until it gets a `step`. `b` and `c` are on another node. */
+/**
+ * `a` runs the statement, and stops at each of its pauses after the first, until it gets a `step`. `b` and `c` are on
+ * another node.
+ */
 async function setUp({ isStill = false, portionRows = 1 } = {}) {
   const server = new MemoryServer();
   const gate = { free: Number.POSITIVE_INFINITY, waiting: [] as (() => void)[] };
@@ -222,7 +228,10 @@ test("G1: a transaction with an older snapshot writes nothing past the log", asy
   expect(await ends()).toBe("ALTER TABLE");
 });
 
-/** A writer changes two rows for each step of the statement, which needs two steps for one. Returns for how many steps it was kept out at most. */
+/**
+ * A writer changes two rows for each step of the statement, which needs two steps for one. Returns for how many steps
+ * it was kept out at most.
+ */
 async function longestWait(rows: number): Promise<number> {
   const { b, starts, step } = await setUp();
   await b.run(`insert into t select i, 0 from generate_series(7, ${rows}) i`);

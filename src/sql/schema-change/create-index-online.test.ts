@@ -25,7 +25,10 @@ async function checkIndex(session: TestSession, where: string): Promise<void> {
   }
 }
 
-/** With 52 two rows want one entry, and one of them is changed before the other is looked at (W2 of `change/table-writer.ts`). */
+/**
+ * With 52 two rows want one entry, and one of them is changed before the other is looked at (W2 of
+ * `change/table-writer.ts`).
+ */
 const seeds = process.env["ALTHING_LONG"] === "1" ? Array.from({ length: 200 }, (_, i) => i) : [1, 6, 12, 34, 52];
 
 describe("CREATE INDEX CONCURRENTLY", () => {

@@ -22,7 +22,7 @@ import { successor } from "../../keyspace/key-range.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { withdrawIndex } from "../catalog/announced-checks.ts";
 import { duplicateInIndex } from "./stored-rows.ts";
-import { type Entry, TableWriter } from "../dml/table-writer.ts";
+import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
@@ -111,7 +111,7 @@ async function fill(
   const rows = await writes.getLocked(locked, "share"); // they may have changed since the scan
   const writer = new TableWriter(context, table);
   const reader = writer.reader();
-  const entries: (Entry & { readonly row: number })[] = [];
+  const entries: (TableEntry & { readonly row: number })[] = [];
   for (const [row, key] of locked.entries()) {
     const stored = rows[row];
     const entry = stored && (await writer.entryFor(index, reader.open(stored).values(), key, execution));

@@ -14,17 +14,17 @@ import type { StatementReads, StoredRow, StoredValues } from "../storage/stateme
 import { valuesOfEntry } from "../catalog/table-entries.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { BulkWriter, removeInParts } from "../dml/bulk-writer.ts";
-import type { Follower } from "./catch-up.ts";
+import type { CatchUpTarget } from "./catch-up.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { columnValues, couldNotCreate, isReferring, type Reference, tableFields } from "../dml/change-work.ts";
 import { checkChildren } from "../dml/references.ts";
 import { keepsKeys, TableCopy } from "./table-copy.ts";
-import { type Entry, TableWriter } from "../dml/table-writer.ts";
+import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 
 interface EntrySink {
   /** Returns an entry whose key already exists, if any. Usually synchronous. */
-  add(entry: Entry): Promise<Entry | undefined> | Entry | undefined;
-  finish(): Promise<Entry | undefined>;
+  add(entry: TableEntry): Promise<TableEntry | undefined> | TableEntry | undefined;
+  finish(): Promise<TableEntry | undefined>;
 }
 
 export interface StoredRowsOptions {
@@ -43,7 +43,7 @@ export interface StoredRowsOptions {
 }
 
 export interface Following {
-  follow(follower: Follower): void;
+  follow(follower: CatchUpTarget): void;
   /** Returns a new snapshot. */
   latest(): StatementReads;
   /** Checks the deferrable keys recorded so far. */
@@ -119,8 +119,8 @@ export class StoredRows implements RowChanges {
   #followWithIndex(index: Index, writer: TableWriter): void {
     const { execution, service, following } = this.#options;
     const reader = writer.reader();
-    const entriesOf = async (keys: readonly Uint8Array[], values: StoredValues): Promise<readonly Entry[]> => {
-      const entries: Entry[] = [];
+    const entriesOf = async (keys: readonly Uint8Array[], values: StoredValues): Promise<readonly TableEntry[]> => {
+      const entries: TableEntry[] = [];
       for (const [i, key] of keys.entries()) {
         const stored = values[i];
         const entry = stored && (await writer.entryFor(index, reader.open(stored).values(), key, execution));
@@ -219,7 +219,7 @@ export class StoredRows implements RowChanges {
     const map = keepsKeys(shape) ? undefined : await following?.scratchStorage();
     const copy = new TableCopy(this.#options.context(), shape, execution, map);
     const check = this.#checksOf(to, checks);
-    const entriesOf = async (...[page, earlier]: Parameters<TableCopy["convert"]>): Promise<readonly Entry[]> => {
+    const entriesOf = async (...[page, earlier]: Parameters<TableCopy["convert"]>): Promise<readonly TableEntry[]> => {
       const rows = await copy.convert(page, earlier);
       await check(rows);
       return await copy.entries(page, rows);
@@ -249,9 +249,9 @@ export class StoredRows implements RowChanges {
   }
 
   /** Adds the entries of concurrently changed rows. */
-  async #addLater(entries: readonly Entry[], writer: TableWriter): Promise<void> {
+  async #addLater(entries: readonly TableEntry[], writer: TableWriter): Promise<void> {
     const { execution, service, following } = this.#options;
-    const sink = new BulkWriter<Entry>(service, { partEntries: this.#sizes.bulkEntries });
+    const sink = new BulkWriter<TableEntry>(service, { partEntries: this.#sizes.bulkEntries });
     const refuse = this.#refuser(writer);
     for (const entry of entries) {
       const added = sink.add(entry);
@@ -274,7 +274,9 @@ export class StoredRows implements RowChanges {
       await claimStorages(service, execution.writes, storages);
       following?.willFill(storages);
       const { bulkEntries, onlineBulkEntries } = this.#sizes;
-      return new BulkWriter<Entry>(service, { partEntries: following === undefined ? bulkEntries : onlineBulkEntries });
+      return new BulkWriter<TableEntry>(service, {
+        partEntries: following === undefined ? bulkEntries : onlineBulkEntries,
+      });
     }
     return {
       add: (entry) => {
@@ -287,7 +289,7 @@ export class StoredRows implements RowChanges {
   }
 
   /** Returns a function that throws for a duplicate entry. */
-  #refuser(writer: TableWriter): (duplicate: Entry | undefined) => void {
+  #refuser(writer: TableWriter): (duplicate: TableEntry | undefined) => void {
     return (duplicate) => {
       if (duplicate === undefined) return;
       throw duplicateInIndex(duplicate, writer, this.#options.execution);
@@ -296,6 +298,6 @@ export class StoredRows implements RowChanges {
 }
 
 /** 23505 for an index that cannot be created. */
-export function duplicateInIndex(entry: Entry, writer: TableWriter, { work }: ChangeExecution): SqlError {
+export function duplicateInIndex(entry: TableEntry, writer: TableWriter, { work }: ChangeExecution): SqlError {
   return couldNotCreate(entry.index, work.duplicate({ ...entry, table: writer.table, writer }));
 }

@@ -18,7 +18,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
-import { type Entry, TableWriter } from "../dml/table-writer.ts";
+import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 
 export interface CopyShape {
   readonly from: Table;
@@ -105,8 +105,8 @@ export class TableCopy {
   }
 
   /** Returns all entries to write for the rows of `page`, whose new values are `rows`. */
-  async entries(page: readonly StoredRow[], rows: readonly SqlRow[]): Promise<readonly Entry[]> {
-    const all: Entry[] = [];
+  async entries(page: readonly StoredRow[], rows: readonly SqlRow[]): Promise<readonly TableEntry[]> {
+    const all: TableEntry[] = [];
     for (const [i, [key, stored]] of page.entries()) {
       // `rows` and `page` have the same length
       const made = this.writer.everything(rows[i] as SqlRow, this.#execution, this.#isSame ? stored : undefined);

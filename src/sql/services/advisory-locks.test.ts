@@ -1,4 +1,7 @@
-/** Advisory locks while leaders change and nodes are silent. `rare-cases.test.ts` and `storage/session-waits.test.ts` have them on a quiet cluster. */
+/**
+ * Advisory locks while leaders change and nodes are silent. `rare-cases.test.ts` and `storage/session-waits.test.ts`
+ * have them on a quiet cluster.
+ */
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";

@@ -35,7 +35,8 @@ describe("NOTIFY", () => {
     await a.run("notify nobody, '3'");
     expect(await heard(b)).toEqual([]);
     await b.run("notify news, 'first'");
-    expect(b.heard.notifications).toMatchObject([{ payload: "first", processId: b.session.processId }]); // its own, with the answer
+    // Its own, with the answer
+    expect(b.heard.notifications).toMatchObject([{ payload: "first", processId: b.session.processId }]);
     await a.run("commit");
     await a.run("begin; notify news, 'never'; rollback");
     await a.run("begin; savepoint s; notify news, 'never'; rollback to s; notify news, 'last'; commit");

@@ -18,7 +18,7 @@ import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementWrites } from "../storage/statement-reads.ts";
 
 /** The block size: the most values that PostgreSQL skips after a crash. */
-const TAKEN_AT_ONCE = 32n;
+const BLOCK_SIZE = 32n;
 /** Retries keep nextval from failing on contention or on a leader change. */
 const ATTEMPTS_MAX = 10;
 
@@ -29,7 +29,7 @@ interface StoredValue {
   readonly isCalled: boolean;
 }
 
-interface Taken {
+interface ReservedBlock {
   next: bigint;
   left: bigint;
 }
@@ -120,7 +120,7 @@ export class NewSequences implements Sequences {
 export class SequenceValues {
   readonly #service: TransactionService;
   /** Keyed by storage id, which RESTART changes. */
-  readonly #taken = new Map<number, Taken>();
+  readonly #taken = new Map<number, ReservedBlock>();
   readonly #taking = new Map<number, Promise<void>>();
 
   constructor(service: TransactionService) {
@@ -151,11 +151,11 @@ export class SequenceValues {
   async #take(sequence: Sequence): Promise<void> {
     const increment = BigInt(sequence.increment);
     const [min, max] = [BigInt(sequence.min), BigInt(sequence.max)];
-    let taken: Taken | undefined;
+    let taken: ReservedBlock | undefined;
     await this.#change(sequence, (stored) => {
       const first = valueAfter(stored, sequence);
       const room = (increment > 0n ? max - first : first - min) / (increment > 0n ? increment : -increment) + 1n;
-      const wanted = BigInt(sequence.cache) > TAKEN_AT_ONCE ? BigInt(sequence.cache) : TAKEN_AT_ONCE;
+      const wanted = BigInt(sequence.cache) > BLOCK_SIZE ? BigInt(sequence.cache) : BLOCK_SIZE;
       const count = room < wanted ? room : wanted;
       taken = { next: first, left: count };
       return { last: String(first + increment * (count - 1n)), isCalled: true };
@@ -203,8 +203,8 @@ export class SequenceValues {
         return await this.#changeOnce(sequence, change);
       } catch (error) {
         // Retry even if the commit may have succeeded: the values were not handed out, so they are just skipped.
-        const isPassing = error instanceof SqlError && (error.sqlState === "40001" || error.sqlState === "40003");
-        if (!isPassing || attempt >= ATTEMPTS_MAX) throw error;
+        const isRetryable = error instanceof SqlError && (error.sqlState === "40001" || error.sqlState === "40003");
+        if (!isRetryable || attempt >= ATTEMPTS_MAX) throw error;
       }
     }
   }

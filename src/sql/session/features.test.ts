@@ -1,4 +1,6 @@
-/** The page about SQL (`docs/reference/sql.md`) says what is true of Althing, and its examples are those of PostgreSQL. */
+/**
+ * The page about SQL (`docs/reference/sql.md`) says what is true of Althing, and its examples are those of PostgreSQL.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";

@@ -1,4 +1,7 @@
-/** An index finds the rows that a scan finds, for every type and comparison. Among the values are those whose keys begin with each other. */
+/**
+ * An index finds the rows that a scan finds, for every type and comparison. Among the values are those whose keys begin
+ * with each other.
+ */
 import { expect, test } from "vitest";
 import { MemoryServer } from "./testing/memory-server.ts";
 

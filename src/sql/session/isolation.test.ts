@@ -1,4 +1,7 @@
-/** What sessions see of each other at each level: the scripts of `test/sql/isolation/`, with PostgreSQL's answers. Their sessions are on two nodes. */
+/**
+ * What sessions see of each other at each level: the scripts of `test/sql/isolation/`, with PostgreSQL's answers. Their
+ * sessions are on two nodes.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,7 @@
-/** One value of a client must not hold the node's thread. Each of these takes milliseconds, or hours if an expression tries its text again and again. */
+/**
+ * One value of a client must not hold the node's thread. Each of these takes milliseconds, or hours if an expression
+ * tries its text again and again.
+ */
 import { expect, test } from "vitest";
 import { MemoryServer } from "./testing/memory-server.ts";
 

@@ -1,4 +1,7 @@
-/** Options of statements that `test/sql/` cannot show: those that are refused here alone, notices, fields of errors, COPY, and queries of several statements. */
+/**
+ * Options of statements that `test/sql/` cannot show: those that are refused here alone, notices, fields of errors,
+ * COPY, and queries of several statements.
+ */
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { MemoryServer, type TestSession } from "./testing/memory-server.ts";

@@ -1,4 +1,7 @@
-/** Two rare things at once: an error, a cancel, a timeout, a client that leaves, another session, each in the middle of something else. */
+/**
+ * Two rare things at once: an error, a cancel, a timeout, a client that leaves, another session, each in the middle of
+ * something else.
+ */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";

@@ -12,7 +12,7 @@ import { Budget, limitErrorOf, statementTimeout } from "../budget/budget.ts";
 import { holdTree, SessionMemory } from "../budget/session-memory.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
-import { follow, type Soon } from "../soon.ts";
+import { follow, type MaybePromise } from "../soon.ts";
 import { SqlError, transactionFailed } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { storageError } from "../storage/storage-errors.ts";
@@ -573,7 +573,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   /** An error leaves the transaction failed, and reaches the client as `SqlError`. */
-  async guarded<T>(work: () => Soon<T>): Promise<T> {
+  async guarded<T>(work: () => MaybePromise<T>): Promise<T> {
     const watch = this.#enter();
     try {
       const result = work();
@@ -593,7 +593,7 @@ export class Session implements SqlSession, SessionContext {
     return { timer, steps: stepsSpent() };
   }
 
-  #leave({ timer, steps }: Watch): Soon<void> {
+  #leave({ timer, steps }: Watch): MaybePromise<void> {
     timer?.cancel();
     this.#isTimedOut = false;
     // Planning can be slow even for a short statement, and the next message may already be queued.

@@ -20,7 +20,7 @@ import type { PlannedChange } from "../dml/planned-change.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
-import { follow, type Soon } from "../soon.ts";
+import { follow, type MaybePromise } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -328,7 +328,7 @@ export class StatementRunner implements StatementServices {
     return { rows: kept.rows, count };
   }
 
-  finish({ work, block, statement }: SessionExecution): Soon<void> {
+  finish({ work, block, statement }: SessionExecution): MaybePromise<void> {
     return follow(statement.finish(), (duplicate) => {
       if (duplicate !== undefined) throw work.duplicateOf(duplicate);
       const checks = work.takeChecks();

@@ -1,4 +1,6 @@
-/** The modes of LOCK TABLE against each other and against writers. The results are PostgreSQL 15's, except where noted. */
+/**
+ * The modes of LOCK TABLE against each other and against writers. The results are PostgreSQL 15's, except where noted.
+ */
 import { describe, expect, test } from "vitest";
 import { MemoryServer } from "./testing/memory-server.ts";
 

@@ -3,7 +3,7 @@
  * A run produces batches of any size, and the portal returns as many rows as the client requests.
  */
 import type { QueryRows } from "../query/query-plan.ts";
-import { follow, type Soon } from "../soon.ts";
+import { follow, type MaybePromise } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
@@ -44,7 +44,9 @@ export type StatementRun =
  * The session's wrapper around each fetch of rows. Fetches happen after the session's own call has returned, and can
  * fail too.
  */
-export type RowGuard = (next: () => Soon<readonly SqlRow[] | undefined>) => Promise<readonly SqlRow[] | undefined>;
+export type RowGuard = (
+  next: () => MaybePromise<readonly SqlRow[] | undefined>,
+) => Promise<readonly SqlRow[] | undefined>;
 
 /** The approximate memory of a portal, without its statement, parameters and rows. */
 export const PORTAL_BYTES = 1_000;
@@ -122,7 +124,7 @@ export class Portal {
   }
 
   /** Returns the next rows, or undefined if none remain. */
-  take(most: number): Soon<readonly SqlRow[] | undefined> {
+  take(most: number): MaybePromise<readonly SqlRow[] | undefined> {
     if (this.#left.length > 0) return this.#takeLeft(most);
     if (this.#isAtEnd || this.#run?.type !== "rows") return undefined;
     return follow(this.#run.rows.next(most), (batch) => {

@@ -1,4 +1,7 @@
-/** Deadlocks through advisory locks of sessions on two nodes. Who is ended depends on ages, so each test has them in both orders. */
+/**
+ * Deadlocks through advisory locks of sessions on two nodes. Who is ended depends on ages, so each test has them in
+ * both orders.
+ */
 import { describe, expect, test } from "vitest";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
 

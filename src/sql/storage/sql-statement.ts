@@ -18,12 +18,12 @@ import type {
   TransactionStep,
   WriteStatement,
 } from "../../txn/transaction-service.ts";
-import { follow, type Soon } from "../soon.ts";
+import { follow, type MaybePromise } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
 import { readableRange } from "./row-keys.ts";
 import type { ScanAhead } from "./scan-ahead.ts";
-import type { LockWait, ScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
+import type { LockWait, StatementScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
 
 /** A smaller page is no cheaper. */
 const FEW_ROWS = 8;
@@ -41,7 +41,7 @@ type LockStates = readonly RowLockState[];
 
 interface StatementContext {
   readonly lockMs: number;
-  run(step: TransactionStep): Soon<Answer>;
+  run(step: TransactionStep): MaybePromise<Answer>;
   /** `written`: how many writes of its own transaction the statement sees, if its snapshot is known. */
   readNow(read: PlainRead, written: number | undefined): ReadAnswer | undefined;
   ahead(range: KeyRange, program: Uint8Array, snapshot: Snapshot): ScanAhead | undefined;
@@ -114,7 +114,7 @@ export class SqlStatement implements StatementWrites {
     this.#context = context;
   }
 
-  get(keys: readonly Uint8Array[]): Soon<StoredValues> {
+  get(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
     if (keys.length === 0) return [];
     if (this.#hasLong(keys)) return this.#getWithLong(keys);
     const now = this.#readNow({ type: "read", keys });
@@ -133,14 +133,14 @@ export class SqlStatement implements StatementWrites {
    * A key that is too long to be stored has no value. Its prefix is read instead, so that the statement gets its
    * snapshot as with any read.
    */
-  #getWithLong(keys: readonly Uint8Array[]): Soon<StoredValues> {
+  #getWithLong(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
     const { keyBytesMax } = this.#context;
     return follow(this.get(keys.map((key) => key.subarray(0, keyBytesMax))), (values) =>
       keys.map((key, i) => (key.length > keyBytesMax ? undefined : values[i])),
     );
   }
 
-  async *scan(range: KeyRange, options: ScanOptions = {}): AsyncGenerator<readonly StoredRow[]> {
+  async *scan(range: KeyRange, options: StatementScanOptions = {}): AsyncGenerator<readonly StoredRow[]> {
     const { isReversed: reverse = false, limit = Number.POSITIVE_INFINITY } = options;
     if (limit <= 0) return;
     let left = limit;
@@ -218,7 +218,12 @@ export class SqlStatement implements StatementWrites {
   }
 
   /** `shared`: an extra key that is locked `key-share` before the others. Its state is returned last. */
-  lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait, shared?: Uint8Array): Soon<LockStates> {
+  lock(
+    keys: readonly Uint8Array[],
+    strength: LockStrength,
+    wait: LockWait,
+    shared?: Uint8Array,
+  ): MaybePromise<LockStates> {
     if (keys.length === 0) return [];
     const snapshot = this.#snapshot;
     assert(snapshot !== undefined, "a statement locks rows that it has read");
@@ -282,7 +287,7 @@ export class SqlStatement implements StatementWrites {
     keys: readonly Uint8Array[],
     guard: Guard,
     { lock, isShown }: LockedReadWish,
-  ): Soon<StoredValues | undefined> {
+  ): MaybePromise<StoredValues | undefined> {
     const { isReadCommitted, lockMs: waitMs } = this.#context;
     if (!isReadCommitted || this.#snapshot !== undefined || this.#hasLong(keys)) return undefined;
     const result = this.#context.run({ type: "locked-read", keys, guard, lock, waitMs, isShown });
@@ -299,7 +304,7 @@ export class SqlStatement implements StatementWrites {
   }
 
   /** K1: the first call determines the timestamp, and concurrent calls wait for it. */
-  #read(step: (snapshot: Partial<Snapshot>) => TransactionStep): Soon<Answer> {
+  #read(step: (snapshot: Partial<Snapshot>) => TransactionStep): MaybePromise<Answer> {
     const known = this.#snapshot;
     if (known !== undefined) return follow(known, (snapshot) => this.#context.run(step(snapshot)));
     const result = this.#context.run(step(this.#context.isLatest ? { isLatest: true } : {}));
@@ -374,7 +379,7 @@ export class SqlStatement implements StatementWrites {
    * Ends a successful statement (K2). Returns the key of an inserted entry that already exists, in which case the
    * statement has failed. Waits for transactions that are inserting or removing the same entries.
    */
-  finish(): Soon<Uint8Array | undefined> {
+  finish(): MaybePromise<Uint8Array | undefined> {
     const changes = [...this.#changes.values()];
     this.#changes.clear();
     this.#lockPosition = undefined; // the writes rely on the locks

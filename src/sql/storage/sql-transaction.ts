@@ -31,7 +31,7 @@ import type {
   TransactionStep,
 } from "../../txn/transaction-service.ts";
 import type { Budget } from "../budget/budget.ts";
-import type { Soon } from "../soon.ts";
+import type { MaybePromise } from "../soon.ts";
 import { SqlError } from "../sql-error.ts";
 import { type BatchSizes, defaultBatchSizes } from "./batch-sizes.ts";
 import { ScanAhead, SideReaders } from "./scan-ahead.ts";
@@ -277,7 +277,7 @@ export class SqlTransaction {
     }
   }
 
-  #run(step: TransactionStep): Soon<Answer> {
+  #run(step: TransactionStep): MaybePromise<Answer> {
     this.#check?.();
     if (this.#lost !== undefined) throw this.#lost;
     if (step.type === "write") this.#hasWritten = true;
@@ -296,7 +296,7 @@ export class SqlTransaction {
   }
 
   /** Never throws synchronously. */
-  #call(writes: readonly PlainWrite[], step: TransactionStep): Soon<Answer> {
+  #call(writes: readonly PlainWrite[], step: TransactionStep): MaybePromise<Answer> {
     try {
       const result = this.#start(writes, step);
       return result instanceof Promise ? result.then(answerOf, throwAsSql) : answerOf(result);
@@ -305,7 +305,7 @@ export class SqlTransaction {
     }
   }
 
-  #start(writes: readonly PlainWrite[], step: TransactionStep): Soon<StepResult> {
+  #start(writes: readonly PlainWrite[], step: TransactionStep): MaybePromise<StepResult> {
     const [plain, waits, waitMs] = [this.#plain, this.#waits, lockWaitOf(step)];
     if (waits === undefined || waitMs === 0 || !waits.hasOthers(plain))
       return plain.runSoon?.(writes, step) ?? plain.run(writes, step);

@@ -9,7 +9,7 @@
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
-import type { Soon } from "../soon.ts";
+import type { MaybePromise } from "../soon.ts";
 
 export type StoredValues = readonly (Uint8Array | undefined)[];
 export type StoredRow = readonly [key: Uint8Array, value: Uint8Array];
@@ -20,12 +20,12 @@ export interface StatementReads {
    * Returns one value per key, undefined for a missing key. Returns a promise only if it has to wait. Concurrent calls
    * are allowed.
    */
-  get(keys: readonly Uint8Array[]): Soon<StoredValues>;
+  get(keys: readonly Uint8Array[]): MaybePromise<StoredValues>;
   /** Yields pages of rows in key order. The next page is prefetched while the caller processes the current one. */
-  scan(range: KeyRange, options?: ScanOptions): AsyncIterable<readonly StoredRow[]>;
+  scan(range: KeyRange, options?: StatementScanOptions): AsyncIterable<readonly StoredRow[]>;
 }
 
-export interface ScanOptions {
+export interface StatementScanOptions {
   readonly isReversed?: boolean;
   /** How many rows the caller will need at most. Default: all. */
   readonly limit?: number;
@@ -47,7 +47,7 @@ export interface StatementWrites extends StatementReads {
    * statement's snapshot. At READ COMMITTED the statement is then retried as a new one; at higher levels this fails
    * with 40001. `busy`: only with `skip`; the row was not locked.
    */
-  lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): Soon<readonly RowLockState[]>;
+  lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): MaybePromise<readonly RowLockState[]>;
   /**
    * Locks keys, whether they exist or not, and reads their current values, which at READ COMMITTED may be newer than
    * the snapshot.

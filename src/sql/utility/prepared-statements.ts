@@ -4,7 +4,7 @@ import { type SessionMemory, treeBytes } from "../budget/session-memory.ts";
 import { quotedName } from "../mirror/schema-text.ts";
 import type { Binding } from "../query/bind/binding.ts";
 import { coerce } from "../query/bind/coercion.ts";
-import { Scope } from "../query/bind/scope.ts";
+import { NameScope } from "../query/bind/scope.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import { some, startOf } from "../query/bound/expression.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
@@ -187,7 +187,7 @@ export async function refreshParameters(session: SessionContext, name: string): 
  * Source  EvaluateParams() in src/backend/commands/prepare.c of PostgreSQL 15. There are as many types as arguments.
  */
 function checkArguments(binding: Binding, nodes: readonly Node[], types: readonly SqlType[]): void {
-  const scope = new Scope(undefined);
+  const scope = new NameScope(undefined);
   scope.clause = "EXECUTE parameters";
   for (const [i, type] of types.entries()) {
     const given = binding.binders.expression(binding, scope, nodes[i] as Node);

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
 import { ManualClock, settle } from "../../sim/testing/manual-clock.ts";
 import { BLOCK_BYTES, blockCount, UNIT_BYTES } from "./blob-format.ts";
-import type { Place } from "./blob-index.ts";
+import type { BlobLocation } from "./blob-index.ts";
 import type { BlobLog } from "./blob-log.ts";
 import { MARKS_MAX, MarkQueue } from "./mark-queue.ts";
 import { BlobWorld, blob, codeOf, contentOf } from "./testing/blob-world.ts";
@@ -65,7 +65,7 @@ test.each([[[0]], [[MARKS_MAX - 1, 1, 1]], [[MARKS_MAX]], [[1, MARKS_MAX + 1, 0]
     let added = 0;
     const durable = counts.map(() => false);
     for (const [i, length] of counts.entries()) {
-      const places = Array.from({ length }, (): Place => ({ segment: 1, offset: UNIT_BYTES * added++ }));
+      const places = Array.from({ length }, (): BlobLocation => ({ segment: 1, offset: UNIT_BYTES * added++ }));
       const end = added;
       void queue.add(places).then(() => (durable[i] = written >= end));
     }

@@ -1,6 +1,6 @@
 /**
- * Compares the store with a map, with power failures after every possible number of disk operations, killed processes, full disks and
- * compactions at any time. What was acknowledged must be there whole; what was deleted must stay away.
+ * Compares the store with a map, with power failures after every possible number of disk operations, killed processes,
+ * full disks and compactions at any time. What was acknowledged must be there whole; what was deleted must stay away.
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

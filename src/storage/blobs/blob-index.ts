@@ -13,12 +13,12 @@ const WORDS = 8;
 const CAPACITY_MIN = 8;
 
 /** The position of a record. */
-export interface Place {
+export interface BlobLocation {
   readonly segment: number;
   readonly offset: number;
 }
 
-export interface IndexEntry extends Place {
+export interface IndexEntry extends BlobLocation {
   readonly id: BlobId;
   readonly slot: number;
   readonly bodyBytes: number;

@@ -17,7 +17,7 @@ import type { Ports } from "../../ports/ports.ts";
 import type { BlobFiles } from "./blob-files.ts";
 import { alignUp, encodePrefix, RecordType, recordBytes, SECTOR_BYTES, seedOf, UNIT_BYTES } from "./blob-format.ts";
 import type { BlobId } from "./blob-id.ts";
-import type { Place } from "./blob-index.ts";
+import type { BlobLocation } from "./blob-index.ts";
 import { SegmentList } from "./segment-list.ts";
 
 /** A batch ends with the request that reaches this size. Syncing more would add latency for small blobs. */
@@ -34,13 +34,13 @@ export interface NewRecord {
   readonly checksums?: readonly number[] | undefined;
   readonly isCold?: boolean | undefined;
   /** The positions that a marks record lists. */
-  readonly marks: readonly Place[];
+  readonly marks: readonly BlobLocation[];
 }
 
 interface Request {
   readonly records: readonly NewRecord[];
   readonly bytes: number;
-  readonly written: (places: readonly Place[]) => void;
+  readonly written: (places: readonly BlobLocation[]) => void;
   readonly done: Deferred<void>;
 }
 
@@ -94,7 +94,7 @@ export class BlobLog {
    * that no caller sees a segment whose blobs are not indexed yet. Fails with DISK_FULL (nothing was written),
    * DISK_FAILED or CLOSED.
    */
-  append(records: readonly NewRecord[], written: (places: readonly Place[]) => void): Promise<void> {
+  append(records: readonly NewRecord[], written: (places: readonly BlobLocation[]) => void): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     let bytes = 0;
     for (const { bodyBytes } of records) bytes += recordBytes(bodyBytes);
@@ -170,7 +170,7 @@ export class BlobLog {
     for (const { records, written } of batch) {
       written(places.slice(at, at + records.length));
       for (const record of records) {
-        const place = places[at++] as Place; // one for each record
+        const place = places[at++] as BlobLocation; // one for each record
         if (record.type === RecordType.blob) list.addBlob({ ...record, ...place });
         for (const mark of record.marks) list.addMark(mark);
       }
@@ -193,7 +193,7 @@ export class BlobLog {
   #encode(
     batch: readonly Request[],
     { list, endBytes }: ActiveSegment,
-  ): { readonly buffers: readonly Uint8Array[]; readonly places: readonly Place[]; readonly endBytes: number } {
+  ): { readonly buffers: readonly Uint8Array[]; readonly places: readonly BlobLocation[]; readonly endBytes: number } {
     const { kernels } = this.#ports;
     const { salt } = this.#options;
     const { segment } = list;
@@ -205,7 +205,7 @@ export class BlobLog {
       buffers.push(new Uint8Array(SECTOR_BYTES - (buffers[0]?.length ?? 0)));
     }
     let at = Math.max(SECTOR_BYTES, alignUp(endBytes, SECTOR_BYTES));
-    const places: Place[] = [];
+    const places: BlobLocation[] = [];
     for (const { records } of batch) {
       for (const { type, id, slot, body, bodyBytes, checksums } of records) {
         const header = { type, bodyBytes, slot, id, durableBytes: endBytes };
@@ -277,7 +277,7 @@ export function blobRecord(
 }
 
 /** A record that marks others as garbage. */
-export function marksRecord(places: readonly Place[]): NewRecord {
+export function marksRecord(places: readonly BlobLocation[]): NewRecord {
   const writer = new ByteWriter(8 * places.length);
   for (const { segment, offset } of places) writer.u32(segment).u32(offset / UNIT_BYTES);
   const body = [writer.finish()];

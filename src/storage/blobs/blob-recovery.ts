@@ -13,7 +13,7 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { type BlobFiles, NO_SEGMENT } from "./blob-files.ts";
 import { SECTOR_BYTES } from "./blob-format.ts";
-import { BlobIndex, type Place } from "./blob-index.ts";
+import { BlobIndex, type BlobLocation } from "./blob-index.ts";
 import type { ActiveSegment } from "./blob-log.ts";
 import { SalvagedFile } from "./salvaged-file.ts";
 import { readSegmentList, type SegmentContent, SegmentList } from "./segment-list.ts";
@@ -28,7 +28,7 @@ export interface RecoveredBlobs {
   readonly index: BlobIndex;
   readonly segments: SegmentTable;
   /** Records that must be marked as garbage. */
-  readonly unmarked: readonly Place[];
+  readonly unmarked: readonly BlobLocation[];
   /** Segments with unreadable sectors. They may contain more blobs. */
   readonly withGaps: ReadonlySet<number>;
   readonly tornBytes: number;
@@ -46,7 +46,7 @@ export async function recoverBlobs(
   const index = new BlobIndex();
   const segments = new SegmentTable();
   const garbage = new Map<number, Set<number>>();
-  const unmarked: Place[] = [];
+  const unmarked: BlobLocation[] = [];
   const withGaps = new Set<number>();
   let active: ActiveSegment | undefined;
   let tornBytes = 0;

@@ -184,7 +184,8 @@ describe("damage", () => {
     for (let i = 1; i <= 4; i++) await world.put(blob(i), 3_000);
     const { path, offset } = locate(contentOf(blob(2), 3_000));
     const found = (): readonly number[] => [1, 2, 3, 4].filter((i) => world.store.find(blob(i)) !== undefined);
-    // A page of 4 KiB is lost with the sector, and the headers in it: the second page has that of blob 3, the first one those of 1 and 2.
+    // A page of 4 KiB is lost with the sector, and the headers in it: the second page has that of blob 3, the first one
+    // those of 1 and 2.
     for (const [bad, others] of [
       [offset + 2_000, [1, 2, 4]],
       [600, [3, 4]],

@@ -31,7 +31,7 @@ import {
   seedOf,
 } from "./blob-format.ts";
 import { type BlobId, blobIdText } from "./blob-id.ts";
-import type { BlobIndex, IndexEntry, Place } from "./blob-index.ts";
+import type { BlobIndex, IndexEntry, BlobLocation } from "./blob-index.ts";
 import { BlobLog, blobRecord } from "./blob-log.ts";
 import { recoverBlobs } from "./blob-recovery.ts";
 import { Compactor } from "./compactor.ts";
@@ -281,7 +281,7 @@ export class BlobStore {
     for (let writes = this.#writesOf(ids); writes.length > 0; writes = this.#writesOf(ids)) {
       await Promise.allSettled(writes);
     }
-    const places: Place[] = [];
+    const places: BlobLocation[] = [];
     let count = 0;
     for (const id of ids) {
       const blob = this.#index.get(id);
@@ -317,7 +317,7 @@ export class BlobStore {
 
   async #store(blob: NewBlob, bodyBytes: number): Promise<void> {
     const { id, slot } = blob;
-    let garbage: readonly Place[] = [];
+    let garbage: readonly BlobLocation[] = [];
     await this.#log.append([blobRecord(blob, bodyBytes)], ([place]) => {
       assert(place !== undefined, "a place for the blob");
       const old = this.#index.get(id);
@@ -334,7 +334,7 @@ export class BlobStore {
   }
 
   /** Accounts for a removed blob. Returns the positions of its records, which must be marked. */
-  #drop(blob: IndexEntry): readonly Place[] {
+  #drop(blob: IndexEntry): readonly BlobLocation[] {
     this.#segments.removeBlob(blob.segment, blob.bodyBytes);
     this.#damaged.delete(blobIdText(blob.id));
     return this.#compactor.forget(blob);

@@ -24,7 +24,7 @@ import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { type BlobFiles, isUnreadable } from "./blob-files.ts";
 import { recordBytes, seedOf } from "./blob-format.ts";
-import { BlobIndex, INDEX_PARTS, type IndexEntry, type Place } from "./blob-index.ts";
+import { BlobIndex, INDEX_PARTS, type IndexEntry, type BlobLocation } from "./blob-index.ts";
 import { type BlobLog, blobRecord, marksRecord } from "./blob-log.ts";
 import { MARKS_MAX, type MarkQueue } from "./mark-queue.ts";
 import { readSegmentList, type SegmentContent } from "./segment-list.ts";
@@ -145,7 +145,7 @@ export class Compactor {
   }
 
   /** Called when a blob is deleted or replaced. Returns the positions of all its records. */
-  forget(blob: IndexEntry): readonly Place[] {
+  forget(blob: IndexEntry): readonly BlobLocation[] {
     this.#stuck.delete(blob.segment);
     const other = this.#others.get(blob.id);
     this.#others.delete(blob.id);
@@ -268,7 +268,7 @@ export class Compactor {
     const present = batch.filter(({ blob }) => this.#isThere(blob));
     if (present.length === 0) return true;
     const records = present.map(({ blob, body }) => blobRecord({ ...blob, parts: [body] }, body.length));
-    const surplus: Place[] = [];
+    const surplus: BlobLocation[] = [];
     const writing = log.append(records, (places) => {
       this.#copying = undefined;
       for (const [i, { blob }] of present.entries()) {
@@ -315,7 +315,7 @@ export class Compactor {
    * order.
    */
   #dropCopies(): void {
-    const places: Place[] = [];
+    const places: BlobLocation[] = [];
     for (let part = 0; part < INDEX_PARTS; part++) places.push(...this.#others.entriesOf(part).map(placeOf));
     this.#others = new BlobIndex();
     if (places.length > 0) void this.#parts.marks.add(places).catch(() => undefined); // the log reports the failure
@@ -342,4 +342,4 @@ function undefinedIfUnreadable(error: unknown): undefined {
   if (!isUnreadable(error)) throw error;
 }
 
-const placeOf = ({ segment, offset }: Place): Place => ({ segment, offset });
+const placeOf = ({ segment, offset }: BlobLocation): BlobLocation => ({ segment, offset });

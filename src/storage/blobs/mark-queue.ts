@@ -6,7 +6,7 @@
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
-import type { Place } from "./blob-index.ts";
+import type { BlobLocation } from "./blob-index.ts";
 import { type BlobLog, marksRecord } from "./blob-log.ts";
 
 const FULL_RETRY_MS = 250;
@@ -16,12 +16,12 @@ export const MARKS_MAX = 100_000;
 export class MarkQueue {
   readonly #log: Pick<BlobLog, "append">;
   readonly #clock: Clock;
-  readonly #waiting: { readonly places: readonly Place[]; readonly done: Deferred<void> }[] = [];
+  readonly #waiting: { readonly places: readonly BlobLocation[]; readonly done: Deferred<void> }[] = [];
   #writer: Promise<void> | undefined;
   #pause: { readonly timer: Timer; readonly over: Deferred<void> } | undefined;
   #closed = false;
   /** Called with marks and their segment when they are durable. */
-  onWritten: (segment: number, marks: readonly Place[]) => void = () => undefined;
+  onWritten: (segment: number, marks: readonly BlobLocation[]) => void = () => undefined;
 
   constructor(log: Pick<BlobLog, "append">, clock: Clock) {
     this.#log = log;
@@ -29,7 +29,7 @@ export class MarkQueue {
   }
 
   /** Resolves when these marks and all earlier ones are durable. Fails with DISK_FAILED, CLOSED. */
-  add(places: readonly Place[]): Promise<void> {
+  add(places: readonly BlobLocation[]): Promise<void> {
     const done = new Deferred<void>();
     for (let from = 0; from === 0 || from < places.length; from += MARKS_MAX) {
       const isLast = from + MARKS_MAX >= places.length;

@@ -5,7 +5,7 @@
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { seedOf, UNIT_BYTES } from "./blob-format.ts";
-import type { IndexEntry, Place } from "./blob-index.ts";
+import type { IndexEntry, BlobLocation } from "./blob-index.ts";
 
 const VERSION = 1;
 const BLOB = 1;
@@ -14,7 +14,7 @@ const MARK = 2;
 export interface SegmentContent {
   readonly blobs: readonly IndexEntry[];
   /** Records in this or older segments that are garbage. */
-  readonly marks: readonly Place[];
+  readonly marks: readonly BlobLocation[];
   /** The end of the last record. */
   readonly endBytes: number;
 }
@@ -37,7 +37,7 @@ export class SegmentList {
       .u53(id.counter);
   }
 
-  addMark({ segment, offset }: Place): void {
+  addMark({ segment, offset }: BlobLocation): void {
     this.#writer
       .u8(MARK)
       .u32(segment)
@@ -64,7 +64,7 @@ export function readSegmentList(
   const [endBytes, salt, version, crc] = [tail.u53(), tail.u32(), tail.u8(), tail.u32()];
   if (crc !== kernels.crc32(bytes.subarray(0, -4), seedOf(0, segment)) || version !== VERSION) return undefined;
   const blobs: IndexEntry[] = [];
-  const marks: Place[] = [];
+  const marks: BlobLocation[] = [];
   const reader = new ByteReader(bytes.subarray(0, -tailBytes));
   while (reader.remaining > 0) {
     if (reader.u8() === MARK) {

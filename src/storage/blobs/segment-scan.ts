@@ -24,7 +24,7 @@ import {
   seedOf,
   UNIT_BYTES,
 } from "./blob-format.ts";
-import type { IndexEntry, Place } from "./blob-index.ts";
+import type { IndexEntry, BlobLocation } from "./blob-index.ts";
 import type { SegmentContent } from "./segment-list.ts";
 
 const WINDOW_BYTES = 256 * 1024;
@@ -60,7 +60,7 @@ export async function scanSegment(
   const seed = seedOf(salt, segment);
   const window = new Window(file, fileBytes);
   const blobs: IndexEntry[] = [];
-  const marks: Place[] = [];
+  const marks: BlobLocation[] = [];
   let durableBytes = 0;
   let damagedBytes = 0;
   let endBytes = SECTOR_BYTES;
@@ -114,13 +114,13 @@ async function readMarks(
   file: ScannedFile,
   at: number,
   { bodyBytes }: RecordHeader,
-): Promise<Place[]> {
+): Promise<BlobLocation[]> {
   const prefix = prefixBytes(bodyBytes);
   const bytes = new Uint8Array(prefix + bodyBytes);
   if ((await file.read(bytes, at)) < bytes.length) return [];
   if (!areIntact(kernels, bytes, 0, bytes.subarray(prefix))) return [];
   const reader = new ByteReader(bytes, prefix);
-  const marks: Place[] = [];
+  const marks: BlobLocation[] = [];
   while (reader.remaining > 0) marks.push({ segment: reader.u32(), offset: reader.u32() * UNIT_BYTES });
   return marks;
 }

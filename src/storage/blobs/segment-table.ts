@@ -3,7 +3,7 @@
  * garbage.
  */
 import { recordBytes, SECTOR_BYTES } from "./blob-format.ts";
-import type { Place } from "./blob-index.ts";
+import type { BlobLocation } from "./blob-index.ts";
 
 const MARK_BYTES = 8;
 /** A segment with more than this fraction of garbage is worth compacting. */
@@ -61,7 +61,7 @@ export class SegmentTable {
     this.#addLive(segment, -recordBytes(bodyBytes));
   }
 
-  addMarks(segment: number, marks: readonly Place[]): void {
+  addMarks(segment: number, marks: readonly BlobLocation[]): void {
     const { marks: counts } = this.#at(segment);
     for (const mark of marks) counts.set(mark.segment, (counts.get(mark.segment) ?? 0) + 1);
   }

@@ -56,14 +56,14 @@ export interface ScannedSegment {
 }
 
 /** The position of a record. */
-export interface Place {
+export interface RecordLocation {
   readonly segment: ScannedSegment;
   readonly offset: number;
   readonly end: number;
 }
 
 /** `rotten`: the header is intact and the body is not. */
-interface Read extends Place {
+interface Read extends RecordLocation {
   readonly type: "record" | "rotten";
   readonly lsn: number;
   readonly group: GroupId;
@@ -116,9 +116,9 @@ export interface AssembledLog {
   readonly nextLsn: number;
   readonly lastBatch: number;
   /** Records that are kept although nothing proves that they were durable. They must be rewritten and synced. */
-  readonly undecided: readonly Place[];
+  readonly undecided: readonly RecordLocation[];
   /** Records of the torn tail. They must be overwritten. */
-  readonly torn: readonly Place[];
+  readonly torn: readonly RecordLocation[];
   /** Numbers of segments with damage. Nothing more is written to them. */
   readonly damagedSegments: ReadonlySet<number>;
 }
@@ -213,8 +213,8 @@ export class RecoveredLog {
     }
     this.#settle();
     const cutLsn = this.#cutLsn();
-    const undecided: Place[] = [];
-    const torn: Place[] = [];
+    const undecided: RecordLocation[] = [];
+    const torn: RecordLocation[] = [];
     for (const item of this.#open) {
       if (item.type === "hole") {
         if (item.first <= this.#durable) this.#damageHole({ ...item, lsn: this.#durable });

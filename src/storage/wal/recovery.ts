@@ -12,7 +12,7 @@ import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { bodyCrc32 } from "./crc32.ts";
 import { HEADER_BYTES, type HeaderCodec, nextMagic, RECORD_ALIGNMENT, recordBytes } from "./record-header.ts";
-import { type AssembledLog, type Place, RecoveredLog, type ScannedSegment } from "./recovered-log.ts";
+import { type AssembledLog, type RecordLocation, RecoveredLog, type ScannedSegment } from "./recovered-log.ts";
 import type { Segment } from "./segment.ts";
 import { findSegments, segmentName } from "./segment-files.ts";
 import { SegmentReader } from "./segment-reader.ts";
@@ -120,7 +120,7 @@ async function repair(disk: Disk, folder: string, log: AssembledLog): Promise<nu
   let tornBytes = 0;
   const numbers = new Set([...log.torn, ...log.undecided].map((place) => place.segment.number));
   for (const number of [...numbers].sort((a, b) => a - b)) {
-    const here = (place: Place): boolean => place.segment.number === number;
+    const here = (place: RecordLocation): boolean => place.segment.number === number;
     const file = await disk.open(`${folder}/${segmentName(number)}`, { create: false });
     assert(file !== undefined, "a segment that was read exists", { number });
     try {

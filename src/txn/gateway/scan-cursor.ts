@@ -19,7 +19,7 @@ import type { Routing } from "../tablet-link.ts";
 import type { Refusal, TabletAnswer, TransactionId, Write } from "../tablet-protocol.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 
-export type Row = readonly [key: Uint8Array, value: Uint8Array];
+export type CursorRow = readonly [key: Uint8Array, value: Uint8Array];
 
 export interface ScanPlan {
   readonly transaction: TransactionId;
@@ -36,7 +36,7 @@ export interface ScanPlan {
 }
 
 export class ScanCursor {
-  readonly rows: Row[] = [];
+  readonly rows: CursorRow[] = [];
   /** Set when a tablet no longer serves the timestamp. */
   refusal: Refusal | undefined;
   /** `bytesMax` has ended the scan. */
@@ -135,7 +135,7 @@ export class ScanCursor {
   }
 
   /** `more` is the key at which the tablet stopped. Rows beyond it are not known yet. */
-  #merge(piece: KeyRange, rows: readonly Row[], more: Uint8Array | undefined): void {
+  #merge(piece: KeyRange, rows: readonly CursorRow[], more: Uint8Array | undefined): void {
     const { reverse, limit, range, written, bytesMax } = this.#plan;
     const seen: KeyRange =
       more === undefined ? piece : reverse ? { from: more, to: piece.to } : { from: piece.from, to: more };
@@ -157,8 +157,8 @@ export class ScanCursor {
 }
 
 /** Applies the transaction's own writes to a tablet's rows. */
-function withWrites(rows: readonly Row[], writes: readonly Write[], reverse: boolean): readonly Row[] {
-  const merged = new Map<string, Row>();
+function withWrites(rows: readonly CursorRow[], writes: readonly Write[], reverse: boolean): readonly CursorRow[] {
+  const merged = new Map<string, CursorRow>();
   for (const row of rows) merged.set(keyName(row[0]), row);
   for (const { key, value } of writes) {
     if (value === undefined) merged.delete(keyName(key));

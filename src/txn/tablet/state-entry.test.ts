@@ -1,6 +1,6 @@
 /**
- * Every way in which state enters a tablet, with every duty that its leader and its store have in the background. A duty
- * that begins only with the leader's own writes forgets what came in another way.
+ * Every way in which state enters a tablet, with every duty that its leader and its store have in the background. A
+ * duty that begins only with the leader's own writes forgets what came in another way.
  *
  * The state has, behind "m": a row with old versions, and the intent of a gateway that is silent for ever.
  */

@@ -454,7 +454,8 @@ describe("Merging", () => {
     expect(leftMergeOf(rig.tablet)).toEqual({ type: "called-off", merge, right: RIGHT, isTold: false });
     expect(rig.execute({ ...open, merge: rig.now() })).toEqual({ type: "refused", why: "over" }); // same declaration
     const next = { ...open, epoch: 3 };
-    expect(rig.execute({ ...next, merge: rig.now() })).toEqual({ type: "refused", why: "busy" }); // right must know first
+    // Right must know first
+    expect(rig.execute({ ...next, merge: rig.now() })).toEqual({ type: "refused", why: "busy" });
     expect(rig.execute({ type: "end-merge", merge })).toEqual({ type: "done" });
     expect(rig.execute(open)).toEqual({ type: "refused", why: "over" });
     expect(rig.execute(collect)).toMatchObject({ type: "collected", settled: collect.horizon });

@@ -6,7 +6,7 @@
  * - The bucket counts each object once.
  */
 import { assert } from "../../../src/base/assert.ts";
-import { type ObjectStore, Refusal } from "../../../src/fs/objects/object-store.ts";
+import { type ObjectStore, ObjectStoreError } from "../../../src/fs/objects/object-store.ts";
 import { History } from "../../../src/sim/checkers/history.ts";
 import { checkLinearizability } from "../../../src/sim/checkers/linearizability.ts";
 import { type RegisterInput, type RegisterOutput, registerModel } from "../../../src/sim/checkers/models.ts";
@@ -102,7 +102,7 @@ async function insist(client: Client, change: (objects: ObjectStore) => Promise<
   for (;;) {
     const call = await client.call(client.anyNode(), ({ objects }) => change(objects), patient);
     if (call.type === "answer") return;
-    if (call.type === "error" && call.error instanceof Refusal) return;
+    if (call.type === "error" && call.error instanceof ObjectStoreError) return;
     await client.sleep(50);
   }
 }

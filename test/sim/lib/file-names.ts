@@ -9,7 +9,7 @@ import { assert } from "../../../src/base/assert.ts";
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { hasCode } from "../../../src/base/errors.ts";
 import type { Content } from "../../../src/fs/contents/content-store.ts";
-import { type ObjectStore, Refusal, type WriteConditions } from "../../../src/fs/objects/object-store.ts";
+import { type ObjectStore, ObjectStoreError, type WriteConditions } from "../../../src/fs/objects/object-store.ts";
 import { History } from "../../../src/sim/checkers/history.ts";
 import { checkLinearizability } from "../../../src/sim/checkers/linearizability.ts";
 import { type RegisterInput, type RegisterOutput, registerModel } from "../../../src/sim/checkers/models.ts";
@@ -158,7 +158,8 @@ export async function swaps(change: Promise<unknown>): Promise<boolean> {
     await change;
     return true;
   } catch (error) {
-    if (error instanceof Refusal && ["precondition-failed", "no-such-object"].includes(error.reason)) return false;
+    if (error instanceof ObjectStoreError && ["precondition-failed", "no-such-object"].includes(error.reason))
+      return false;
     throw error;
   }
 }
@@ -171,7 +172,7 @@ async function nameOfFolder(objects: ObjectStore): Promise<string> {
 }
 
 function undefinedIfMissing(error: unknown): undefined {
-  if (error instanceof Refusal && error.reason === "no-such-object") return undefined;
+  if (error instanceof ObjectStoreError && error.reason === "no-such-object") return undefined;
   throw error;
 }
 

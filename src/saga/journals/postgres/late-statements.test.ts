@@ -1,4 +1,7 @@
-/** A statement whose connection broke may still be on its way, or wait in the server, when its client has repeated it and has gone on. */
+/**
+ * A statement whose connection broke may still be on its way, or wait in the server, when its client has repeated it
+ * and has gone on.
+ */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { expect, it, onTestFinished } from "vitest";

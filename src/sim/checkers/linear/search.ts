@@ -18,7 +18,7 @@
 import { assert } from "../../../base/assert.ts";
 import type { Operation } from "../history.ts";
 import type { Model } from "../model.ts";
-import { type Entry, link, relink, unlink } from "./call-list.ts";
+import { type CallListEntry, link, relink, unlink } from "./call-list.ts";
 import type { Item } from "./item.ts";
 import { Revisions } from "./revisions.ts";
 import { DoneSet, NONE_USED, type UsedUp, VisitedStates } from "./search-state.ts";
@@ -44,7 +44,7 @@ interface Move<State> {
   readonly operation: number;
   /** How to undo the step: with the call's entry in the list, or for an unknown operation with its class. */
   readonly from:
-    | { readonly type: "completed"; readonly call: Entry }
+    | { readonly type: "completed"; readonly call: CallListEntry }
     | { readonly type: "unknown"; readonly of: number };
   /** The state after the step. */
   readonly state: State;
@@ -77,7 +77,7 @@ export class Search<State, Input, Output> {
   readonly #model: Model<State, Input, Output>;
   readonly #items: readonly Item<Input, Output>[];
   readonly #budget: Budget;
-  readonly #head: Entry;
+  readonly #head: CallListEntry;
   /**
    * Unknown operations with equal inputs, sorted by their calls. They are interchangeable, and the one with the
    * earliest call fits wherever another one does. So they are used in this order, and a count identifies the used ones.
@@ -331,7 +331,7 @@ export class Search<State, Input, Output> {
     return this.#item(index).operation.call;
   }
 
-  #firstEnd(): Entry {
+  #firstEnd(): CallListEntry {
     let entry = this.#head.next;
     while (entry?.match !== undefined) entry = entry.next;
     assert(entry !== undefined, "the list must contain the end of every remaining operation");

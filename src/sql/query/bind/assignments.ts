@@ -18,7 +18,7 @@ import { variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, coerceTo, recordOf } from "./coercion.ts";
 import { expandRow } from "./expressions.ts";
-import type { Scope } from "./scope.ts";
+import type { NameScope } from "./scope.ts";
 import { fieldOf, fieldsOf, jsonbSubscript } from "./subscripts.ts";
 
 /**
@@ -27,7 +27,7 @@ import { fieldOf, fieldsOf, jsonbSubscript } from "./subscripts.ts";
  */
 export function partOfRow(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { source, colno = 1, ncolumns = 1 }: MultiAssignRef,
   shared: Computed[],
 ): Expression | "default" {
@@ -70,7 +70,7 @@ export function partOfRow(
 /** Returns the column value with one field, member or array element replaced. */
 export function withPart(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   old: Expression,
   path: readonly Node[],
   part: Expression,
@@ -95,7 +95,7 @@ export function withPart(
 
 function withMember(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   old: Expression,
   subscripts: readonly Node[],
   member: Expression,
@@ -126,7 +126,7 @@ function changeOf(name: string, old: Expression, args: readonly Expression[], ev
 
 function withItem(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   array: Expression,
   subscripts: readonly Node[],
   item: Expression,

@@ -4,7 +4,7 @@
  *
  * Example: `SELECT name FROM users WHERE age > $1`, with `age int4` and no declared parameter types.
  *   FROM     finds `users` on the search path, adds it to `reads`, and creates a variable for each column
- *   name     resolves to one of these variables, through the `Scope`
+ *   name     resolves to one of these variables, through the `NameScope`
  *   $1       starts with the type `unknown`
  *   >        resolves to `int4 > int4`, so coercion records int4 in `parameters[0]`
  * The result is project(filter(scan)). The planner then chooses the access path.
@@ -19,7 +19,7 @@ import type { Node, SelectStmt } from "@pgsql/types";
 import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { PlanContext } from "../query-plan.ts";
-import type { Scope } from "./scope.ts";
+import type { NameScope } from "./scope.ts";
 
 /** Above the 65,535 that a client can send: as in PostgreSQL, Bind then reports the missing parameters. */
 const parametersMax = 2 ** 17;
@@ -36,8 +36,8 @@ export interface SelectOptions {
 
 /** Expressions and queries contain each other, so their binders call each other through this interface. */
 export interface Binders {
-  expression(binding: Binding, scope: Scope, node: Node): Expression;
-  query(binding: Binding, scope: Scope, statement: SelectStmt, options?: SelectOptions): BoundQuery;
+  expression(binding: Binding, scope: NameScope, node: Node): Expression;
+  query(binding: Binding, scope: NameScope, statement: SelectStmt, options?: SelectOptions): BoundQuery;
 }
 
 export interface BoundQuery {

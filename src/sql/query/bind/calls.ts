@@ -13,12 +13,12 @@ import type { Binding } from "./binding.ts";
 import { coerce, recordOf, toBoolean, toKnown } from "./coercion.ts";
 import { callOf, convertArguments } from "./operations.ts";
 import { findFunction, type FoundRoutine } from "./resolution.ts";
-import type { Clause, Scope } from "./scope.ts";
+import type { Clause, NameScope } from "./scope.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
 import { findType } from "./type-names.ts";
 import { windowOf } from "./windows.ts";
 
-export function bindCall(binding: Binding, scope: Scope, node: FuncCall): Expression {
+export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Expression {
   const { location } = node;
   const names = namesOf(node.funcname);
   const name = names.at(-1) ?? "";
@@ -101,7 +101,7 @@ function checkAggregateForm(binding: Binding, node: FuncCall, { name, kind }: Re
 }
 
 /** Like an aggregate, GROUPING belongs to the query whose columns it reads. */
-export function bindGrouping(binding: Binding, scope: Scope, { args = [], location }: GroupingFunc): Expression {
+export function bindGrouping(binding: Binding, scope: NameScope, { args = [], location }: GroupingFunc): Expression {
   if (args.length > 31) throw binding.error("54023", "GROUPING must have fewer than 32 arguments", location);
   const bound = args.map((arg) => binding.binders.expression(binding, scope, arg));
   const owner = ownerOf(scope, bound);
@@ -116,7 +116,7 @@ export function bindGrouping(binding: Binding, scope: Scope, { args = [], locati
 /** Binds a call that is implicit in the syntax: current_date calls now(). */
 export function namedCall(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   name: string,
   args: readonly Expression[],
   location: number | undefined,
@@ -154,7 +154,7 @@ function findRoutine(
   });
 }
 
-function orderOf(binding: Binding, scope: Scope, order: readonly Node[] | undefined): readonly SortKey[] {
+function orderOf(binding: Binding, scope: NameScope, order: readonly Node[] | undefined): readonly SortKey[] {
   return (order ?? []).map((node) => {
     const sort = as(node, "SortBy") ?? {};
     const e = toKnown(binding, binding.binders.expression(binding, scope, sort.node as Node));
@@ -173,7 +173,7 @@ const aggregateClauses: ReadonlySet<Clause> = new Set([
 
 function bindAggregate(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   node: FuncCall,
   aggregate: ResolvedAggregate,
   args: readonly Expression[],
@@ -231,30 +231,30 @@ function keyOfAggregate(call: Omit<AggregateCall, "variable">): string {
 }
 
 /** An aggregate belongs to the innermost query whose columns it reads, or to the enclosing query if it reads none. */
-function ownerOf(scope: Scope, expressions: readonly Expression[]): Scope {
+function ownerOf(scope: NameScope, expressions: readonly Expression[]): NameScope {
   const ids = new Set(expressions.flatMap((e) => [...variablesIn(e)]));
   if (ids.size === 0) return scope;
-  for (let at: Scope | undefined = scope; at !== undefined; at = at.parent) {
+  for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
     const owner = at;
     if ([...ids].some((id) => owner.owns(id) || isAggregateOf(owner, id))) return owner;
   }
   return scope;
 }
 
-const isAggregateOf = (scope: Scope, id: number): boolean =>
+const isAggregateOf = (scope: NameScope, id: number): boolean =>
   hasCall(scope.aggregates, id) || hasCall(scope.groupings, id);
 
-const isSetOf = (scope: Scope, id: number): boolean =>
+const isSetOf = (scope: NameScope, id: number): boolean =>
   scope.sets.some(({ variables }) => variables.some((variable) => variable.id === id));
 
-const isWindowOf = (scope: Scope, id: number): boolean => scope.windows.some(({ calls }) => hasCall(calls, id));
+const isWindowOf = (scope: NameScope, id: number): boolean => scope.windows.some(({ calls }) => hasCall(calls, id));
 
 function hasCall(calls: readonly Pick<AggregateCall, "variable">[], id: number): boolean {
   spend(1 + (calls.length >> 3));
   return calls.some(({ variable }) => variable.id === id);
 }
 
-function refuse(binding: Binding, owner: Scope, inner: readonly Expression[], location: number | undefined): void {
+function refuse(binding: Binding, owner: NameScope, inner: readonly Expression[], location: number | undefined): void {
   const ids = [...new Set(inner.flatMap((e) => [...variablesIn(e)]))];
   const place = (isWanted: (id: number) => boolean): number | undefined =>
     inner.map((e) => locationOfVariable(e, isWanted)).find((found) => found !== undefined) ?? location;
@@ -282,7 +282,7 @@ function refuse(binding: Binding, owner: Scope, inner: readonly Expression[], lo
 
 function bindWindowCall(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   node: FuncCall,
   routine: { type: "aggregate"; call: ResolvedAggregate } | { type: "window"; call: ResolvedWindowCall },
   args: readonly Expression[],
@@ -343,7 +343,7 @@ export function setFunction(
   return { call, args: converted, variables, columns: call.columns };
 }
 
-function bindSet(binding: Binding, scope: Scope, set: SetFunction, location: number | undefined): Expression {
+function bindSet(binding: Binding, scope: NameScope, set: SetFunction, location: number | undefined): Expression {
   if (scope.inside === "conditional") {
     throw binding.error("0A000", "set-returning functions are not allowed in CASE", location, {
       hint: "You might be able to move the set-returning function into a LATERAL FROM item.",

@@ -13,15 +13,15 @@ import { bindCall, bindGrouping, namedCall } from "./calls.ts";
 import { coerce, commonTypmod, coerceTo, recordOf, toBoolean, toKnown, unify } from "./coercion.ts";
 import { findColumn, findQualified, findTable, missingColumn, missingTable } from "./names.ts";
 import { bindOperation, compareRows, operation } from "./operations.ts";
-import type { Scope, ScopeTable } from "./scope.ts";
+import type { NameScope, ScopeTable } from "./scope.ts";
 import { bindSubscripts } from "./subscripts.ts";
 import { typeOf } from "./type-names.ts";
 
-export function bindExpression(binding: Binding, scope: Scope, node: Node): Expression {
+export function bindExpression(binding: Binding, scope: NameScope, node: Node): Expression {
   return binding.nested(() => bindNode(binding, scope, node));
 }
 
-function bindNode(binding: Binding, scope: Scope, node: Node): Expression {
+function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   const bind = (child: Node): Expression => bindExpression(binding, scope, child);
   const bool = binding.type("bool");
   if ("ColumnRef" in node) return bindColumn(binding, scope, node.ColumnRef);
@@ -129,7 +129,7 @@ function featureOf(node: Node): string {
 const typeOfFirst = (args: readonly Expression[]): Expression["dataType"] => (args[0] as Expression).dataType;
 
 /** Set-returning functions are rejected where evaluation is conditional. */
-function conditional<T>(scope: Scope, work: () => T): T {
+function conditional<T>(scope: NameScope, work: () => T): T {
   const before = scope.inside;
   scope.inside ??= "conditional";
   try {
@@ -139,7 +139,7 @@ function conditional<T>(scope: Scope, work: () => T): T {
   }
 }
 
-function bindColumn(binding: Binding, scope: Scope, { fields = [], location }: ColumnRef): Expression {
+function bindColumn(binding: Binding, scope: NameScope, { fields = [], location }: ColumnRef): Expression {
   if (fields.some((field) => "A_Star" in field)) {
     // Outside a column list, `t.*` is a whole-row reference.
     const [table] = fields.length > 1 ? tablesOfStar(binding, scope, { fields, location: location ?? -1 }) : [];
@@ -201,7 +201,7 @@ export function wholeRow(binding: Binding, table: ScopeTable): Expression {
 }
 
 /** Binds the arguments of ROW or of a VALUES row, expanding `t.*` to its columns. */
-export function expandRow(binding: Binding, scope: Scope, args: readonly Node[]): readonly Expression[] {
+export function expandRow(binding: Binding, scope: NameScope, args: readonly Node[]): readonly Expression[] {
   return args.flatMap((arg) => {
     const star = as(arg, "ColumnRef");
     if (star?.fields?.some((field) => "A_Star" in field) !== true) return [bindExpression(binding, scope, arg)];
@@ -210,7 +210,7 @@ export function expandRow(binding: Binding, scope: Scope, args: readonly Node[])
 }
 
 /** `*` or `t.*`. */
-export function expandStar(binding: Binding, scope: Scope, star: ColumnRef): ScopeTable["columns"] {
+export function expandStar(binding: Binding, scope: NameScope, star: ColumnRef): ScopeTable["columns"] {
   const tables = tablesOfStar(binding, scope, star);
   binding.context.noteStar?.(
     star,
@@ -221,7 +221,7 @@ export function expandStar(binding: Binding, scope: Scope, star: ColumnRef): Sco
   return columns;
 }
 
-function tablesOfStar(binding: Binding, scope: Scope, { fields = [], location }: ColumnRef): readonly ScopeTable[] {
+function tablesOfStar(binding: Binding, scope: NameScope, { fields = [], location }: ColumnRef): readonly ScopeTable[] {
   const names = namesOf(fields.slice(0, -1));
   const name = names.at(-1);
   if (name === undefined) {
@@ -258,7 +258,7 @@ export function bindConstant(binding: Binding, constant: A_Const): Expression {
   throw notSupported("type bit");
 }
 
-function bindCast(binding: Binding, scope: Scope, { arg, typeName, location }: TypeCast): Expression {
+function bindCast(binding: Binding, scope: NameScope, { arg, typeName, location }: TypeCast): Expression {
   const { type, typmod } = typeOf(binding, typeName);
   const array = type.element !== undefined ? as(arg, "A_ArrayExpr") : undefined;
   const e =
@@ -275,7 +275,7 @@ function bindCast(binding: Binding, scope: Scope, { arg, typeName, location }: T
 /** `wanted`: ARRAY[…]::int[] determines the element type. */
 function bindArray(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { A_ArrayExpr: { elements = [], location } }: { A_ArrayExpr: { elements?: readonly Node[]; location?: number } },
   wanted: Expression["dataType"] | undefined,
 ): Expression {
@@ -311,7 +311,7 @@ function bindArray(
 
 function bindCase(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { arg, args = [], defresult, location }: { arg?: Node; args?: readonly Node[]; defresult?: Node; location?: number },
 ): Expression {
   return conditional(scope, () => {
@@ -346,7 +346,7 @@ function bindCase(
 
 function bindSubquery(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   sublink: {
     subLinkType?: string;
     testexpr?: Node;
@@ -416,7 +416,7 @@ function bindSubquery(
 
 function bindValueFunction(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { op = "SVFOP_CURRENT_DATE", typmod = -1, location }: SQLValueFunction,
 ): Expression {
   const name = op.replace("SVFOP_", "").replace(/_N$/, "").toLowerCase();

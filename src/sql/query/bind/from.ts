@@ -17,7 +17,7 @@ import { columnName } from "./column-names.ts";
 import { operation } from "./operations.ts";
 import { bindRecords, withFields } from "./record-functions.ts";
 import { findFunction } from "./resolution.ts";
-import { type Clause, Scope, type ScopeColumn, type ScopeTable } from "./scope.ts";
+import { type Clause, NameScope, type ScopeColumn, type ScopeTable } from "./scope.ts";
 
 export interface FromItem {
   readonly node: QueryNode;
@@ -25,7 +25,7 @@ export interface FromItem {
 }
 
 /** Binds the whole clause and adds its tables to `scope`. */
-export function bindFrom(binding: Binding, scope: Scope, items: readonly Node[]): QueryNode {
+export function bindFrom(binding: Binding, scope: NameScope, items: readonly Node[]): QueryNode {
   let node: QueryNode | undefined;
   for (const item of items) {
     const bound = bindItem(binding, scope, item, scope.tables);
@@ -60,7 +60,7 @@ function checkNames(binding: Binding, before: readonly ScopeTable[], tables: rea
   void binding;
 }
 
-function bindItem(binding: Binding, scope: Scope, item: Node, left: readonly ScopeTable[]): FromItem {
+function bindItem(binding: Binding, scope: NameScope, item: Node, left: readonly ScopeTable[]): FromItem {
   return binding.nested(() => {
     if ("RangeVar" in item) return bindTable(binding, scope, item.RangeVar);
     if ("RangeSubselect" in item) return bindDerived(binding, scope, item.RangeSubselect, left);
@@ -72,8 +72,13 @@ function bindItem(binding: Binding, scope: Scope, item: Node, left: readonly Sco
 }
 
 /** The scope of a FROM item: the outer queries and, with LATERAL, the preceding items. */
-function insideOf(scope: Scope, left: readonly ScopeTable[], isLateral: boolean, clause: Clause = "FROM"): Scope {
-  const inside = new Scope(scope.parent);
+function insideOf(
+  scope: NameScope,
+  left: readonly ScopeTable[],
+  isLateral: boolean,
+  clause: Clause = "FROM",
+): NameScope {
+  const inside = new NameScope(scope.parent);
   inside.ctes = scope.ctes;
   inside.clause = clause;
   if (isLateral) inside.tables = left;
@@ -83,7 +88,7 @@ function insideOf(scope: Scope, left: readonly ScopeTable[], isLateral: boolean,
 
 // Tables, views, CTEs
 
-export function bindTable(binding: Binding, scope: Scope, range: RangeVar): FromItem {
+export function bindTable(binding: Binding, scope: NameScope, range: RangeVar): FromItem {
   const { relname = "", schemaname, alias, location, catalogname } = range;
   if (catalogname !== undefined && catalogname !== "" && catalogname !== binding.context.database) {
     const name = [catalogname, schemaname, relname].join(".");
@@ -168,7 +173,7 @@ function bindView(binding: Binding, view: BoundView, alias: Alias | undefined, s
   const query = binding.within(sql, searchPath, () => {
     const select = as(parseStatements(sql)[0]?.node, "SelectStmt");
     if (select === undefined) throw new SqlError("XX000", `view "${view.name}" has no query`);
-    return binding.binders.query(binding, new Scope(undefined), select);
+    return binding.binders.query(binding, new NameScope(undefined), select);
   });
   const name = alias?.aliasname ?? view.name;
   const outputs = view.columns.map((column, i) => {
@@ -220,7 +225,7 @@ function tableOf(
 
 function bindDerived(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { lateral, subquery, alias }: RangeSubselect,
   left: readonly ScopeTable[],
 ): FromItem {
@@ -245,7 +250,12 @@ function bindDerived(
   ]);
 }
 
-function bindFunctions(binding: Binding, scope: Scope, range: RangeFunction, left: readonly ScopeTable[]): FromItem {
+function bindFunctions(
+  binding: Binding,
+  scope: NameScope,
+  range: RangeFunction,
+  left: readonly ScopeTable[],
+): FromItem {
   const { functions = [], ordinality, alias, coldeflist, is_rowsfrom: isRowsFrom } = range;
   const inside = insideOf(scope, left, true);
   if (coldeflist !== undefined) {
@@ -343,7 +353,7 @@ const kinds: Readonly<Record<string, JoinKind>> = {
   JOIN_FULL: "full",
 };
 
-function bindJoin(binding: Binding, scope: Scope, node: JoinExpr, outside: readonly ScopeTable[]): FromItem {
+function bindJoin(binding: Binding, scope: NameScope, node: JoinExpr, outside: readonly ScopeTable[]): FromItem {
   const kind = kinds[node.jointype ?? "JOIN_INNER"];
   if (kind === undefined) throw notSupported("this kind of join");
   const left = bindItem(binding, scope, node.larg as Node, outside);

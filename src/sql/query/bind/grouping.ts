@@ -14,7 +14,7 @@ import { mapTree } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { toKnown } from "./coercion.ts";
 import { findColumn } from "./names.ts";
-import type { Scope } from "./scope.ts";
+import type { NameScope } from "./scope.ts";
 import { atPosition } from "./select-positions.ts";
 import { checkSortable } from "./sort-keys.ts";
 
@@ -33,7 +33,7 @@ export interface Grouping {
 /** Returns undefined if the query is not grouped. */
 export function groupBy(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { groupClause = [], groupDistinct }: SelectStmt,
   outputs: readonly Computed[],
   hasHaving: boolean,
@@ -69,7 +69,7 @@ export function groupBy(
   return new GroupedScope(binding, scope, expressions, numbers, sets);
 }
 
-function groupExpression(binding: Binding, scope: Scope, node: Node, outputs: readonly Computed[]): Expression {
+function groupExpression(binding: Binding, scope: NameScope, node: Node, outputs: readonly Computed[]): Expression {
   const constant = as(node, "A_Const");
   if (constant !== undefined)
     return refuseAggregates(binding, scope, atPosition(binding, constant, outputs, "GROUP BY").expression);
@@ -91,7 +91,7 @@ function groupExpression(binding: Binding, scope: Scope, node: Node, outputs: re
 }
 
 /** Rejects a position or an alias that refers to an aggregate. */
-function refuseAggregates(binding: Binding, scope: Scope, e: Expression): Expression {
+function refuseAggregates(binding: Binding, scope: NameScope, e: Expression): Expression {
   const walk = (at: Expression): Expression => {
     if (at.type === "variable" && scope.aggregates.some(({ variable }) => variable.id === at.variable.id)) {
       throw binding.error("42803", "aggregate functions are not allowed in GROUP BY", at.location);
@@ -140,7 +140,7 @@ function setsOf(node: Node, add: (node: Node) => number): readonly (readonly num
 class GroupedScope implements Grouping {
   readonly expressions: readonly Expression[];
   readonly #binding: Binding;
-  readonly #scope: Scope;
+  readonly #scope: NameScope;
   readonly #keys: Computed[];
   readonly #byKey: Map<string, Variable>;
   readonly #numbers: ReadonlyMap<string, number>;
@@ -149,7 +149,7 @@ class GroupedScope implements Grouping {
 
   constructor(
     binding: Binding,
-    scope: Scope,
+    scope: NameScope,
     expressions: readonly Expression[],
     numbers: ReadonlyMap<string, number>,
     sets: readonly (readonly number[])[],

@@ -7,15 +7,15 @@ import type { Expression } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
-import type { Scope, ScopeTable } from "./scope.ts";
+import type { NameScope, ScopeTable } from "./scope.ts";
 
 export function findColumn(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   name: string,
   location: number | undefined,
 ): Expression | undefined {
-  for (let at: Scope | undefined = scope; at !== undefined; at = at.parent) {
+  for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
     const found = at.tables.flatMap((table) => (table.hasPlainColumns ? columnsNamed(table, name) : []));
     if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
     if (found[0] !== undefined) return located(binding.named(found[0].expression), location);
@@ -30,12 +30,12 @@ function columnsNamed({ columns, systemColumns: more }: ScopeTable, name: string
 
 export function findTable(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   schema: string | undefined,
   name: string,
   location: number | undefined,
 ): ScopeTable | undefined {
-  for (let at: Scope | undefined = scope; at !== undefined; at = at.parent) {
+  for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
     spend(at.tables.length >> 2);
     const found = at.tables.filter(
       (table) => table.name === name && (schema === undefined || (table.schema ?? schema) === schema),
@@ -62,7 +62,7 @@ export function located(expression: Expression, location: number | undefined): E
   return expression.type === "variable" ? variableOf(expression.variable, location) : expression;
 }
 
-export function missingTable(binding: Binding, scope: Scope, name: string, location: number | undefined): SqlError {
+export function missingTable(binding: Binding, scope: NameScope, name: string, location: number | undefined): SqlError {
   const all = [...ancestors(scope)];
   if (all.some(({ hidden }) => hidden.some((table) => table.name === name))) {
     return binding.error("42P01", `invalid reference to FROM-clause entry for table "${name}"`, location, {
@@ -89,7 +89,7 @@ const systemColumns: ReadonlySet<string> = new Set(["ctid", "xmin", "xmax", "cmi
 
 export function missingColumn(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   table: string | undefined,
   name: string,
   location: number | undefined,
@@ -105,7 +105,7 @@ export function missingColumn(
  * larger tie, none.
  * Source  errorMissingColumn() and updateFuzzyAttrMatchState().
  */
-function hintFor(scope: Scope, table: string | undefined, name: string): string | undefined {
+function hintFor(scope: NameScope, table: string | undefined, name: string): string | undefined {
   let distance = 4; // MAX_FUZZY_DISTANCE + 1
   let nearest: string[] = [];
   for (const { tables } of ancestors(scope)) {
@@ -131,8 +131,8 @@ function hintFor(scope: Scope, table: string | undefined, name: string): string 
     : `Perhaps you meant to reference the column ${first} or the column ${second}.`;
 }
 
-function* ancestors(scope: Scope): Iterable<Scope> {
-  for (let at: Scope | undefined = scope; at !== undefined; at = at.parent) yield at;
+function* ancestors(scope: NameScope): Iterable<NameScope> {
+  for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) yield at;
 }
 
 /** Levenshtein distance with unit costs. */

@@ -15,9 +15,9 @@ import { constantOf, isVolatile, variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, toKnown } from "./coercion.ts";
 import { findOperator } from "./resolution.ts";
-import type { Scope } from "./scope.ts";
+import type { NameScope } from "./scope.ts";
 
-export function bindOperation(binding: Binding, scope: Scope, node: A_Expr): Expression {
+export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr): Expression {
   const { kind = "AEXPR_OP", lexpr, rexpr, location } = node;
   const name = nameOf(node.name?.at(-1));
   const bind = (child: Node | undefined): Expression => binding.binders.expression(binding, scope, child as Node);

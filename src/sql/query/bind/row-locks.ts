@@ -10,7 +10,7 @@ import type { QueryNode, RowLock, Variable } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
-import type { Scope } from "./scope.ts";
+import type { NameScope } from "./scope.ts";
 
 const strengths: Readonly<Record<string, readonly [LockStrength, string]>> = {
   LCS_FORKEYSHARE: ["key-share", "FOR KEY SHARE"],
@@ -39,7 +39,7 @@ const refused: Partial<Readonly<Record<QueryNode["type"], string>>> = {
 /** `from` in the result is `sources` with the keys of the rows to lock added. */
 export function lockedRows(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   statement: SelectStmt,
   sources: QueryNode,
   isGrouped: boolean,

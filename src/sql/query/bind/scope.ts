@@ -84,8 +84,8 @@ export interface ScopeWindow {
   readonly calls: WindowCall[];
 }
 
-export class Scope {
-  readonly parent: Scope | undefined;
+export class NameScope {
+  readonly parent: NameScope | undefined;
   tables: readonly ScopeTable[] = [];
   /** FROM items that are not visible here without LATERAL. Only used for the error message. */
   hidden: readonly ScopeTable[] = [];
@@ -111,7 +111,7 @@ export class Scope {
   inside: "aggregate" | "window" | "conditional" | undefined;
   #owned: { readonly tables: readonly ScopeTable[]; readonly ids: ReadonlySet<number> } | undefined;
 
-  constructor(parent: Scope | undefined) {
+  constructor(parent: NameScope | undefined) {
     this.parent = parent;
     this.ctes = parent?.ctes ?? new Map();
   }

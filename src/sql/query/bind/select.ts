@@ -23,7 +23,7 @@ import { expandRow, expandStar } from "./expressions.ts";
 import { bindFrom } from "./from.ts";
 import { type Grouping, groupBy } from "./grouping.ts";
 import { lockedRows } from "./row-locks.ts";
-import { type Clause, Scope } from "./scope.ts";
+import { type Clause, NameScope } from "./scope.ts";
 import { atPosition } from "./select-positions.ts";
 import { bindSetOperation } from "./set-operations.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
@@ -32,12 +32,12 @@ import { bindWith } from "./with.ts";
 
 export function bindQuery(
   binding: Binding,
-  outer: Scope | undefined,
+  outer: NameScope | undefined,
   statement: SelectStmt,
   options: SelectOptions = {},
 ): BoundQuery {
   return binding.nested(() => {
-    const scope = new Scope(outer);
+    const scope = new NameScope(outer);
     if (statement.intoClause !== undefined) {
       const message =
         options.keepUnknown === true
@@ -64,7 +64,7 @@ interface Target {
   readonly expression: Expression;
 }
 
-function bindSelect(binding: Binding, scope: Scope, statement: SelectStmt, options: SelectOptions): BoundQuery {
+function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, options: SelectOptions): BoundQuery {
   const sources = bindFrom(binding, scope, statement.fromClause ?? []);
   scope.windowClause = statement.windowClause ?? [];
   const targets = bindTargets(binding, scope, statement.targetList ?? []);
@@ -164,7 +164,7 @@ function withLiteralsOf(written: Expression, known: Expression): Expression {
  * Whether only FROM and WHERE decide if the query has a row. EXISTS then evaluates nothing else, not even `nextval`.
  * Source  PostgreSQL 15, src/backend/optimizer/plan/subselect.c, simplify_EXISTS_query().
  */
-function isPlainExists({ aggregates, windows, sets }: Scope, statement: SelectStmt, top: QueryNode): boolean {
+function isPlainExists({ aggregates, windows, sets }: NameScope, statement: SelectStmt, top: QueryNode): boolean {
   const { groupClause = [], havingClause, limitOffset, lockingClause } = statement;
   if (aggregates.length + windows.length + sets.length > 0 || (havingClause ?? limitOffset ?? lockingClause))
     return false;
@@ -227,7 +227,7 @@ function outputVariable(binding: Binding, name: string, e: Expression): Variable
 
 export function bindTargets(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   list: readonly Node[],
   clause: "SELECT" | "RETURNING" = "SELECT",
 ): readonly Target[] {
@@ -247,7 +247,12 @@ export function bindTargets(
   });
 }
 
-function bindCondition(binding: Binding, scope: Scope, node: Node | undefined, clause: Clause): Expression | undefined {
+function bindCondition(
+  binding: Binding,
+  scope: NameScope,
+  node: Node | undefined,
+  clause: Clause,
+): Expression | undefined {
   if (node === undefined) return undefined;
   scope.clause = clause;
   return toBoolean(binding, binding.binders.expression(binding, scope, node), clause);
@@ -259,7 +264,7 @@ function bindCondition(binding: Binding, scope: Scope, node: Node | undefined, c
  */
 function orderExpression(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   node: Node,
   outputs: readonly Computed[],
   clause: "ORDER BY" | "DISTINCT ON",
@@ -285,7 +290,7 @@ function orderExpression(
 
 function distinctOf(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { distinctClause }: SelectStmt,
   outputs: readonly Computed[],
   order: readonly SortKey[],
@@ -352,7 +357,7 @@ export function withSets(input: QueryNode, sets: readonly SetFunction[]): QueryN
 
 function limited(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { limitCount, limitOffset, limitOption }: SelectStmt,
   input: QueryNode,
   order: readonly SortKey[] | undefined,
@@ -377,7 +382,7 @@ function limited(
 }
 
 /** VALUES (1, 'a'), (2, 'b') */
-function bindValues(binding: Binding, scope: Scope, statement: SelectStmt, options: SelectOptions): BoundQuery {
+function bindValues(binding: Binding, scope: NameScope, statement: SelectStmt, options: SelectOptions): BoundQuery {
   scope.clause = "VALUES";
   const rows = (statement.valuesLists ?? []).map((list) => expandRow(binding, scope, as(list, "List")?.items ?? []));
   const [first = []] = rows;

@@ -10,7 +10,7 @@ import type { Computed, Expression, QueryNode, SortKey, Variable } from "../boun
 import { startOf, variableOf } from "../bound/expression.ts";
 import type { Binding, BoundQuery } from "./binding.ts";
 import { coerce, commonType, commonTypmod, isUnknown } from "./coercion.ts";
-import type { Scope } from "./scope.ts";
+import type { NameScope } from "./scope.ts";
 import { atPosition } from "./select-positions.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
 
@@ -21,7 +21,7 @@ export interface SetOperationParts {
 
 export function bindSetOperation(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   statement: SelectStmt,
   parts: SetOperationParts,
 ): BoundQuery {

@@ -9,7 +9,7 @@ import type { PlanContext } from "../query-plan.ts";
 import { binders } from "./binders.ts";
 import { Binding } from "./binding.ts";
 import { toKnown } from "./coercion.ts";
-import { Scope } from "./scope.ts";
+import { NameScope } from "./scope.ts";
 
 export function bindStored(
   context: PlanContext,
@@ -24,7 +24,7 @@ export function bindStored(
   // A view does not depend on the columns of an index that the planner considers
   const { noteColumn: _, ...quiet } = context;
   const binding = new Binding({ ...quiet, searchPath, parameterTypes: [] }, text, binders);
-  const scope = new Scope(undefined);
+  const scope = new NameScope(undefined);
   const scoped = columns.map((variable) => ({ name: variable.name, expression: variableOf(variable) }));
   scope.tables = [{ name: tableName, columns: scoped, hasPlainColumns: true }];
   return toKnown(binding, binding.binders.expression(binding, scope, node));

@@ -7,11 +7,11 @@ import type { Expression, Subscript } from "../bound/bound-tree.ts";
 import type { Binding } from "./binding.ts";
 import { namedCall } from "./calls.ts";
 import { coerce } from "./coercion.ts";
-import type { Scope } from "./scope.ts";
+import type { NameScope } from "./scope.ts";
 
 export function bindSubscripts(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   base: Expression,
   indirection: readonly Node[],
 ): Expression {
@@ -32,7 +32,7 @@ export function bindSubscripts(
   return e;
 }
 
-function subscripted(binding: Binding, scope: Scope, e: Expression, nodes: readonly Node[]): Expression {
+function subscripted(binding: Binding, scope: NameScope, e: Expression, nodes: readonly Node[]): Expression {
   const bind = (node: Node | undefined): Expression | undefined =>
     node && binding.binders.expression(binding, scope, node);
   if (e.dataType.name === "jsonb") {
@@ -64,7 +64,7 @@ function subscripted(binding: Binding, scope: Scope, e: Expression, nodes: reado
 }
 
 /** Binds a subscript of type text or int4. */
-export function jsonbSubscript(binding: Binding, scope: Scope, node: Node): Expression {
+export function jsonbSubscript(binding: Binding, scope: NameScope, node: Node): Expression {
   const { is_slice: isSlice, uidx } = as(node, "A_Indices") ?? {};
   if (isSlice === true || uidx === undefined) {
     throw binding.error("42804", "jsonb subscript does not support slices", undefined);

@@ -10,7 +10,7 @@ import { keyOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, coerceTo, isUnknown, toKnown } from "./coercion.ts";
-import type { Clause, Scope, ScopeWindow } from "./scope.ts";
+import type { Clause, NameScope, ScopeWindow } from "./scope.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
 
 /** Bits of WindowDef.frameOptions, see src/include/nodes/parsenodes.h. */
@@ -35,7 +35,12 @@ const offsetBits =
   frameBits.startPreceding | frameBits.endPreceding | frameBits.startFollowing | frameBits.endFollowing;
 
 /** The window of a call. Calls with equal definitions share one. */
-export function windowOf(binding: Binding, scope: Scope, over: WindowDef, location: number | undefined): ScopeWindow {
+export function windowOf(
+  binding: Binding,
+  scope: NameScope,
+  over: WindowDef,
+  location: number | undefined,
+): ScopeWindow {
   const definition = resolve(binding, scope, over, location);
   const clause = scope.clause;
   const bind = (node: Node | undefined, place: Clause): Expression => {
@@ -74,7 +79,7 @@ export function windowOf(binding: Binding, scope: Scope, over: WindowDef, locati
 }
 
 /** Calls with equal windows share one. */
-function known(scope: Scope, window: ScopeWindow): ScopeWindow {
+function known(scope: NameScope, window: ScopeWindow): ScopeWindow {
   const { partition, order, frame } = window;
   const key = keyOfWindow(partition, order, frame);
   const same = scope.knownWindows.get(key);
@@ -100,7 +105,7 @@ function keyOfWindow(partition: readonly Expression[], order: readonly SortKey[]
 }
 
 /** OVER w is the window of this name; OVER (w ORDER BY …) adds to it. */
-function resolve(binding: Binding, scope: Scope, over: WindowDef, location: number | undefined): WindowDef {
+function resolve(binding: Binding, scope: NameScope, over: WindowDef, location: number | undefined): WindowDef {
   const name = over.name ?? over.refname;
   if (name === undefined) return over;
   const found = scope.windowClause.map((node) => as(node, "WindowDef")).find((window) => window?.name === name);
@@ -127,7 +132,7 @@ function resolve(binding: Binding, scope: Scope, over: WindowDef, location: numb
 
 function frameOf(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { frameOptions = 0, startOffset, endOffset, location }: WindowDef,
   order: readonly SortKey[],
   bind: (node: Node | undefined, place: Clause) => Expression,

@@ -8,7 +8,7 @@ import { as, namesOf } from "../../syntax/node-tag.ts";
 import type { Cte, QueryNode, Variable, WithChange } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding, BoundQuery } from "./binding.ts";
-import type { CteEntry, Scope } from "./scope.ts";
+import type { CteEntry, NameScope } from "./scope.ts";
 import { expressionsOf, matchColumns } from "./set-operations.ts";
 
 /**
@@ -17,7 +17,7 @@ import { expressionsOf, matchColumns } from "./set-operations.ts";
  */
 export function bindWith(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   clause: WithClause,
   isOutside = false,
 ): (node: QueryNode) => QueryNode {
@@ -43,7 +43,7 @@ export function bindWith(
   return (input) => ({ type: "with", isOfStatement: isOutside || changes.length > 0, ctes, changes, input });
 }
 
-function bindCte(binding: Binding, scope: Scope, node: CommonTableExpr, isRecursive: boolean): CteEntry {
+function bindCte(binding: Binding, scope: NameScope, node: CommonTableExpr, isRecursive: boolean): CteEntry {
   const { ctename: name = "", ctequery, aliascolnames, location } = node;
   if (node.search_clause !== undefined) throw notSupported("SEARCH in WITH");
   if (node.cycle_clause !== undefined) throw notSupported("CYCLE in WITH");
@@ -87,7 +87,7 @@ function named(
 
 function bindChange(
   binding: Binding,
-  scope: Scope,
+  scope: NameScope,
   { ctename: name = "", ctequery, aliascolnames, location }: CommonTableExpr,
 ): CteEntry {
   if (scope.parent !== undefined) {
@@ -109,7 +109,7 @@ function bindChange(
 }
 
 /** Binds `non-recursive term UNION [ALL] recursive term`. */
-function bindRecursive(binding: Binding, scope: Scope, node: CommonTableExpr, select: SelectStmt): BoundQuery {
+function bindRecursive(binding: Binding, scope: NameScope, node: CommonTableExpr, select: SelectStmt): BoundQuery {
   const { ctename: name = "", location, aliascolnames } = node;
   const wrong = (message: string): SqlError => binding.error("42P19", message, location);
   if (select.op !== "SETOP_UNION" || select.larg === undefined || select.rarg === undefined) {

@@ -12,7 +12,7 @@ import { firstValues, projectSoon } from "../run/row-operators.ts";
 import type { CompiledBound } from "../run/window-frames.ts";
 import { window } from "../run/window.ts";
 import { planFirstGroups } from "./order-plans.ts";
-import { type Planning, type Wish, withColumns } from "./planning.ts";
+import { type Planning, type RequiredProperties, withColumns } from "./planning.ts";
 
 const isTable = (node: QueryNode): boolean =>
   node.type === "scan" || (node.type === "filter" && node.input.type === "scan");
@@ -93,7 +93,7 @@ function planEnds(
 export function planAggregate(
   planner: Planning,
   node: QueryNode & { readonly type: "aggregate" },
-  wish: Wish,
+  wish: RequiredProperties,
 ): Operator {
   const { needed, frame } = wish;
   const aggregates = node.aggregates.filter(({ variable }) => needed.has(variable.id));
@@ -204,7 +204,7 @@ function readyWithFilters(
 export function planWindow(
   planner: Planning,
   node: QueryNode & { readonly type: "window" },
-  { needed, frame }: Wish,
+  { needed, frame }: RequiredProperties,
 ): Operator {
   const offsets = [node.frame.start, node.frame.end].flatMap((bound) =>
     bound.type === "offset" ? [bound.offset] : [],

@@ -22,7 +22,7 @@ import { Frame } from "../run/place.ts";
 import { project } from "../run/row-operators.ts";
 import { entriesOf } from "./key-spans.ts";
 import { widened } from "./other-types.ts";
-import { isOrderOf, type Planned, type Planning, type Wish } from "./planning.ts";
+import { isOrderOf, type Planned, type Planning, type RequiredProperties } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
 
 const keyedRowCost = 0.01;
@@ -41,7 +41,7 @@ interface Pair {
 
 const titles = { inner: "", left: " Left", right: " Right", full: " Full", semi: " Semi", anti: " Anti" } as const;
 
-export function planJoin(planner: Planning, node: Join, wish: Wish): Planned {
+export function planJoin(planner: Planning, node: Join, wish: RequiredProperties): Planned {
   const { kind, condition } = node;
   const conditions = conjunctsOf(condition);
   const needed = new Set(wish.needed);
@@ -112,7 +112,7 @@ const orderOf = (pairs: readonly Pair[], side: "left" | "right"): readonly SortK
   pairs.map((pair) => ({ expression: pair[side], isDescending: false, nullsFirst: false }));
 
 /** Plans a table scan in the required order, if that costs no more than the unordered scan `other`. */
-function inOrder(planner: Planning, table: QueryNode, other: Operator, wish: Wish): Operator | undefined {
+function inOrder(planner: Planning, table: QueryNode, other: Operator, wish: RequiredProperties): Operator | undefined {
   const { operator, isOrdered } = planner.plan(table, wish);
   return isOrdered && operator.shown.cost <= other.shown.cost ? operator : undefined;
 }
@@ -175,7 +175,7 @@ function joined(
   right: Operator,
   pairs: readonly Pair[],
   rest: Expression | undefined,
-  { frame }: Wish,
+  { frame }: RequiredProperties,
   way: "merge" | "hash" | "ordered-hash",
 ): Operator {
   const all = planner.placeOver({ variables: [...left.variables, ...right.variables] }, frame);
@@ -231,7 +231,7 @@ function lateral(
   right: QueryNode,
   condition: Expression | undefined,
   needed: ReadonlySet<number>,
-  { frame }: Wish,
+  { frame }: RequiredProperties,
 ): Operator {
   const place = planner.placeOver(left, frame);
   const inside = new Frame(place);
@@ -269,7 +269,7 @@ function fromTheRight(
   inner: Operator,
   pairs: readonly Pair[],
   needed: ReadonlySet<number>,
-  wish: Wish,
+  wish: RequiredProperties,
 ): Operator | undefined {
   const outputs = pairs.map((pair) => {
     const right = pair.written;
@@ -305,7 +305,7 @@ function lookedUp(
   node: Join,
   left: Operator,
   conditions: readonly Expression[],
-  wish: Wish,
+  wish: RequiredProperties,
   hashed?: (left: Operator, right: Operator) => Operator,
 ): Operator | undefined {
   const { needed, first = Number.POSITIVE_INFINITY } = wish;

@@ -9,7 +9,7 @@ import { type KeyRange, prefixRange, successor } from "../../../keyspace/key-ran
 import { compareBytes, concatBytes } from "../../../base/bytes.ts";
 import { checkItemCount } from "../../budget/size-limits.ts";
 import type { StoredIndex } from "../../catalog/relation.ts";
-import { follow, type Soon } from "../../soon.ts";
+import { follow, type MaybePromise } from "../../soon.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { keyColumnsOf } from "../../catalog/table-entries.ts";
 import { encodeKey, type KeyColumn } from "../../values/key-codec.ts";
@@ -21,7 +21,7 @@ import { spend } from "../bound/planning-steps.ts";
 import { compileSoon } from "../run/compile-expression.ts";
 import type { ComputeSoon } from "../run/compute.ts";
 import { mapInOrder, batchRows } from "../run/operator.ts";
-import type { Place } from "../run/place.ts";
+import type { RowLayout } from "../run/place.ts";
 import { type Runtime, workUnitsMax } from "../run/runtime.ts";
 import { type Sortable, sortItems } from "../run/sort.ts";
 import { timeBounds, widened } from "./other-types.ts";
@@ -212,7 +212,10 @@ export const isSingle = ({ equal }: Span): boolean =>
   equal.every(({ operator, values }) => operator === "=" && values.length === 1);
 
 /** The values that a comparison allows. */
-function valuesOf({ operator, values }: Comparison, place: Place): (runtime: Runtime) => Soon<readonly SqlValue[]> {
+function valuesOf(
+  { operator, values }: Comparison,
+  place: RowLayout,
+): (runtime: Runtime) => MaybePromise<readonly SqlValue[]> {
   if (operator === "null") return () => [null];
   const computes = values.map((value) => compileSoon(value, place));
   const [only] = computes;
@@ -230,9 +233,9 @@ function valuesOf({ operator, values }: Comparison, place: Place): (runtime: Run
 export function prefixesOf(
   index: StoredIndex,
   equal: readonly Comparison[],
-  place: Place,
+  place: RowLayout,
   types: SqlTypes,
-): (runtime: Runtime) => Soon<readonly Uint8Array[]> {
+): (runtime: Runtime) => MaybePromise<readonly Uint8Array[]> {
   const storage = storagePrefix(index.storage);
   const columns = keyColumnsOf(index, types).slice(0, equal.length);
   const values = equal.map((comparison) => valuesOf(comparison, place));
@@ -285,7 +288,7 @@ function sortedKeys<T>(
   items: readonly T[],
   keyFor: (item: T) => Uint8Array,
   runtime: Runtime,
-): Soon<readonly Uint8Array[]> {
+): MaybePromise<readonly Uint8Array[]> {
   if (items.length < 2) return items.map(keyFor);
   if (items.length < workUnitsMax) return withoutRepeats(items.map(keyFor).sort(compareBytes));
   runtime.budget.checkRoom(items.length * KEY_BYTES);
@@ -326,9 +329,9 @@ function keysWith(prefix: Uint8Array, last: KeyColumn | undefined): KeyRange {
 export function rangesOf(
   index: StoredIndex,
   { equal, lower, upper }: Span,
-  place: Place,
+  place: RowLayout,
   types: SqlTypes,
-): (runtime: Runtime) => Soon<readonly KeyRange[]> {
+): (runtime: Runtime) => MaybePromise<readonly KeyRange[]> {
   const prefixes = prefixesOf(index, equal, place, types);
   const columns = keyColumnsOf(index, types);
   const column = columns[equal.length];

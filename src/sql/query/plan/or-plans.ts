@@ -11,7 +11,7 @@ import { compile, mayWait } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
 import { append, either } from "../run/row-operators.ts";
 import { isKeyColumn } from "./estimate.ts";
-import { type Planned, type Planning, type Wish, withColumns } from "./planning.ts";
+import { type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
 import { planScan, type Scan, sortingCost } from "./scan-plans.ts";
 
 /** Each branch checks that no earlier branch holds, so the work is quadratic in this number. */
@@ -32,7 +32,7 @@ export function planFilteredScan(
   planner: Planning,
   node: Scan,
   conditions: readonly Expression[],
-  wish: Wish,
+  wish: RequiredProperties,
   optionalLeft: number = OPTIONAL_MAX,
 ): Planned {
   const steps = stepsSpent();
@@ -40,7 +40,7 @@ export function planFilteredScan(
   const ors = conditions.filter(isPlainOr);
   if (ors.length === 0 || best.operator.keyed !== undefined || !mayPlanAgain(steps)) return best;
   // all plans return the same columns
-  const parts: Wish = { ...wish, needed: withColumns(wish.needed, conditions), grouping: undefined };
+  const parts: RequiredProperties = { ...wish, needed: withColumns(wish.needed, conditions), grouping: undefined };
   const own = new Set(node.columns.map(({ id }) => id));
   const isFixed = (e: Expression): boolean => ![...variablesIn(e)].some((id) => own.has(id));
   const isOwnKey = (e: Expression): boolean =>
@@ -68,14 +68,19 @@ export function planFilteredScan(
 }
 
 /** The cost, including the sort that the parent would have to add. */
-const costOf = ({ operator: { shown }, isOrdered }: Planned, { order }: Wish): number =>
+const costOf = ({ operator: { shown }, isOrdered }: Planned, { order }: RequiredProperties): number =>
   shown.cost + (order === undefined || isOrdered ? 0 : sortingCost(shown.rows));
 
 const anyOf = (or: Or, args: readonly Expression[]): Expression | undefined =>
   args.length < 2 ? args[0] : { ...or, args };
 
 /** Uses the row and cost estimates of the plan with the predicate: most queries have that predicate, or a LIMIT. */
-function planEither(planner: Planning, test: Expression, [a, b]: readonly [Planned, Planned], wish: Wish): Planned {
+function planEither(
+  planner: Planning,
+  test: Expression,
+  [a, b]: readonly [Planned, Planned],
+  wish: RequiredProperties,
+): Planned {
   // the order may reference subqueries and columns that only a projection above computes
   const has = new Set(a.operator.variables.map(({ id }) => id));
   const isHere = (e: Expression): boolean => !mayWait(e) && [...variablesIn(e)].every((id) => has.has(id));
@@ -98,10 +103,10 @@ function planAlternatives(
   node: Scan,
   others: readonly Expression[],
   { args }: Or,
-  wish: Wish,
+  wish: RequiredProperties,
   costMax: number,
 ): Planned | undefined {
-  const each: Wish = wish.order === undefined ? wish : { needed: wish.needed, frame: wish.frame };
+  const each: RequiredProperties = wish.order === undefined ? wish : { needed: wish.needed, frame: wish.frame };
   const inputs: Operator[] = [];
   let [rows, cost] = [0, 0];
   for (const [i, alternative] of args.entries()) {

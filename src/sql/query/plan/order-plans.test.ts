@@ -1,4 +1,7 @@
-/** A page, or a few rows by some key, cost what these rows cost and not what their tables do. Reads are counted. The tables have no statistics. */
+/**
+ * A page, or a few rows by some key, cost what these rows cost and not what their tables do. Reads are counted. The
+ * tables have no statistics.
+ */
 import { beforeAll, describe, expect, it } from "vitest";
 import { loadParser } from "../../syntax/parse-statement.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -102,5 +105,6 @@ it.each([
   const events = new MemoryTables([{ name: "events", columns, primaryKey: ["id"], indexes: [["kind"]], rows }]);
   const found = await runQuery(events, `SELECT u.id FROM events u ${join} ORDER BY u.id LIMIT $1`, [900n]);
   expect(found.rows).toEqual(rows.slice(0, 900).map(([id]) => [id]));
-  expect(events.counts.scanned).toBeLessThan(20 * POSTS); // a look-up for each row would read 450 times as many as there are
+  // A look-up for each row would read 450 times as many as there are
+  expect(events.counts.scanned).toBeLessThan(20 * POSTS);
 });

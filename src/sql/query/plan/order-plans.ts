@@ -10,18 +10,25 @@ import { mayPlanAgain, stepsSpent } from "../bound/planning-steps.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
-import type { Place } from "../run/place.ts";
+import type { RowLayout } from "../run/place.ts";
 import { type FirstGroupsParts, firstGroups, limit } from "../run/row-operators.ts";
 import type { Runtime } from "../run/runtime.ts";
 import type { CompiledSortKey } from "../run/sort.ts";
 import { isKeyColumn } from "./estimate.ts";
-import { firstRowsOf, isOrderOf, type Planned, type Planning, type Wish, withColumns } from "./planning.ts";
+import {
+  firstRowsOf,
+  isOrderOf,
+  type Planned,
+  type Planning,
+  type RequiredProperties,
+  withColumns,
+} from "./planning.ts";
 
 type Node<T extends QueryNode["type"]> = QueryNode & { readonly type: T };
 
 const expressionsOf = (keys: readonly SortKey[]): readonly Expression[] => keys.map(({ expression }) => expression);
 
-export const compileKeys = (keys: readonly SortKey[], place: Place): readonly CompiledSortKey[] =>
+export const compileKeys = (keys: readonly SortKey[], place: RowLayout): readonly CompiledSortKey[] =>
   keys.map(({ expression, isDescending, nullsFirst }) => ({
     compute: compile(expression, place),
     type: expression.dataType,
@@ -29,14 +36,19 @@ export const compileKeys = (keys: readonly SortKey[], place: Place): readonly Co
     nullsFirst,
   }));
 
-export function planSort(planner: Planning, node: Node<"sort">, wish: Wish): Planned {
+export function planSort(planner: Planning, node: Node<"sort">, wish: RequiredProperties): Planned {
   const late = withLateColumns(node, node.keys, () => true);
   if (late !== undefined) return planner.plan(late, wish);
   const keys = node.keys.filter(({ expression }) => expression.type !== "constant");
   const isOrdered = isOrderOf(keys, wish.order, keyOf);
   // A parent that sorts by other keys may need any row. So may one with more keys, which `isOrderOf` also rejects.
   const taken = isOrdered || wish.order === undefined ? { limit: wish.limit, first: wish.first } : {};
-  const own: Wish = { needed: withColumns(wish.needed, expressionsOf(keys)), frame: wish.frame, order: keys, ...taken };
+  const own: RequiredProperties = {
+    needed: withColumns(wish.needed, expressionsOf(keys)),
+    frame: wish.frame,
+    order: keys,
+    ...taken,
+  };
   const steps = stepsSpent();
   const input = planner.plan(node.input, own);
   if (input.isOrdered || keys.length === 0) return { operator: input.operator, isOrdered };
@@ -52,7 +64,7 @@ function planFirstRows(
   planner: Planning,
   input: QueryNode,
   keys: readonly SortKey[],
-  wish: Wish,
+  wish: RequiredProperties,
 ): Operator | undefined {
   const { limit: count, ...rest } = wish;
   if (count === undefined || keys.length < 2 || !isIndexed(planner, keys[0], input)) return undefined;
@@ -68,7 +80,11 @@ function planFirstRows(
  * Plans the input of `GROUP BY u.id ORDER BY u.id LIMIT 20`: if it can be read in that order, the rows with the first
  * 20 values suffice. Returns undefined if it cannot, or for other kinds of query.
  */
-export function planFirstGroups(planner: Planning, node: Node<"aggregate">, wish: Wish): Operator | undefined {
+export function planFirstGroups(
+  planner: Planning,
+  node: Node<"aggregate">,
+  wish: RequiredProperties,
+): Operator | undefined {
   const { limit: count, order: [wished] = [], needed, frame, first } = wish;
   if (count === undefined || wished?.expression.type !== "variable") return undefined;
   const { id } = wished.expression.variable;
@@ -90,7 +106,7 @@ function cut(
   input: Operator,
   order: readonly SortKey[],
   parts: Omit<FirstGroupsParts, "isTie">,
-  { frame, first = Number.POSITIVE_INFINITY }: Wish,
+  { frame, first = Number.POSITIVE_INFINITY }: RequiredProperties,
 ): Operator {
   const isTie = tieTest(compileKeys(order, planner.placeOver(input, frame)));
   const shown = planner.shown("Limit", [input], Math.min(first, input.shown.rows), 0, [["Presorted Key", order]]);
@@ -149,7 +165,7 @@ function withLateColumns(
   };
 }
 
-export function planLimit(planner: Planning, written: Node<"limit">, wish: Wish): Planned {
+export function planLimit(planner: Planning, written: Node<"limit">, wish: RequiredProperties): Planned {
   const { input: below } = written;
   const sorted = below.type === "sort" ? withLateColumns(below, below.keys, () => true) : undefined;
   const node = { ...written, input: sorted ?? below };

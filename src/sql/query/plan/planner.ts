@@ -24,7 +24,7 @@ import type { PlanContext } from "../query-plan.ts";
 import { compile, compileSoon, mayWait } from "../run/compile-expression.ts";
 import { lockRows } from "../run/lock-rows.ts";
 import { batchRows, type Operator, positionsOf, type ShownOperator } from "../run/operator.ts";
-import { type Frame, Place, type Slots } from "../run/place.ts";
+import { type Frame, RowLayout, type Slots } from "../run/place.ts";
 import { fewValues, filter, oneRow, project, projectSoon, values } from "../run/row-operators.ts";
 import { distinct, setOperation } from "../run/row-sets.ts";
 import { type CompiledSet, functionScan, projectSet } from "../run/set-functions.ts";
@@ -35,7 +35,7 @@ import { planAggregate, planWindow } from "./group-plans.ts";
 import { planJoin } from "./join-plans.ts";
 import { planFilteredScan } from "./or-plans.ts";
 import { compileKeys, planLimit, planSort } from "./order-plans.ts";
-import { type Planned, type Planning, type Wish, withColumns } from "./planning.ts";
+import { type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
 import { planScan } from "./scan-plans.ts";
 
 export class Planner implements Planning {
@@ -56,9 +56,9 @@ export class Planner implements Planning {
   readonly planInner = (node: QueryNode, frame: Frame): Operator =>
     this.plan(node, { needed: new Set(variablesOf(node).map(({ id }) => id)), frame }).operator;
 
-  placeOver(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): Place {
+  placeOver(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): RowLayout {
     spend(10 + 2 * operator.variables.length);
-    return new Place(positionsOf(operator.variables), { slots: this.slots, frame, planInner: this.planInner });
+    return new RowLayout(positionsOf(operator.variables), { slots: this.slots, frame, planInner: this.planInner });
   }
 
   bindStored(stored: StoredExpression, columns: readonly Variable[], tableName: string): Expression {
@@ -85,13 +85,13 @@ export class Planner implements Planning {
     return shareOf(condition, this);
   }
 
-  sorted(input: Operator, keys: readonly SortKey[], { frame, limit }: Wish): Operator {
+  sorted(input: Operator, keys: readonly SortKey[], { frame, limit }: RequiredProperties): Operator {
     const { rows } = input.shown;
     const shown = this.shown("Sort", [input], rows, rows * Math.log2(rows + 1) * 0.02, [["Sort Key", keys]]);
     return sort(input, compileKeys(keys, this.placeOver(input, frame)), limit, shown);
   }
 
-  plan(node: QueryNode, wish: Wish): Planned {
+  plan(node: QueryNode, wish: RequiredProperties): Planned {
     const { needed, frame, order, first } = wish;
     switch (node.type) {
       case "one-row":
@@ -172,7 +172,7 @@ export class Planner implements Planning {
     );
   }
 
-  #filter(node: QueryNode & { readonly type: "filter" }, wish: Wish): Planned {
+  #filter(node: QueryNode & { readonly type: "filter" }, wish: RequiredProperties): Planned {
     const { needed, frame, order, first } = wish;
     if (node.input.type === "scan") return planFilteredScan(this, node.input, conjunctsOf(node.condition), wish);
     const input = this.plan(node.input, {
@@ -184,7 +184,7 @@ export class Planner implements Planning {
     return { operator: this.filtered(input.operator, node.condition, frame), isOrdered: input.isOrdered };
   }
 
-  #values(node: QueryNode & { readonly type: "values" }, { frame }: Wish): Planned {
+  #values(node: QueryNode & { readonly type: "values" }, { frame }: RequiredProperties): Planned {
     const place = this.placeOver({ variables: [] }, frame);
     const { rows, variables } = node;
     const shown = this.shown("Values Scan", [], rows.length, rows.length * 0.01);
@@ -203,7 +203,7 @@ export class Planner implements Planning {
     );
   }
 
-  #functionScan(node: QueryNode & { readonly type: "functions" }, { frame }: Wish): Planned {
+  #functionScan(node: QueryNode & { readonly type: "functions" }, { frame }: RequiredProperties): Planned {
     const place = this.placeOver({ variables: [] }, frame);
     const sets = node.functions.map(
       (set): CompiledSet => ({ set, args: set.args.map((arg) => compileSoon(arg, place)) }),
@@ -215,7 +215,7 @@ export class Planner implements Planning {
     );
   }
 
-  #projectSet(node: QueryNode & { readonly type: "project-set" }, { needed, frame }: Wish): Planned {
+  #projectSet(node: QueryNode & { readonly type: "project-set" }, { needed, frame }: RequiredProperties): Planned {
     const args = node.sets.flatMap((set) => set.args);
     const input = this.plan(node.input, { needed: withColumns(needed, args), frame }).operator;
     const place = this.placeOver(input, frame);
@@ -231,7 +231,7 @@ export class Planner implements Planning {
     );
   }
 
-  #setOperation(node: QueryNode & { readonly type: "set-operation" }, { frame }: Wish): Planned {
+  #setOperation(node: QueryNode & { readonly type: "set-operation" }, { frame }: RequiredProperties): Planned {
     const all = (side: "left" | "right"): ReadonlySet<number> => new Set(node.columns.map((column) => column[side].id));
     const left = this.plan(node.left, { needed: all("left"), frame }).operator;
     const right = this.plan(node.right, { needed: all("right"), frame }).operator;
@@ -261,7 +261,7 @@ export class Planner implements Planning {
     );
   }
 
-  #with(node: QueryNode & { readonly type: "with" }, wish: Wish): Planned {
+  #with(node: QueryNode & { readonly type: "with" }, wish: RequiredProperties): Planned {
     const { frame } = wish;
     const queries = node.ctes.flatMap((cte) =>
       cte.query === undefined
@@ -292,7 +292,7 @@ export class Planner implements Planning {
     return { operator: withShared(input.operator, queries, node, shown), isOrdered: input.isOrdered };
   }
 
-  #recursiveUnion(node: QueryNode & { readonly type: "recursive-union" }, { frame }: Wish): Planned {
+  #recursiveUnion(node: QueryNode & { readonly type: "recursive-union" }, { frame }: RequiredProperties): Planned {
     const all = (side: "left" | "right"): ReadonlySet<number> => new Set(node.columns.map((column) => column[side].id));
     const start = this.plan(node.start, { needed: all("left"), frame }).operator;
     const step = this.plan(node.step, { needed: all("right"), frame }).operator;
@@ -316,7 +316,7 @@ export class Planner implements Planning {
     );
   }
 
-  #lock(node: QueryNode & { readonly type: "lock" }, wish: Wish): Planned {
+  #lock(node: QueryNode & { readonly type: "lock" }, wish: RequiredProperties): Planned {
     const { needed, frame, order, first } = wish;
     const input = this.plan(node.input, {
       ...wish,
@@ -332,7 +332,7 @@ export class Planner implements Planning {
     return { operator: lockRows(input.operator, node.locks, demand, shown), isOrdered: input.isOrdered };
   }
 
-  #project(node: QueryNode & { readonly type: "project" }, wish: Wish): Planned {
+  #project(node: QueryNode & { readonly type: "project" }, wish: RequiredProperties): Planned {
     const outputs = node.outputs.filter(
       ({ variable, expression }) => wish.needed.has(variable.id) || isVolatile(expression),
     );

@@ -6,10 +6,10 @@ import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tr
 import { variablesIn } from "../bound/expression.ts";
 import type { WishedGrouping } from "../programs/plan-program.ts";
 import type { Operator, ShownOperator } from "../run/operator.ts";
-import type { Frame, Place, Slots } from "../run/place.ts";
+import type { Frame, RowLayout, Slots } from "../run/place.ts";
 import type { Runtime } from "../run/runtime.ts";
 
-export interface Wish {
+export interface RequiredProperties {
   /** Variables that the caller reads. */
   readonly needed: ReadonlySet<number>;
   readonly frame: Frame | undefined;
@@ -34,15 +34,15 @@ export interface Planning {
   readonly slots: Slots;
   /** Only for constants. Operators use the environment of their execution. */
   readonly environment: SqlEnvironment;
-  plan(node: QueryNode, wish: Wish): Planned;
-  placeOver(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): Place;
+  plan(node: QueryNode, wish: RequiredProperties): Planned;
+  placeOver(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): RowLayout;
   filtered(input: Operator, condition: Expression, frame: Frame | undefined): Operator;
   /** Projects exactly these variables, in this order. */
   ordered(operator: Operator, variables: readonly Variable[]): Operator;
   /** The first row for each value of `on`. */
   unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator;
   /** `wish`: its order and limit. */
-  sorted(input: Operator, keys: readonly SortKey[], wish: Wish): Operator;
+  sorted(input: Operator, keys: readonly SortKey[], wish: RequiredProperties): Operator;
   shown(
     title: string,
     inputs: readonly Operator[],

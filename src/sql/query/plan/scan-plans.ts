@@ -3,7 +3,7 @@
  * cheapest path wins. One that provides the required order avoids the sort and, with LIMIT, most of the reads.
  */
 import type { Index, StoredIndex, Table } from "../../catalog/relation.ts";
-import type { Soon } from "../../soon.ts";
+import type { MaybePromise } from "../../soon.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
@@ -13,7 +13,7 @@ import { planProgram } from "../programs/plan-program.ts";
 import { statesColumn } from "../programs/row-program.ts";
 import { compile, mayWait } from "../run/compile-expression.ts";
 import type { Operator } from "../run/operator.ts";
-import type { Place } from "../run/place.ts";
+import type { RowLayout } from "../run/place.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { lookup, type RowParts, scan } from "../run/scan.ts";
 import { rowsOf } from "./estimate.ts";
@@ -29,7 +29,7 @@ import {
   type Span,
   spanOf,
 } from "./key-spans.ts";
-import type { Planned, Planning, Wish } from "./planning.ts";
+import type { Planned, Planning, RequiredProperties } from "./planning.ts";
 
 export type Scan = QueryNode & { readonly type: "scan" };
 
@@ -55,7 +55,12 @@ interface Path {
   readonly total: number;
 }
 
-export function planScan(planner: Planning, node: Scan, conditions: readonly Expression[], wish: Wish): Planned {
+export function planScan(
+  planner: Planning,
+  node: Scan,
+  conditions: readonly Expression[],
+  wish: RequiredProperties,
+): Planned {
   const { table, columns, identity, alias } = node;
   const own = new Set(columns.map(({ id }) => id));
   // a predicate with a subquery can still provide the values of a span
@@ -167,10 +172,10 @@ export function planScan(planner: Planning, node: Scan, conditions: readonly Exp
  * is computed and nothing is read.
  */
 function guarded<T>(
-  keys: (runtime: Runtime) => Soon<readonly T[]>,
+  keys: (runtime: Runtime) => MaybePromise<readonly T[]>,
   guards: readonly Expression[],
-  outside: Place,
-): (runtime: Runtime) => Soon<readonly T[]> {
+  outside: RowLayout,
+): (runtime: Runtime) => MaybePromise<readonly T[]> {
   const guard = conjunction(guards);
   if (guard === undefined) return keys;
   const test = compile(guard, outside);
@@ -225,7 +230,7 @@ function pathOf(
   secondary: Index | undefined,
   conditions: readonly Expression[],
   own: ReadonlySet<number>,
-  wish: Wish,
+  wish: RequiredProperties,
 ): Path {
   spend(100);
   const columns = columnsOf(planner, node, index);

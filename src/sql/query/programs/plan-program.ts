@@ -7,7 +7,7 @@ import type { StoredColumn } from "../../values/row-codec.ts";
 import type { AggregateCall, Expression, Variable } from "../bound/bound-tree.ts";
 import { conjunction, variablesIn } from "../bound/expression.ts";
 import { compile } from "../run/compile-expression.ts";
-import type { Place } from "../run/place.ts";
+import type { RowLayout } from "../run/place.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { canTravel, isBuiltIn, isKnownEverywhere, toText, withConstants } from "./expression-text.ts";
 import { hasPartialStates } from "./partial-states.ts";
@@ -29,7 +29,7 @@ export interface ScanWork {
   readonly conditions: readonly Expression[];
   readonly grouping: WishedGrouping | undefined;
   /** Locates the variables of outer queries. */
-  readonly outside: Place;
+  readonly outside: RowLayout;
 }
 
 export interface PlannedProgram {

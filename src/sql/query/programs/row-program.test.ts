@@ -1,6 +1,6 @@
 /**
- * Scans through row programs give what plain scans give. `differential.test.ts` runs random queries through programs too, `test/sim/sql.test.ts` has
- * them under faults, and `tablet-reader-thread.test.ts` in a real thread.
+ * Scans through row programs give what plain scans give. `differential.test.ts` runs random queries through programs
+ * too, `test/sim/sql.test.ts` has them under faults, and `tablet-reader-thread.test.ts` in a real thread.
  */
 import { beforeAll, describe, expect, test } from "vitest";
 import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";

@@ -25,7 +25,7 @@ import { builtinTypes } from "../../values/type-registry.ts";
 import type { AggregateCall, Expression } from "../bound/bound-tree.ts";
 import { compile } from "../run/compile-expression.ts";
 import type { Compute } from "../run/compute.ts";
-import { Place, Slots } from "../run/place.ts";
+import { RowLayout, Slots } from "../run/place.ts";
 import { keyMaker, type RowKey } from "../run/row-map.ts";
 import { Runtime } from "../run/runtime.ts";
 import { fromText } from "./expression-text.ts";
@@ -63,7 +63,7 @@ export function openRowProgram(bytes: Uint8Array, kernels: Kernels): ProgramRun 
   if (program.version !== PROGRAM_VERSION) throw new RangeError(`a row program of version ${program.version}`);
   const columns = program.columns.map(({ id, missing }) => ({ id, type: missing.dataType, missing: missing.value }));
   const positions = new Map(program.columns.map(({ variableId }, i) => [variableId, i]));
-  const place = new Place(positions, { slots: new Slots(), frame: undefined, planInner: unavailable });
+  const place = new RowLayout(positions, { slots: new Slots(), frame: undefined, planInner: unavailable });
   const budget = new ProgramBudget();
   const runtime = runtimeWith(kernels, budget);
   const reader = new RowReader(columns, builtinTypes);
@@ -128,7 +128,7 @@ class Groups {
     { readonly key: Uint8Array; readonly first: SqlRow; readonly states: unknown[] }
   >();
 
-  constructor({ keys, aggregates }: Grouping, columns: readonly StoredColumn[], place: Place, runtime: Runtime) {
+  constructor({ keys, aggregates }: Grouping, columns: readonly StoredColumn[], place: RowLayout, runtime: Runtime) {
     this.#columns = columns;
     this.#runtime = runtime;
     this.#keys = keys.map((key) => compile(key, place));

@@ -10,16 +10,16 @@
 import { assert } from "../../../base/assert.ts";
 import type { KeyRange } from "../../../keyspace/key-range.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
-import { type Batch, batchesOf, type Cursor, fromGenerator, type Operator } from "./operator.ts";
+import { type Batch, batchesOf, type BatchCursor, fromGenerator, type Operator } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
 /** In the units of `Runtime.spend`. Most joins finish earlier. */
 const FIRST_COUNT_WORK = 5_000;
 
 /** The left input of one execution, which both joins consume. */
-class LeftRows implements Cursor {
+class LeftRows implements BatchCursor {
   isLookingUp = true;
-  readonly #source: Cursor;
+  readonly #source: BatchCursor;
   readonly #table: KeyRange;
   readonly #runtime: Runtime;
   #rows: Batch = [];
@@ -29,7 +29,7 @@ class LeftRows implements Cursor {
   /** `Runtime.spent` when the last row was returned. */
   #given: number | undefined;
 
-  constructor(source: Cursor, table: KeyRange, runtime: Runtime) {
+  constructor(source: BatchCursor, table: KeyRange, runtime: Runtime) {
     this.#source = source;
     this.#table = table;
     this.#runtime = runtime;
@@ -81,7 +81,7 @@ export function adaptiveJoin(
 ): Operator {
   const owner = {};
   const current = (runtime: Runtime): { rows?: LeftRows } => runtime.kept(owner, () => ({}));
-  const taken = (runtime: Runtime): Cursor => {
+  const taken = (runtime: Runtime): BatchCursor => {
     const { rows } = current(runtime);
     assert(rows !== undefined, "a join is opened before its left side");
     return rows;

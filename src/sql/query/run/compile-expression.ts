@@ -4,7 +4,7 @@
  */
 import { BATCH_BYTES, LONG_WORK } from "../../budget/budget.ts";
 import { checked, sizeOf } from "../../values/value-size.ts";
-import { follow, type Soon } from "../../soon.ts";
+import { follow, type MaybePromise } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { MapKey, SqlType } from "../../values/sql-type.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
@@ -14,7 +14,7 @@ import { spend } from "../bound/planning-steps.ts";
 import { arrayOfItems, elementAt, sliceOf } from "./array-values.ts";
 import type { Compute, ComputeSoon } from "./compute.ts";
 import { mapInOrder } from "./operator.ts";
-import type { Place } from "./place.ts";
+import type { RowLayout } from "./place.ts";
 import { type Runtime, workOf } from "./runtime.ts";
 import { compileSubquery } from "./subquery.ts";
 
@@ -31,7 +31,7 @@ const NODE_WORK = 200;
 let unchargedNodes = 0;
 
 /** Compiles a synchronous expression. */
-export function compile(e: Expression, place: Place): Compute {
+export function compile(e: Expression, place: RowLayout): Compute {
   const before = unchargedNodes++;
   const compute = compileNode(e, place);
   const nodes = unchargedNodes - before;
@@ -43,7 +43,7 @@ export function compile(e: Expression, place: Place): Compute {
   };
 }
 
-function compileNode(e: Expression, place: Place): Compute {
+function compileNode(e: Expression, place: RowLayout): Compute {
   spend(2);
   switch (e.type) {
     case "constant": {
@@ -257,7 +257,7 @@ function isNull(value: SqlValue, isNegated: boolean): boolean {
   return (value === null) !== isNegated;
 }
 
-function compileCall(e: Expression & { readonly type: "call" }, place: Place): Compute {
+function compileCall(e: Expression & { readonly type: "call" }, place: RowLayout): Compute {
   const { call } = e;
   const args = e.args.map((arg) => compile(arg, place));
   const [first, second] = args;
@@ -286,7 +286,7 @@ function compileCall(e: Expression & { readonly type: "call" }, place: Place): C
   };
 }
 
-function compileSubscript(e: Expression & { readonly type: "subscript" }, place: Place): Compute {
+function compileSubscript(e: Expression & { readonly type: "subscript" }, place: RowLayout): Compute {
   const argument = compile(e.argument, place);
   const isSlice = e.subscripts.some((subscript) => subscript.isSlice);
   const bounds = e.subscripts.map((subscript) => ({
@@ -324,7 +324,7 @@ interface KeySet {
   readonly isEmpty: boolean;
 }
 
-function compileQuantified(e: Expression & { readonly type: "quantified" }, place: Place): Compute {
+function compileQuantified(e: Expression & { readonly type: "quantified" }, place: RowLayout): Compute {
   const { call, isAll } = e;
   const left = compile(e.left, place);
   const array = compile(e.array, place);
@@ -370,7 +370,7 @@ function compileQuantified(e: Expression & { readonly type: "quantified" }, plac
 }
 
 /** Compiles any expression, including asynchronous ones. */
-export function compileSoon(e: Expression, place: Place): ComputeSoon {
+export function compileSoon(e: Expression, place: RowLayout): ComputeSoon {
   if (!mayWait(e)) return compile(e, place);
   switch (e.type) {
     case "subquery":
@@ -437,7 +437,7 @@ export function compileSoon(e: Expression, place: Place): ComputeSoon {
  * over their results. Those in the test of a subquery are also evaluated before the subquery, because the test runs for
  * each of its rows.
  */
-function compileAbove(e: Expression, place: Place): ComputeSoon {
+function compileAbove(e: Expression, place: RowLayout): ComputeSoon {
   const parts: { readonly compute: ComputeSoon; readonly slot: number }[] = [];
   const lets: [Variable, number][] = [];
   const isTest = e.type === "subquery";
@@ -466,8 +466,8 @@ function compileAbove(e: Expression, place: Place): ComputeSoon {
 
 function withArguments(
   e: Expression & { readonly args: readonly Expression[] },
-  place: Place,
-  apply: (values: readonly SqlValue[], runtime: Runtime) => Soon<SqlValue>,
+  place: RowLayout,
+  apply: (values: readonly SqlValue[], runtime: Runtime) => MaybePromise<SqlValue>,
 ): ComputeSoon {
   const args = e.args.map((arg) => compileSoon(arg, place));
   return async (row, runtime) => {

@@ -1,5 +1,5 @@
 /** The types of compiled expressions. */
-import type { Soon } from "../../soon.ts";
+import type { MaybePromise } from "../../soon.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Runtime } from "./runtime.ts";
@@ -7,4 +7,4 @@ import type { Runtime } from "./runtime.ts";
 export type Compute = (row: SqlRow, runtime: Runtime) => SqlValue;
 
 /** May be asynchronous. */
-export type ComputeSoon = (row: SqlRow, runtime: Runtime) => Soon<SqlValue>;
+export type ComputeSoon = (row: SqlRow, runtime: Runtime) => MaybePromise<SqlValue>;

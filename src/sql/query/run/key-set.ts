@@ -6,7 +6,7 @@
  * Source  O'Neil et al. 1996, "The Log-Structured Merge-Tree"; Bloom 1970
  */
 import { concatBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
-import type { Soon } from "../../soon.ts";
+import type { MaybePromise } from "../../soon.ts";
 import { hashOf } from "../../values/comparison.ts";
 import { type RowKey, RowMap } from "./row-map.ts";
 import type { Runtime } from "./runtime.ts";
@@ -35,7 +35,7 @@ export class KeySet {
     this.#mayWrite = mayWrite;
   }
 
-  has(key: RowKey): Soon<boolean> {
+  has(key: RowKey): MaybePromise<boolean> {
     if (this.#keys.has(key)) return true;
     if (this.#runs.length === 0) return false;
     const text = textOf(key);

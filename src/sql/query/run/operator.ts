@@ -10,7 +10,7 @@
  *     buffers rows.
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
-import { follow, type Soon } from "../../soon.ts";
+import { follow, type MaybePromise } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { Expression, SortKey, Variable } from "../bound/bound-tree.ts";
@@ -20,7 +20,11 @@ import { bytesOf, Runtime } from "./runtime.ts";
 export type Batch = readonly SqlRow[];
 
 /** Computes the values sequentially, so side effects keep their order. Asynchronous only if a value is. */
-export function mapInOrder<T, R>(items: readonly T[], compute: (item: T) => Soon<R>, done: R[] = []): Soon<R[]> {
+export function mapInOrder<T, R>(
+  items: readonly T[],
+  compute: (item: T) => MaybePromise<R>,
+  done: R[] = [],
+): MaybePromise<R[]> {
   while (done.length < items.length) {
     const value = compute(items[done.length] as T); // the index is in bounds
     if (value instanceof Promise) {
@@ -37,11 +41,11 @@ export function mapInOrder<T, R>(items: readonly T[], compute: (item: T) => Soon
 /** Small enough to block the event loop only briefly, large enough to amortize the overhead of a batch. */
 export const batchRows = 500;
 
-export interface Cursor {
+export interface BatchCursor {
   /** Returns a non-empty batch, or undefined at the end. */
-  next(): Soon<Batch | undefined>;
+  next(): MaybePromise<Batch | undefined>;
   /** May be called at any time. Idempotent. */
-  close(): Soon<void>;
+  close(): MaybePromise<void>;
 }
 
 export interface Operator {
@@ -49,7 +53,7 @@ export interface Operator {
   readonly variables: readonly Variable[];
   /** For EXPLAIN. */
   readonly shown: ShownOperator;
-  open(runtime: Runtime): Cursor;
+  open(runtime: Runtime): BatchCursor;
   /** Set for lookups by key, so that a join can batch the lookups of many rows. */
   readonly keyed?: KeyedRows;
   /** The operator reads rows by key, and does nothing else that may wait. */
@@ -59,7 +63,7 @@ export interface Operator {
 }
 
 export interface KeyedRows {
-  keys(runtime: Runtime): Soon<readonly Uint8Array[]>;
+  keys(runtime: Runtime): MaybePromise<readonly Uint8Array[]>;
   /** Builds the rows from the values that were read for the keys. */
   take(keys: readonly Uint8Array[], values: readonly (Uint8Array | undefined)[], runtime: Runtime): Batch | undefined;
 }
@@ -97,7 +101,7 @@ export function start(operator: Operator, execution: Execution): QueryRows {
     runtime.handedOver(rows);
     return rows;
   };
-  const taken = (batch: Batch | undefined, rowsWanted: number): Soon<Batch | undefined> => {
+  const taken = (batch: Batch | undefined, rowsWanted: number): MaybePromise<Batch | undefined> => {
     if (batch === undefined) return runtime.end()?.then(() => undefined);
     if (runtime.isStepwise && batch.length === 1) return filled(batch, rowsWanted).catch(failed);
     runtime.handedOver(batch);
@@ -123,7 +127,7 @@ export function start(operator: Operator, execution: Execution): QueryRows {
 }
 
 /** Opens an operator. Under EXPLAIN ANALYZE, also measures its output. */
-export function open(operator: Operator, runtime: Runtime): Cursor {
+export function open(operator: Operator, runtime: Runtime): BatchCursor {
   const { measures } = runtime;
   if (measures === undefined) return operator.open(runtime);
   // a projection shares the line of its input and is opened first, so only it is measured
@@ -153,7 +157,7 @@ export function open(operator: Operator, runtime: Runtime): Cursor {
 }
 
 /** A cursor over a generator, for operators whose work outweighs the overhead of promises. */
-export function fromGenerator(batches: AsyncGenerator<Batch, void>): Cursor {
+export function fromGenerator(batches: AsyncGenerator<Batch, void>): BatchCursor {
   return {
     next: async () => {
       for (;;) {
@@ -178,10 +182,10 @@ export function* failAfter(rows: Batch, error: unknown, runtime: Runtime): Gener
   throw error;
 }
 
-export const emptyCursor: Cursor = { next: () => undefined, close: () => undefined };
+export const emptyCursor: BatchCursor = { next: () => undefined, close: () => undefined };
 
 /** A cursor that returns these rows as one batch. */
-export function fromRows(rows: Batch): Cursor {
+export function fromRows(rows: Batch): BatchCursor {
   let left: Batch | undefined = rows.length === 0 ? undefined : rows;
   return {
     next: () => {

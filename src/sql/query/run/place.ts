@@ -24,12 +24,12 @@ export class Slots {
 
 export class Frame {
   readonly slots: Slots;
-  readonly outer: Place;
+  readonly outer: RowLayout;
   readonly #bySlot = new Map<number, { readonly variable: Variable; readonly slot: number }>();
   /** The frame's plan reads shared rows that may be recomputed. */
   readsShared = false;
 
-  constructor(outer: Place) {
+  constructor(outer: RowLayout) {
     this.outer = outer;
     this.slots = outer.slots;
   }
@@ -51,7 +51,7 @@ export class Frame {
   }
 }
 
-export class Place {
+export class RowLayout {
   readonly slots: Slots;
   readonly frame: Frame | undefined;
   readonly planInner: PlanInner;
@@ -84,8 +84,8 @@ export class Place {
     throw new TypeError(`Cannot find the column ${variable.name} (#${variable.id}): the plan does not deliver it`);
   }
 
-  with(lets: readonly (readonly [variable: Variable, slot: number])[]): Place {
-    return new Place(this.#positions, {
+  with(lets: readonly (readonly [variable: Variable, slot: number])[]): RowLayout {
+    return new RowLayout(this.#positions, {
       slots: this.slots,
       frame: this.frame,
       planInner: this.planInner,
@@ -94,12 +94,17 @@ export class Place {
   }
 
   /** The place for the rows of a subquery. All other variables come through its frame. */
-  inside(positions: ReadonlyMap<number, number>, frame: Frame): Place {
-    return new Place(positions, { slots: this.slots, frame, planInner: this.planInner });
+  inside(positions: ReadonlyMap<number, number>, frame: Frame): RowLayout {
+    return new RowLayout(positions, { slots: this.slots, frame, planInner: this.planInner });
   }
 
   /** The same context with another row layout. */
-  over(positions: ReadonlyMap<number, number>): Place {
-    return new Place(positions, { slots: this.slots, frame: this.frame, planInner: this.planInner, lets: this.#lets });
+  over(positions: ReadonlyMap<number, number>): RowLayout {
+    return new RowLayout(positions, {
+      slots: this.slots,
+      frame: this.frame,
+      planInner: this.planInner,
+      lets: this.#lets,
+    });
   }
 }

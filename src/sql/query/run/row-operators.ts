@@ -2,7 +2,7 @@
 
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { sizeOf } from "../../values/value-size.ts";
-import type { Soon } from "../../soon.ts";
+import type { MaybePromise } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -12,7 +12,7 @@ import {
   type Batch,
   batchesOf,
   batchRows,
-  type Cursor,
+  type BatchCursor,
   fromGenerator,
   fromRows,
   isDeferrable,
@@ -33,16 +33,20 @@ export function oneRow(shown: ShownOperator): Operator {
  * Maps each batch to a new one. Waits only if the input or `map` does, so a point read costs one promise per operator.
  * `map` appends its results to `rows` and returns the number of input rows consumed; it stops when the budget is due.
  */
-function mapped(input: Operator, runtime: Runtime, map: (batch: Batch, rows: SqlRow[]) => Soon<number>): Cursor {
+function mapped(
+  input: Operator,
+  runtime: Runtime,
+  map: (batch: Batch, rows: SqlRow[]) => MaybePromise<number>,
+): BatchCursor {
   const cursor = open(input, runtime);
   let rest: Batch | undefined;
   let deferred: { readonly error: unknown } | undefined;
-  const pull = (): Soon<Batch | undefined> => {
+  const pull = (): MaybePromise<Batch | undefined> => {
     if (deferred !== undefined) throw deferred.error;
     const batch = rest ?? cursor.next();
     return batch instanceof Promise ? batch.then(take) : take(batch);
   };
-  const take = (batch: Batch | undefined): Soon<Batch | undefined> => {
+  const take = (batch: Batch | undefined): MaybePromise<Batch | undefined> => {
     if (batch === undefined) return undefined;
     const pause = runtime.spend(batch === rest ? 0 : batch.length);
     const rows: SqlRow[] = [];
@@ -63,7 +67,7 @@ function mapped(input: Operator, runtime: Runtime, map: (batch: Batch, rows: Sql
     deferred = { error };
     return rows;
   };
-  const give = (batch: Batch, used: number, rows: Batch): Soon<Batch | undefined> => {
+  const give = (batch: Batch, used: number, rows: Batch): MaybePromise<Batch | undefined> => {
     rest = used < batch.length ? batch.slice(used) : undefined;
     return rows.length > 0 ? rows : later();
   };
@@ -197,9 +201,9 @@ export function fewValues(
   shown: ShownOperator,
 ): Operator {
   const none: SqlRow = [];
-  const begin = (runtime: Runtime): Cursor => {
+  const begin = (runtime: Runtime): BatchCursor => {
     let at = 0;
-    const next = (): Soon<Batch | undefined> => {
+    const next = (): MaybePromise<Batch | undefined> => {
       if (at === rows.length) return undefined;
       const batch: SqlRow[] = [];
       do batch.push((rows[at++] as readonly Compute[]).map((compute) => compute(none, runtime)));

@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, src/backend/utils/sort/tuplestore.c, for the idea.
  */
 import { ByteWriter } from "../../../base/bytes.ts";
-import type { Soon } from "../../soon.ts";
+import type { MaybePromise } from "../../soon.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import { type Batch, batchRows } from "./operator.ts";
 import type { RowFormat } from "./row-file.ts";
@@ -69,7 +69,7 @@ export class RowStore {
   }
 
   /** Returns a batch that starts at this position. */
-  from(position: number): Soon<Batch> {
+  from(position: number): MaybePromise<Batch> {
     const isFirst = this.#rest === undefined || position < this.#first.length;
     return isFirst ? this.#first.slice(position, position + batchRows) : (this.#rest as PagedRows).from(position);
   }
@@ -141,7 +141,7 @@ class PagedRows {
     return this.#use(page)?.[position - page.first];
   }
 
-  from(position: number): Soon<Batch> {
+  from(position: number): MaybePromise<Batch> {
     if (position >= this.#tailFirst) return this.#tail.slice(position - this.#tailFirst);
     const page = this.#pageOf(position);
     return this.#use(page)?.slice(position - page.first) ?? this.#load(page, position);

@@ -2,7 +2,7 @@
 import type { KeyRange } from "../../../keyspace/key-range.ts";
 import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
-import { follow, type Soon } from "../../soon.ts";
+import { follow, type MaybePromise } from "../../soon.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
 import { rowOfEntry } from "../../catalog/table-entries.ts";
 import { RowReader, type StoredColumn } from "../../values/row-codec.ts";
@@ -59,7 +59,7 @@ export interface ScanParts {
   readonly parts: RowParts;
   readonly variables: readonly Variable[];
   /** The ranges in key order. Empty if no rows can match. */
-  readonly ranges: (runtime: Runtime) => Soon<readonly KeyRange[]>;
+  readonly ranges: (runtime: Runtime) => MaybePromise<readonly KeyRange[]>;
   /** The ranges belong to a secondary index, whose entries point to the rows. */
   readonly isIndex: boolean;
   readonly isReversed: boolean;
@@ -139,7 +139,7 @@ export function scan({
 export interface LookupParts {
   readonly parts: RowParts;
   readonly variables: readonly Variable[];
-  readonly keys: (runtime: Runtime) => Soon<readonly Uint8Array[]>;
+  readonly keys: (runtime: Runtime) => MaybePromise<readonly Uint8Array[]>;
   readonly condition: Compute | undefined;
   /** `keys` never waits. */
   readonly isDirect: boolean;
@@ -149,7 +149,7 @@ export interface LookupParts {
 /** Point lookups by full key, with at most one promise for all of them. */
 export function lookup({ parts, variables, keys, condition, isDirect, shown }: LookupParts): Operator {
   const decode = rowDecoder(parts);
-  const read = (wanted: readonly Uint8Array[], runtime: Runtime): Soon<Batch | undefined> =>
+  const read = (wanted: readonly Uint8Array[], runtime: Runtime): MaybePromise<Batch | undefined> =>
     wanted.length === 0
       ? undefined
       : follow(runtime.execution.reads.get(wanted), (values) => takeInSteps(wanted, values, runtime));
@@ -159,7 +159,7 @@ export function lookup({ parts, variables, keys, condition, isDirect, shown }: L
     runtime: Runtime,
     rows: SqlRow[] = [],
     from = 0,
-  ): Soon<Batch | undefined> => {
+  ): MaybePromise<Batch | undefined> => {
     for (let i = from; i < wanted.length; i++) {
       const pause = runtime.budget.isDue ? runtime.spend(0) : undefined;
       if (pause !== undefined) return pause.then(() => takeInSteps(wanted, values, runtime, rows, i));

@@ -4,7 +4,7 @@
  */
 import { checkItemCount, checkLength, ITEM_BYTES } from "../../budget/size-limits.ts";
 import { sizeOf } from "../../values/value-size.ts";
-import { follow, type Soon } from "../../soon.ts";
+import { follow, type MaybePromise } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import { exactKeyOf } from "../../values/exact-key.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
@@ -15,7 +15,7 @@ import { arrayOfItems } from "./array-values.ts";
 import type { Compute, ComputeSoon } from "./compute.ts";
 import { KeySet } from "./key-set.ts";
 import { type Batch, batchesOf, batchRows, type Operator, open, positionsOf } from "./operator.ts";
-import { Frame, type Place } from "./place.ts";
+import { Frame, type RowLayout } from "./place.ts";
 import { rowFormat } from "./row-file.ts";
 import { keyMaker, type RowKey } from "./row-map.ts";
 import { RowStore } from "./row-store.ts";
@@ -26,10 +26,10 @@ const resultsMax = 5000;
 /** Results for larger outer values are not cached, because their keys would take too much memory. */
 const keptOuterBytesMax = 4000;
 
-type Compile = (e: Expression, place: Place) => Compute;
+type Compile = (e: Expression, place: RowLayout) => Compute;
 
 /** Fills the slots of a frame from the outer row. */
-function fillerOf(frame: Frame, place: Place, compile: Compile): (row: SqlRow, runtime: Runtime) => void {
+function fillerOf(frame: Frame, place: RowLayout, compile: Compile): (row: SqlRow, runtime: Runtime) => void {
   const reads = frame.reads.map(({ variable, slot }) => ({ slot, read: compile(variableOf(variable), place) }));
   return (row, runtime) => {
     for (const { slot, read } of reads) runtime.slots[slot] = read(row, runtime);
@@ -41,7 +41,7 @@ interface Kept<T> {
   readonly value: T;
 }
 
-export function compileSubquery(e: Expression & SubqueryExpression, place: Place, compile: Compile): ComputeSoon {
+export function compileSubquery(e: Expression & SubqueryExpression, place: RowLayout, compile: Compile): ComputeSoon {
   const frame = new Frame(place);
   const operator = place.planInner(e.query, frame);
   const isTested = e.kind === "any" || e.kind === "all" || e.kind === "compare";
@@ -52,7 +52,7 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
 
   if (reads.length === 0) {
     return (row, runtime) => {
-      const known = runtime.kept<{ last?: Kept<Soon<Result>> }>(owner, () => ({}));
+      const known = runtime.kept<{ last?: Kept<MaybePromise<Result>> }>(owner, () => ({}));
       if (known.last === undefined || (frame.readsShared && known.last.epoch !== runtime.epoch)) {
         const { epoch } = runtime;
         const dropped = known.last && follow(known.last.value, (old) => drop(old, runtime));
@@ -82,7 +82,7 @@ export function compileSubquery(e: Expression & SubqueryExpression, place: Place
   }
 
   /** Evaluates the result for one outer row, then releases its memory and files. */
-  const once = (done: Result, row: SqlRow, runtime: Runtime): Soon<SqlValue> =>
+  const once = (done: Result, row: SqlRow, runtime: Runtime): MaybePromise<SqlValue> =>
     follow(result.value(done, row, runtime), (value) => follow(drop(done, runtime), () => value));
   const keyOf = keyMaker(reads.map(({ variable: { type } }) => ({ keyOf: (value) => exactKeyOf(type, value) })));
   const isKept = !frame.readsShared && !isVolatile(e) && reads.every(({ variable }) => variable.type.isComparable);
@@ -116,12 +116,12 @@ interface Result {
 }
 
 interface Results {
-  readonly collect: (runtime: Runtime) => Soon<Result>;
-  readonly value: (result: Result, row: SqlRow, runtime: Runtime) => Soon<SqlValue>;
+  readonly collect: (runtime: Runtime) => MaybePromise<Result>;
+  readonly value: (result: Result, row: SqlRow, runtime: Runtime) => MaybePromise<SqlValue>;
 }
 
 /** Releases a result. A small one stays usable. */
-function drop({ rows, keys }: Result, runtime: Runtime): Soon<void> {
+function drop({ rows, keys }: Result, runtime: Runtime): MaybePromise<void> {
   return follow(rows && runtime.close(rows), () => keys && runtime.close(keys));
 }
 
@@ -163,9 +163,13 @@ function plainResult({ kind }: Expression & SubqueryExpression, operator: Operat
 }
 
 /** Reads only the first batch, then closes the operator. */
-function firstBatch<T>(operator: Operator, runtime: Runtime, map: (rows: readonly SqlRow[] | undefined) => T): Soon<T> {
+function firstBatch<T>(
+  operator: Operator,
+  runtime: Runtime,
+  map: (rows: readonly SqlRow[] | undefined) => T,
+): MaybePromise<T> {
   const cursor = open(operator, runtime);
-  const end = (rows: readonly SqlRow[] | undefined): Soon<T> => {
+  const end = (rows: readonly SqlRow[] | undefined): MaybePromise<T> => {
     const closed = cursor.close();
     return closed instanceof Promise ? closed.then(() => map(rows)) : map(rows);
   };
@@ -188,7 +192,7 @@ async function onlyRow<T>(operator: Operator, runtime: Runtime, map: (row: SqlRo
 function testOf(
   { kind, test }: Expression & SubqueryExpression,
   operator: Operator,
-  place: Place,
+  place: RowLayout,
   compile: Compile,
 ): Results {
   if (test === undefined) throw new TypeError(`a sub-query of the kind ${kind} without a test`);
@@ -221,7 +225,7 @@ function testOf(
     }
     return result;
   };
-  const search = (rows: RowStore, row: SqlRow, runtime: Runtime): Soon<SqlValue> => {
+  const search = (rows: RowStore, row: SqlRow, runtime: Runtime): MaybePromise<SqlValue> => {
     fill(row, runtime);
     const { inMemory } = rows;
     if (inMemory !== undefined && inMemory.length <= batchRows) return tested(inMemory, isAll, runtime);
@@ -280,7 +284,7 @@ interface Equality {
 function equalityOf(
   test: Expression,
   variables: readonly Variable[],
-  place: Place,
+  place: RowLayout,
   compile: Compile,
 ): Equality | undefined {
   const inner = new Set(variables.map(({ id }) => id));

@@ -6,7 +6,7 @@
  * Source  PostgreSQL 15, src/backend/executor/nodeWindowAgg.c, for the contents of frames.
  */
 import type { RangeLimit } from "../../functions/range-limits.ts";
-import { follow, type Soon } from "../../soon.ts";
+import { follow, type MaybePromise } from "../../soon.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -58,7 +58,7 @@ export class Partition {
     return row;
   }
 
-  read<T>(work: () => T): Soon<T> {
+  read<T>(work: () => T): MaybePromise<T> {
     try {
       return work();
     } catch (error) {
@@ -78,13 +78,13 @@ export class Partition {
   }
 
   /** Advances to the next peer group. Most groups are small, so the search starts with small steps. */
-  nextPeers(): Soon<void> {
+  nextPeers(): MaybePromise<void> {
     this.peerGroup++;
     this.peerStart = this.peerEnd++;
     return this.#findEnd(1);
   }
 
-  #findEnd(step: number): Soon<void> {
+  #findEnd(step: number): MaybePromise<void> {
     const to = Math.min(this.rows.count, this.peerEnd + step);
     const found = this.read(() => this.search(this.peerEnd, to, (row) => groupOf(row) === this.peerGroup));
     return follow(found, (end) => {

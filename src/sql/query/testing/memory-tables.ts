@@ -6,7 +6,7 @@ import { compareBytes } from "../../../base/bytes.ts";
 import { containsKey, type KeyRange } from "../../../keyspace/key-range.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { Column, Index, IndexPart, StoredExpression, Table, View } from "../../catalog/relation.ts";
-import type { ScanOptions, StatementReads, StoredRow } from "../../storage/statement-reads.ts";
+import type { StatementScanOptions, StatementReads, StoredRow } from "../../storage/statement-reads.ts";
 import { indexEntry, numberedRowKey, rowKey } from "../../catalog/table-entries.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { encodeRow } from "../../values/row-codec.ts";
@@ -254,7 +254,7 @@ export class MemoryTables implements StatementReads {
   /** Pages of three rows, so that tests go through several. */
   async *scan(
     range: KeyRange,
-    { isReversed = false, limit = Number.POSITIVE_INFINITY, program }: ScanOptions = {},
+    { isReversed = false, limit = Number.POSITIVE_INFINITY, program }: StatementScanOptions = {},
   ): AsyncGenerator<readonly StoredRow[]> {
     const [start, end] = this.#range(range);
     let rows = this.#rows.slice(start, end);

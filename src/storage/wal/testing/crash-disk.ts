@@ -261,9 +261,9 @@ export class CrashDisk {
 
   #file(path: string, inode: Inode, anyStep: Step): DiskFile {
     let isOpen = true;
-    const demandOpen = (): void => assert(isOpen, "a closed file is not used", { path });
+    const requireOpen = (): void => assert(isOpen, "a closed file is not used", { path });
     const step: Step = (...stepped) => {
-      demandOpen();
+      requireOpen();
       return anyStep(...stepped);
     };
     const read = (target: Uint8Array, offset: number): number => {
@@ -291,7 +291,7 @@ export class CrashDisk {
           });
         }),
       readNow: (target, offset) => {
-        demandOpen();
+        requireOpen();
         return read(target, offset);
       },
       sync: async () => {
