@@ -127,7 +127,7 @@ test.each(runnable)("$page, example $number", async ({ page, number, code, earli
   const machine = await readFile(join(root, "examples/lock-service/lock-machine.ts"), "utf8");
   await project.write({
     [`${directory}/surroundings.ts`]: `${surroundings}process.env.AWS_ACCESS_KEY_ID = process.env.AWS_SECRET_ACCESS_KEY = "local";`,
-    [`${directory}/lock-machine.ts`]: machine.replace("../../../src/sim.ts", "althing/sim"),
+    [`${directory}/lock-machine.ts`]: machine.replace("../../src/sim.ts", "althing/sim"),
     [`${directory}/drizzle/meta/_journal.json`]: JSON.stringify({ entries: [{ tag: "0000_users", when: 1 }] }),
     [`${directory}/drizzle/0000_users.sql`]: "create table users (id serial primary key)",
     [`${directory}/example.ts`]: `import "./surroundings.ts";\n${program}`,
