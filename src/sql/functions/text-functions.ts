@@ -331,8 +331,8 @@ export const textFunctions: readonly FunctionDefinition[] = [
     (_, text, separator, nullText) =>
       text === null
         ? null
-        // Declared as text
-        : new SqlArray(splitToArray(text as string, separator as string | null, nullText as string | null)),
+        : // Declared as text
+          new SqlArray(splitToArray(text as string, separator as string | null, nullText as string | null)),
     lax,
   ),
   setOf(
