@@ -36,6 +36,7 @@ export interface Load {
 const exec = promisify(execFile);
 const BUCKET = "compare";
 const TABLE_ROWS = 100_000;
+const LARGE_MIB = 128;
 
 function connection({ system }: Side): readonly string[] {
   const [host = "", port = ""] = system.endpoints[0]?.split(":") ?? [];
@@ -84,8 +85,9 @@ const smallObjects =
 const largeObject =
   (method: "PUT" | "GET"): Load["run"] =>
   async (side, mebibytes) => {
-    const bytes = mebibytes * 2 ** 20;
-    await side.s3.run({ type: "large", method, ...target(side), name: "large", bytes, isDigested: true });
+    const bytes = LARGE_MIB * 2 ** 20;
+    for (let left = mebibytes; left > 0; left -= LARGE_MIB)
+      await side.s3.run({ type: "large", method, ...target(side), name: "large", bytes, isDigested: true });
     return undefined;
   };
 
@@ -154,8 +156,8 @@ export const loads: readonly Load[] = [
     run: smallObjects("PUT"),
   },
   { area: "s3", name: "S3 GET of 1 KiB", count: 10_000, run: smallObjects("GET") },
-  { area: "s3", name: "large S3 PUT, per MiB", count: 128, run: largeObject("PUT") },
-  { area: "s3", name: "large S3 GET, per MiB", count: 128, run: largeObject("GET") },
+  { area: "s3", name: "large S3 PUT, per MiB", count: LARGE_MIB, run: largeObject("PUT") },
+  { area: "s3", name: "large S3 GET, per MiB", count: 8 * LARGE_MIB, run: largeObject("GET") },
   { area: "saga", name: "saga of three steps", count: 2_000, run: application("sagas") },
   {
     area: "job",
