@@ -92,6 +92,15 @@ test.each([
   600_000,
 );
 
+test("Q1: a forged end time does not delete a running job", async () => {
+  const world = new JobNodes(1);
+  const { cluster, book } = world;
+  await world.submit("a", 1);
+  await cluster.until(cluster.db.put([SPACE, "ended", 1, "a"], ""));
+  expect([await cluster.until(book.forget(2)), await cluster.until(book.forget(2))]).toEqual([true, false]);
+  expect(await cluster.until(book.look("a"))).toMatchObject({ state: { status: "running" } });
+});
+
 test("Q2: a job or an upload cannot name another directory as its own", async () => {
   const world = new JobNodes(1);
   const { cluster, book } = world;

@@ -253,11 +253,14 @@ export class JobBook {
     for await (const [row] of this.#db.scan({ from: key("ended"), to: key("ended", beforeMs), limit: 1 }))
       old = restOf(row, 2);
     if (old === undefined) return false;
-    if (!isValidKey("ended", old)) {
+    const [endedMs = 0, id = ""] = old;
+    // Clients can write these rows. One that contradicts its job's state must not delete that job.
+    const isValid = isValidKey("ended", old);
+    const state = isValid ? validRow<JobState>("state", await this.#db.get(key("state", id))) : undefined;
+    if (!isValid || (state !== undefined && state.endedMs !== endedMs)) {
       await this.#remove(key("ended", ...old));
       return true;
     }
-    const [endedMs = 0, id = ""] = old;
     for (const part of ["line", "log", "plan", "mail", "executor", "order", "task", "progress"]) {
       while (await this.#deletePage([part, id]));
     }
