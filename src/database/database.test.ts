@@ -362,7 +362,7 @@ describe("calls that the function does not await", () => {
 });
 
 describe("insert()", () => {
-  it("fails with ALREADY_EXISTS, also for the transaction's own writes, and the transaction goes on", async () => {
+  it("fails with ALREADY_EXISTS, also for the transaction's own writes, and the transaction continues", async () => {
     const cluster = new MemoryCluster();
     await cluster.until(cluster.db.put("a", 0));
     const codes = await cluster.until(

@@ -1,5 +1,5 @@
 /**
- * A postponed replica, with a clock that goes on within a turn. The simulator's clock does not;
+ * A postponed replica, with a clock that advances within an event-loop iteration. The simulator's clock does not;
  * `test/sim/many-tablets.test.ts` has the rest.
  */
 import { expect, test } from "vitest";

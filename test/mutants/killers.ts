@@ -5,7 +5,7 @@
  *   raft/fuzz:5:17          random steps of five bare cores, seed 17       `test/conformance/core-fuzz.ts`
  *   raft/lease:3:17         the same with leases
  *   raft/storm:4:17         the same, with more of what comes late
- *   raft/wipes:3:17         the same, with data directories that are lost, and bound anew
+ *   raft/wipes:3:17         the same, with data directories that are lost, and bound again
  *   raft/stories:4:17       moves that lead where rules matter             `test/conformance/core-scenarios.ts`
  *   raft/promises:3:17      the same with leases
  *   raft/veteran:3:17       one of the moves alone (`coreScenarios`); `heir` and `lease-echo` with leases

@@ -55,7 +55,7 @@ export interface BlobPlacement {
   /** The write quorum: a majority of the replicas that this cluster can have. */
   readonly copiesNeeded: number;
   /** All nodes that may have blobs, including those that are being drained. */
-  readonly everybody: readonly NodeId[];
+  readonly allNodes: readonly NodeId[];
 }
 
 /** Maximum number of runs or ids per request. */

@@ -72,7 +72,7 @@ export class ContentReader {
   async readPart({ id, from, to }: BlobPart, except?: NodeId): Promise<Uint8Array> {
     const { clock, nodes, placement, owe } = this.#options;
     const owners = placement.owners(slotOfBlob(id));
-    const order = new Set([nodes.self, ...owners, ...placement.everybody]);
+    const order = new Set([nodes.self, ...owners, ...placement.allNodes]);
     if (except !== undefined) order.delete(except);
     const without: NodeId[] = [];
     const ask = async (node: NodeId): Promise<Uint8Array> => {

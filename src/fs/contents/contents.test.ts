@@ -97,7 +97,7 @@ const placement: BlobPlacement = {
   owners: () => owners,
   substitutes: () => ids.slice(3),
   copiesNeeded: 2,
-  everybody: ids,
+  allNodes: ids,
 };
 
 let nodes: MemoryNodes;

@@ -164,8 +164,8 @@ export class CopyWriter {
 
   async #find({ id, owners }: WrittenBlob): Promise<void> {
     const { clock, nodes, placement } = this.#options;
-    const { everybody } = placement;
-    const order = new Set([...owners.filter((owner) => everybody.includes(owner)), ...everybody]);
+    const { allNodes } = placement;
+    const order = new Set([...owners.filter((owner) => allNodes.includes(owner)), ...allNodes]);
     const ask = (node: NodeId): Promise<unknown> => nodes.read(node, id, 0, 1);
     try {
       await askUntilEnough({ clock, nodes: [...order], atOnce: 1, needed: 1, hedgeMs: HEDGE_MS, ask });

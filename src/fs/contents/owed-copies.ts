@@ -17,11 +17,11 @@ const NOTIFY_MS = 2_000;
 export class OwedCopies {
   readonly #ports: TaskPorts;
   readonly #nodes: Pick<BlobNodes, "fetch">;
-  readonly #placement: Pick<BlobPlacement, "everybody">;
+  readonly #placement: Pick<BlobPlacement, "allNodes">;
   readonly #owed = new Map<NodeId, BlobId[]>();
   readonly #task: BackgroundTask;
 
-  constructor(ports: TaskPorts, nodes: Pick<BlobNodes, "fetch">, placement: Pick<BlobPlacement, "everybody">) {
+  constructor(ports: TaskPorts, nodes: Pick<BlobNodes, "fetch">, placement: Pick<BlobPlacement, "allNodes">) {
     this.#ports = ports;
     this.#nodes = nodes;
     this.#placement = placement;
@@ -58,7 +58,7 @@ export class OwedCopies {
 
   async #notify(node: NodeId): Promise<void> {
     const ids = this.#owed.get(node) ?? [];
-    const isMember = this.#placement.everybody.includes(node);
+    const isMember = this.#placement.allNodes.includes(node);
     while (isMember && ids.length > 0 && !this.#task.signal.aborted) {
       const some = ids.slice(0, BLOBS_A_REQUEST);
       try {

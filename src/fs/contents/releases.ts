@@ -37,7 +37,7 @@ interface Release {
 
 export interface ReleasesOptions extends TaskPorts {
   readonly nodes: BlobNodes;
-  readonly placement: Pick<BlobPlacement, "everybody">;
+  readonly placement: Pick<BlobPlacement, "allNodes">;
   readonly blobBytes: number;
   /** E3. */
   readonly isHeld: () => Promise<boolean>;
@@ -186,7 +186,7 @@ export class Releases {
   /** Returns the nodes that did not respond. */
   async #callAll(call: (node: NodeId) => Promise<void>): Promise<readonly NodeId[]> {
     const silent: NodeId[] = [];
-    const calls = this.#options.placement.everybody.map((node) =>
+    const calls = this.#options.placement.allNodes.map((node) =>
       call(node).catch((error: unknown) => {
         if (!(error instanceof AlthingError)) throw error;
         silent.push(node);

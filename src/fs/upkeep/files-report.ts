@@ -26,7 +26,7 @@ export class FilesReporter {
   async report(): Promise<FilesReport> {
     const { placement } = this.#options;
     const hasFiles = placement.version > 0 && (await this.#options.sessionCount()) > 0;
-    const nodes = await this.#ask(placement.everybody);
+    const nodes = await this.#ask(placement.allNodes);
     const problems = hasFiles ? nodes.flatMap((one) => problemsOf(one, placement.version)) : [];
     return { healthy: problems.length === 0, nodes, problems };
   }
@@ -47,7 +47,7 @@ export class FilesReporter {
         `it has parts of files; run \`althing member drain ${leaving}\` once, and try again until they have moved`,
       );
     }
-    for (const { node, state } of await this.#ask(placement.everybody.filter((id) => id !== leaving))) {
+    for (const { node, state } of await this.#ask(placement.allNodes.filter((id) => id !== leaving))) {
       if (state === undefined) throw refuse(`node ${node} does not say whether it has copies of all its files`);
       if (state.auditedVersion !== placement.version || state.missing + state.damaged > 0) {
         throw refuse(`node ${node} is still getting copies of files that it has; try again in a few minutes`);

@@ -111,7 +111,7 @@ function start(self: NodeId, one: Site): void {
       owners: () => owners.map(nodeId),
       substitutes: () => ids.filter((id) => !owners.includes(id)),
       copiesNeeded: 2,
-      everybody: ids,
+      allNodes: ids,
     },
     isConnected: (node) => !silent.has(node),
     losses: () => 0,
@@ -170,7 +170,7 @@ describe("FilesReporter", () => {
       owners: () => owners.map(nodeId),
       substitutes: () => [],
       copiesNeeded: 2,
-      everybody: ids,
+      allNodes: ids,
     };
     const state = async (node: NodeId): Promise<UpkeepState> => {
       if (silent.has(node)) throw new AlthingError("UNREACHABLE", "Cannot ask: no answer");

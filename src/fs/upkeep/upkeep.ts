@@ -227,7 +227,7 @@ export class Upkeep {
   async #noteSettled(version: number): Promise<void> {
     const { placement, nodes, isConnected, ports } = this.#options;
     if (this.#settled.version === version) return;
-    const others = placement.everybody.filter((node) => node !== nodes.self);
+    const others = placement.allNodes.filter((node) => node !== nodes.self);
     if (!others.every(isConnected)) return;
     for (const node of others) {
       const [audited = 0] = await answerOf(nodes.state(node).then(({ auditedVersion }) => [auditedVersion]));
@@ -254,7 +254,7 @@ export class Upkeep {
   #absent(): readonly NodeId[] {
     const { placement, isConnected, nodes, ports, tuning = {} } = this.#options;
     const nowMs = ports.clock.monotonicMs();
-    return placement.everybody.filter((node) => {
+    return placement.allNodes.filter((node) => {
       if (node === nodes.self || isConnected(node) || !this.#heardMs.has(node)) this.#heardMs.set(node, nowMs);
       return nowMs - (this.#heardMs.get(node) ?? nowMs) >= (tuning.absentMs ?? ABSENT_MS);
     });
@@ -300,7 +300,7 @@ export class Upkeep {
   async #progressOf(sessions: ReadonlyMap<number, number>): Promise<ReadonlyMap<number, SessionProgress | undefined>> {
     const { nodes, placement, isConnected } = this.#options;
     const writers = new Set(sessions.values());
-    const asked = placement.everybody.filter((node) => writers.has(node) && (node === nodes.self || isConnected(node)));
+    const asked = placement.allNodes.filter((node) => writers.has(node) && (node === nodes.self || isConnected(node)));
     const reports = (await Promise.all(asked.map((node) => answerOf(nodes.progress(node))))).flat();
     return new Map([...sessions.keys()].map((id) => [id, reports.find(({ session }) => session === id)]));
   }
@@ -343,7 +343,7 @@ export class Upkeep {
     for (let from = 0; opened !== undefined && from < orphans.length; from += BLOBS_A_REQUEST) {
       const some = orphans.slice(from, from + BLOBS_A_REQUEST);
       const busy = new Set<number>();
-      for (const node of placement.everybody) {
+      for (const node of placement.allNodes) {
         for (const index of await answerOf(nodes.beingRead(node, some))) busy.add(index);
       }
       await opened.delete(some.filter((_, index) => !busy.has(index)));

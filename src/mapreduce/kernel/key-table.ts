@@ -173,7 +173,7 @@ export class KeyTable {
   }
 
   /**
-   * Finds the bytes that equal one of the three in `kinds`, in a text of at most MARKED_BYTES. Their positions plus
+   * Finds the bytes that equal one of the three in `kinds`, in a string of at most MARKED_BYTES. Their positions plus
    * `shift` are in `ints` from MARKS on.
    */
   marks(from: number, to: number, kinds: number, shift: number): number {

@@ -163,7 +163,7 @@
         (i32.or (local.get $row) (i32.and (local.get $hash) (i32.const 0xff000000))))
       (br $next))))
 
-  ;; Finds the words in a text of at most 512 bytes: letters, digits, underscores, and all bytes above 127. Writes where each begins and ends, and returns
+  ;; Finds the words in a string of at most 512 bytes: letters, digits, underscores, and all bytes above 127. Writes where each begins and ends, and returns
   ;; how many such edges there are. 64 bytes become the bits of a number, and an edge is where a bit differs from the one before.
   ;; The kind of a byte is looked up by its lower and by its upper half, and what both tables have in common says whether it is part of a word.
   (func $edges (export "edges") (param $from i32) (param $to i32) (result i32)
@@ -208,7 +208,7 @@
         (local.set $out (i32.add (local.get $out) (i32.const 4)))))
     (i32.shr_u (i32.sub (local.get $out) (i32.const 64)) (i32.const 2)))
 
-  ;; Finds all bytes in a text of at most 8192 that are one of the three in $kinds. Writes their positions plus $shift, and returns how many there are.
+  ;; Finds all bytes in a string of at most 8192 that are one of the three in $kinds. Writes their positions plus $shift, and returns how many there are.
   (func $marks (export "marks") (param $from i32) (param $to i32) (param $kinds i32) (param $shift i32) (result i32)
     (local $out i32) (local $quarter i32) (local $bytes v128) (local $bits i64) (local $a v128) (local $b v128) (local $c v128)
     (local.set $a (i8x16.splat (local.get $kinds)))
@@ -243,14 +243,14 @@
       (br $next)))
     (i32.shr_u (i32.sub (local.get $out) (i32.const 24640)) (i32.const 2)))
 
-  ;; Finds the words in a text of at most 512 bytes and the row of each. Returns the number of words.
+  ;; Finds the words in a string of at most 512 bytes and the row of each. Returns the number of words.
   (func $words (export "words") (param $from i32) (param $to i32) (result i32)
     (local $count i32)
     (local.set $count (call $gather (local.get $from) (local.get $to) (f64.const 0) (i32.const 0)))
     (drop (call $settle (local.get $count) (i32.const 0)))
     (local.get $count))
 
-  ;; Queues the words of such a text after the $waiting pending keys, each with the same number. Returns the number of words.
+  ;; Queues the words of such a string after the $waiting pending keys, each with the same number. Returns the number of words.
   (func $gather (export "gather") (param $from i32) (param $to i32) (param $number f64) (param $waiting i32) (result i32)
     (local $edge i32) (local $end i32) (local $entry i32) (local $count i32)
     (local.set $count (i32.shr_u (call $edges (local.get $from) (local.get $to)) (i32.const 1)))

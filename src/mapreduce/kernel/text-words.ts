@@ -5,7 +5,7 @@
  * A map usually emits one of the words that it has just received. Its number is then added here, while the row is in
  * the CPU cache, and the map's output buffer collects the sums later.
  *
- * X1. The bytes of a text are copied before they are searched, and `turn` is incremented: the callback for a word may
+ * X1. The bytes of a string are copied before they are searched, and `turn` is incremented: the callback for a word may
  *     search another text.
  */
 import { copyWords } from "../engine/arena.ts";
@@ -36,7 +36,7 @@ const AHEAD = 4;
 /** The kernel treats every non-ASCII character as a letter. Each distinct word is checked once against this. */
 const WORD = /^[\p{L}\p{N}\p{M}_]+$/u;
 const NOT_A_WORD = "";
-/** After a text with a separator such as “ or 。, the next ones probably have one too, and would be searched twice. */
+/** After a string with a separator such as “ or 。, the next ones probably have one too, and would be searched twice. */
 const SKIPPED_TEXTS = 16;
 
 const encoder = new TextEncoder();
@@ -53,7 +53,8 @@ class TextWords {
   /** X1 */
   turn = 0;
   /**
-   * For the latest piece: where it ends in its text, and the offset that converts a table position to a text position.
+   * For the latest piece: where it ends in its string, and the offset that converts a table position to a string
+   * position.
    */
   end = 0;
   shift = 0;
@@ -108,7 +109,7 @@ class TextWords {
     return count;
   }
 
-  /** The words of a text. Undefined: it is too long, or may contain a separator that is not ASCII. */
+  /** The words of a string. Undefined: it is too long, or may contain a separator that is not ASCII. */
   find(text: string): readonly string[] | undefined {
     const { length } = text;
     if (length > TEXT_BYTES) return undefined;

@@ -35,7 +35,7 @@ describe("SlotPlacement", () => {
   ])("of %i nodes, %i must have a blob", async (nodes, needed) => {
     const { placement } = await clusterOf(nodes, [memberOf(9, { acceptor: true })]);
     expect(placement.copiesNeeded).toBe(needed);
-    expect(placement.everybody).toHaveLength(nodes);
+    expect(placement.allNodes).toHaveLength(nodes);
     for (let slot = 0; slot < BLOB_SLOTS; slot++) {
       const all = [...placement.owners(slot), ...placement.substitutes(slot)];
       expect([new Set(all).size, all.length]).toEqual([nodes, nodes]);
@@ -57,7 +57,7 @@ describe("SlotPlacement", () => {
     await directory.update(slotTableUpdate(directory, nextSlotTable(table, eligibleNodes(directory, members))));
     expect(placement.version).toBeGreaterThan(before);
     for (let slot = 0; slot < BLOB_SLOTS; slot++) expect(placement.owners(slot)).not.toContain(2);
-    expect(placement.everybody).toContain(2);
+    expect(placement.allNodes).toContain(2);
   });
 
   it("has no owners before there is a table", () => {

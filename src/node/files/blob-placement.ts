@@ -53,7 +53,7 @@ export class SlotPlacement implements BlobPlacement {
     return [...order];
   }
 
-  get everybody(): readonly NodeId[] {
+  get allNodes(): readonly NodeId[] {
     return this.#members().flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
   }
 
@@ -62,7 +62,7 @@ export class SlotPlacement implements BlobPlacement {
    * known, and one replica would be too few.
    */
   get copiesNeeded(): number {
-    const places = this.everybody.filter((node) => !nodeRecord(this.#directory, node).drained);
+    const places = this.allNodes.filter((node) => !nodeRecord(this.#directory, node).drained);
     return Math.floor(Math.min(REPLICAS, Math.max(places.length, 1)) / 2) + 1;
   }
 

@@ -154,7 +154,7 @@ export class NodeFiles implements BlobExport {
       store,
       fetcher: contents.fetcher,
       references: () => references(database, ports.clock),
-      liveSessions: () => liveSessions(database, (node) => placement.everybody.some((id) => id === node)),
+      liveSessions: () => liveSessions(database, (node) => placement.allNodes.some((id) => id === node)),
       sessionCount: countSessions,
       renewSession: () => {
         if (contents.releases.takeMissed(isConnected)) blobIds.requestAudit();

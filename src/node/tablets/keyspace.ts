@@ -284,11 +284,6 @@ export class Keyspace {
     return members.length === 0 && !runtime.wal.hasRoom && this.#room[isHere] ? [runtime.nodeId] : members;
   }
 
-  /** Bytes on disk and bytes in use, for all tablets of this node. */
-  size(): { readonly fileBytes: number; readonly usedBytes: number } {
-    return this.#engine.size();
-  }
-
   /** The descriptors in key order, as far as this node knows. */
   get descriptors(): readonly TabletDescriptor[] {
     return this.#map.descriptors;
