@@ -127,6 +127,9 @@ class MemoryTransaction implements PlainTransaction {
         return { type: "locked" }; // the second transaction to commit gets the conflict
       case "lock-rows":
         return { type: "row-locks", states: step.keys.map(() => "locked") };
+      case "ingest":
+      case "undo-writes":
+        return { type: "rejected", why: "an in-memory database has no provisional runs" };
       case "write":
         return this.#write(step.writes);
     }

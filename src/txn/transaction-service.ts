@@ -8,6 +8,9 @@
  * The caller buffers writes. They travel with the next step or with the commit, and are applied before it. So a write
  * costs no round trip, and a transaction that only writes is one call.
  *
+ * A transaction has no size limit. When the gateway holds many writes or row locks, it moves them to the tablets before
+ * the next step (ADR 89). That step may then wait for other transactions, and fail as the commit would have.
+ *
  * Source  statements that read, lock and write records: Gray & Reuter 1993, chapter 7; isolation levels: Berenson et
  *         al. 1995; calls that do not wait for earlier responses: Liskov & Shrira 1988, "Promises"; outcomes:
  *         PostgreSQL's documentation, appendix A.
@@ -132,11 +135,47 @@ export interface PlainWrite {
 /** The caller numbers its savepoints; a later savepoint has a higher number. */
 export type TransactionStep =
   | Statement
+  | Ingest
+  /**
+   * Undoes the writes from position `written` on, so that a statement can restart. All locks are kept, and rows that
+   * were ingested stay locked. `written` is from the statement's first read, and is not before the last savepoint.
+   * Only in the process of the gateway.
+   */
+  | { readonly type: "undo-writes"; readonly written: number }
   | { readonly type: "savepoint"; readonly number: number }
   /** Releases this savepoint and all later ones. Changes made since are kept. */
   | { readonly type: "release"; readonly number: number }
   /** Undoes everything since the savepoint, including a failure. The savepoint remains valid. */
   | { readonly type: "roll-back-to"; readonly number: number };
+
+/**
+ * Writes and locks a batch of sorted rows at their tablets, after all earlier writes of the transaction. It waits for
+ * rows that other transactions hold, and needs no lock requests before. A read with an earlier `written` does not see
+ * the rows. The caller may prepare the next batch meanwhile, and should have at most two pending. The results:
+ *
+ * - `ingested`: every row is locked. All are written, except those in `changed`.
+ * - `exists`: a row with `isAbsent` has a value, committed or of this transaction. Nothing of the batch is written.
+ * - `failed`: as for other statements. Above READ COMMITTED also if a row with `isUnchanged` has changed.
+ *
+ * Only in the process of the gateway.
+ */
+export interface Ingest {
+  readonly type: "ingest";
+  readonly batch: IngestBatch;
+  /** The snapshot at which the statement has read the rows. Required if a row has `isUnchanged`. */
+  readonly at?: Timestamp | undefined;
+  /** The snapshot is the statement's own, so changed rows are reported at every level. */
+  readonly isLatest?: boolean;
+  /** For each row that is locked by another transaction; default: the transaction's `lockMs`. */
+  readonly waitMs?: number;
+}
+
+/** From `ingest-writer.ts`. Plain data, so another thread may build it. */
+export interface IngestBatch {
+  readonly segment: Uint8Array;
+  /** False if it only deletes and locks: then it is accepted on a full disk. */
+  readonly addsData: boolean;
+}
 
 export type StepResult = StatementResult | { readonly type: "done" };
 
@@ -293,6 +332,8 @@ export type StatementResult =
   /** One for each key of `lock-rows`, and for `shared`. */
   | { readonly type: "row-locks"; readonly states: readonly RowLockState[] }
   | { readonly type: "written" }
+  /** `changed`: in key order, the rows with `isUnchanged` that were written or deleted after `at`. */
+  | { readonly type: "ingested"; readonly changed: readonly Uint8Array[] }
   | { readonly type: "exists"; readonly key: Uint8Array }
   /** Nothing was done, and the transaction continues. */
   | { readonly type: "rejected"; readonly why: string }

@@ -102,8 +102,11 @@ const steps = [
   "read-at",
 ] as const satisfies readonly (TransactionStep["type"] | "read-at")[];
 /** SQL statements run in the same process as their gateway, and need no encoding. */
-type LocalStep = Extract<TransactionStep, { readonly type: "lock-rows" | "locked-read" | "compute" }>;
-type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" | "declined" }>;
+type LocalStep = Extract<TransactionStep, { readonly type: "lock-rows" | "locked-read" | "compute" }> | RunStep;
+type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" | "declined" | "ingested" }>;
+type RunStep = Extract<TransactionStep, { readonly type: "ingest" | "undo-writes" }>;
+export const isRunStep = (step: TransactionStep): step is RunStep =>
+  step.type === "ingest" || step.type === "undo-writes";
 const responses = ["result", "outcome", "acknowledged", "changed"] as const satisfies readonly CallResponse["type"][];
 const results = [
   "values",
@@ -243,7 +246,7 @@ function putStep(out: ByteWriter, step: TransactionStep): void {
 }
 
 const isLocal = (step: TransactionStep): step is LocalStep =>
-  step.type === "lock-rows" || step.type === "locked-read" || step.type === "compute";
+  isRunStep(step) || step.type === "lock-rows" || step.type === "locked-read" || step.type === "compute";
 
 function readStep(input: ByteReader): TransactionStep {
   const type = readTag(input, steps);
@@ -390,7 +393,7 @@ function putResult(out: ByteWriter, result: StepResult): void {
 }
 
 const isLocalResult = (result: StepResult): result is LocalResult =>
-  result.type === "row-locks" || result.type === "computed" || result.type === "declined";
+  result.type === "row-locks" || result.type === "computed" || result.type === "declined" || result.type === "ingested";
 
 function readResult(input: ByteReader): StepResult {
   const type = readTag(input, results);

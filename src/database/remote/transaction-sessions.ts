@@ -35,7 +35,7 @@ import type {
   TransactionStep,
 } from "../../txn/transaction-service.ts";
 import { TOO_MANY_BYTES } from "../../txn/txn-limits.ts";
-import { type CallAction, type CallResponse, READ_BYTES_MAX, type TransactionCall } from "./call-wire.ts";
+import { type CallAction, type CallResponse, isRunStep, READ_BYTES_MAX, type TransactionCall } from "./call-wire.ts";
 import { checkRows } from "./guarded-rows.ts";
 import type { OpenTransaction, OpenTransactions, ProtocolTransactions } from "./open-transactions.ts";
 import { bytesOf, isOverLimit } from "./paged-read.ts";
@@ -160,7 +160,7 @@ async function runLimited(
   step: TransactionStep,
 ): Promise<StepResult> {
   const bytesMax = step.type === "scan" ? PAGE_BYTES : READ_BYTES_MAX;
-  const result = await plain.run(writes, "number" in step ? step : { ...step, bytesMax });
+  const result = await plain.run(writes, "number" in step || isRunStep(step) ? step : { ...step, bytesMax });
   const fits = result.type === "values" ? bytesOf(result.values) <= READ_BYTES_MAX : !isOverLimit(result);
   if (fits) return result;
   if (step.type === "read") return { type: "rejected", why: TOO_MANY_BYTES };

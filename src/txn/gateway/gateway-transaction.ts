@@ -246,6 +246,9 @@ export class GatewayTransaction implements PlainTransaction {
       case "locked-read":
       case "write":
         return this.#runStatement(machine, step);
+      case "ingest":
+      case "undo-writes":
+        return this.#stepDone({ type: "rejected", why: "tablets do not store provisional runs" });
       case "savepoint":
         this.#savepoints ??= new Map();
         this.#savepoints.set(step.number, machine.savepoint());
