@@ -1,167 +1,95 @@
 /**
- * `npm run bench sql`: PostgreSQL's own `pgbench` on Althing and on PostgreSQL, in turns. See `README.md`. Results go to stdout and `bench/results/`;
- * progress goes to stderr.
+ * `npm run bench sql`: SQL workloads on Althing and on PostgreSQL. See `README.md`. Results go to stdout and
+ * `bench/results/`; progress goes to stderr.
  */
-import { type ChildProcess, execFile, spawn } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join, resolve } from "node:path";
-import { createInterface } from "node:readline";
-import type { Readable } from "node:stream";
-import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
-import { parseArgs, promisify } from "node:util";
-import { PostgresServer } from "../src/host/postgres/testing/postgres-server.ts";
+import { dirname, join } from "node:path";
+import { parseArgs } from "node:util";
+import { root } from "../scripts/lib/repository.ts";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
-import { freePorts } from "../test/e2e/lib/free-ports.ts";
 import { hardware } from "./lib/hardware.ts";
 import { alterPage } from "./lib/sql-alter.ts";
-import { applicationPage } from "./lib/sql-application.ts";
+import { applicationPart } from "./lib/sql-application.ts";
 import { badInputPage } from "./lib/sql-bad-input.ts";
-import {
-  connectTo,
-  cpuMsOfSystem,
-  type LargeTable,
-  largeTablePage,
-  measureLargeTable,
-  type System,
-} from "./lib/sql-large-table.ts";
+import { bulkPart, diskPart, initPart, scanPart } from "./lib/sql-bulk.ts";
+import { growthPart } from "./lib/sql-growth.ts";
+import { largeTablePage, measureLargeTable } from "./lib/sql-large-table.ts";
+import { type PartContext, type PartOptions, rowCountOf, SqlReport } from "./lib/sql-report.ts";
+import { althingName, startAlthing, startPostgres } from "./lib/sql-servers.ts";
+import { orderEntryPart, pgbenchPart, sysbenchPart } from "./lib/sql-short.ts";
 import { startPage } from "./lib/sql-start.ts";
-import { median } from "./lib/stats.ts";
+import type { System } from "./lib/sql-system.ts";
+import { tpchPart } from "./lib/tpch/compare.ts";
 
-const root = resolve(dirname(fileURLToPath(import.meta.url)), "..");
-const run = promisify(execFile);
+type Part = (context: PartContext) => Promise<void> | void;
 
-interface Load {
-  readonly name: string;
-  readonly flags: readonly string[];
-  readonly clients: number;
-}
+/** The parts that run without `--only`. */
+const DEFAULT_PARTS = "init,bulk,scan,tpch,pgbench,order-entry,sysbench,application,disk";
+const TIMEOUT_SECONDS = 240;
+const GROWTH_TIMEOUT_SECONDS = 3_600;
 
-const loads: readonly Load[] = [1, 16].flatMap((clients) => [
-  { name: `point selects, ${clients} concurrent`, flags: ["-S"], clients },
-  { name: `updates and inserts, ${clients} concurrent`, flags: ["-N"], clients },
-  { name: `TPC-B, ${clients} concurrent`, flags: [], clients },
-]);
-
-/** PostgreSQL counts the time of a connection's process once that has ended. */
-const SETTLE_MS = 300;
-
-interface Measured {
-  readonly tps: number;
-  readonly cpuMicros: number;
-}
-
-/** Only the first port is known to be free, and `dev` needs some behind it too. */
-const START_TRIES = 5;
-
-async function althing(nodes: number, folder: string, triesLeft = START_TRIES): Promise<System> {
-  const [port = 0] = await freePorts(1);
-  const program = join(root, "dist/bundle/main.js");
-  if (!existsSync(program)) throw new Error("Run `npm run build` first: the benchmark measures the published program");
-  const args = ["dev", "--nodes", String(nodes), "--port", String(port), "--dir", join(folder, "data"), "--json"];
-  const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "ignore"] });
-  if (!(await isReady(child.stdout))) {
-    if (triesLeft > 1) return await althing(nodes, mkdtempSync(join(folder, "again-")), triesLeft - 1);
-    throw new Error(`Cannot start the nodes. To see why, run: node ${program} ${args.join(" ")}`);
-  }
-  return {
-    name: `Althing, ${nodes === 1 ? "one node" : `${nodes} nodes`}`,
-    port,
-    database: "althing",
-    pids: [child.pid ?? 0],
-    metricsPorts: Array.from({ length: nodes }, (_, i) => port + 10 * i),
-    close: () => ended(child),
-  };
-}
-
-async function isReady(output: Readable): Promise<boolean> {
-  for await (const line of createInterface({ input: output })) if (line.includes('"ready"')) return true;
-  return false;
-}
-
-function ended(child: ChildProcess): Promise<void> {
-  child.kill("SIGTERM");
-  return new Promise((resolve) => child.once("exit", () => resolve()));
-}
-
-/** With more than one node a commit waits for a majority of them, as in Althing. */
-async function postgres(nodes: number): Promise<System> {
-  const server = await PostgresServer.start({ isSynced: true, directory: tmpdir() });
-  const all = [server];
-  while (all.length < nodes) all.push(await server.startStandby());
-  const system: System = {
-    name: nodes === 1 ? "PostgreSQL" : `PostgreSQL, ${nodes - 1} standbys`,
-    port: Number(new URL(server.url).port),
-    database: "postgres",
-    pids: all.map(({ pid }) => pid),
-    close: async () => {
-      for (const one of all) await one.close();
-    },
-  };
-  if (nodes > 1) {
-    await using client = await connectTo(system);
-    await client.query(`ALTER SYSTEM SET synchronous_standby_names = 'ANY ${Math.floor(nodes / 2)} (*)'`);
-    await client.query("SELECT pg_reload_conf()");
-  }
-  return system;
-}
-
-async function pgbench({ port, database }: System, args: readonly string[]): Promise<string> {
-  const all = ["-h", "127.0.0.1", "-p", String(port), "-U", "althing", ...args, database];
-  const { stdout } = await run("pgbench", all, { maxBuffer: 2 ** 24 });
-  return stdout;
-}
-
-async function measure(system: System, { flags, clients }: Load, seconds: number): Promise<Measured> {
-  await sleep(SETTLE_MS);
-  const before = cpuMsOfSystem(system);
-  const text = await pgbench(system, ["-n", "-M", "prepared", "-c", String(clients), "-T", String(seconds), ...flags]);
-  await sleep(SETTLE_MS);
-  const count = Number(/actually processed: (\d+)/.exec(text)?.[1]);
-  const tps = Number(/^tps = ([\d.]+)/m.exec(text)?.[1]);
-  return { tps, cpuMicros: ((cpuMsOfSystem(system) - before) * 1_000) / count };
-}
-
-/** Each transaction adds the same number to an account and to the history, so the sums agree unless an update was lost or done twice. */
-async function verify(system: System): Promise<void> {
-  await using client = await connectTo(system);
-  const sums =
-    "SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history) AS agree";
-  const { rows } = await client.query<{ agree: boolean }>(sums);
-  if (rows[0]?.agree !== true) throw new Error(`${system.name}: the sum of all balances is not the sum of the history`);
-}
-
-async function besidePostgres(nodes: number, measure: (peer: System) => Promise<string>): Promise<string> {
-  const peer = await postgres(nodes);
-  try {
-    return await measure(peer);
-  } finally {
-    await peer.close();
-  }
-}
-
-/** What needs no pgbench, by its name for `--only`. Each has new nodes, and gives its part of the page. */
-function partsOf(
-  nodes: number,
-  folder: string,
-  { rows, times }: { readonly rows: number; readonly times: number },
-): ReadonlyMap<string, () => Promise<string>> {
-  const withNodes = (measure: (system: System) => Promise<string>) => async (): Promise<string> => {
-    const system = await althing(nodes, mkdtempSync(join(folder, "part-")));
-    try {
-      return await measure(system);
-    } finally {
-      await system.close();
-    }
-  };
-  return new Map([
-    ["application", withNodes((system) => besidePostgres(nodes, (peer) => applicationPage(system, peer)))],
-    ["alter", withNodes((system) => besidePostgres(nodes, (peer) => alterPage([system, peer], rows)))],
-    ["start", () => Promise.resolve(startPage(folder))],
-    ["bad-input", withNodes((system) => badInputPage(system, times))],
-    ["large", withNodes(async (system) => largeTablePage([system], [await measureLargeTable(system, rows)]))],
+function partsOf(directory: string, flags: { readonly scale: string; readonly times: string }): Map<string, Part> {
+  return new Map<string, Part>([
+    ["init", initPart],
+    ["bulk", bulkPart],
+    ["scan", scanPart],
+    ["tpch", tpchPart],
+    ["pgbench", (context) => pgbenchPart(context, flags.scale)],
+    ["order-entry", orderEntryPart],
+    ["sysbench", sysbenchPart],
+    ["application", applicationPart],
+    ["disk", diskPart],
+    ["growth", growthPart],
+    [
+      "large",
+      async (context) => {
+        const found = await measureLargeTable(context.own, rowCountOf(context, 5_000_000));
+        context.report.detail(largeTablePage([context.own], [found]));
+      },
+    ],
+    [
+      "alter",
+      async (context) => {
+        const systems = [context.own, await context.startPeer()];
+        context.report.detail(`\n${await alterPage(systems, rowCountOf(context, 5_000_000))}`);
+      },
+    ],
+    ["start", ({ report }) => report.detail(startPage(directory))],
+    ["bad-input", async ({ own, report }) => report.detail(await badInputPage(own, Number(flags.times)))],
   ]);
+}
+
+interface Run extends PartOptions {
+  readonly report: SqlReport;
+  readonly directory: string;
+}
+
+/** After the timeout the servers are stopped, which makes the part's pending requests fail. */
+async function runPart(name: string, part: Part, run: Run, timeoutSeconds: number): Promise<void> {
+  const fromMs = performance.now();
+  process.stderr.write(`${name}\n`);
+  const systems: System[] = [];
+  const keep = (system: System): System => {
+    systems.push(system);
+    return system;
+  };
+  const close = async (): Promise<void> => {
+    for (const system of systems.splice(0)) await system.close();
+  };
+  let closing: Promise<void> | undefined;
+  const timer = setTimeout(() => {
+    run.report.fail(name, `not finished after ${timeoutSeconds} s, so its servers were stopped`);
+    closing = close();
+  }, timeoutSeconds * 1_000);
+  await run.report.attempt(name, async () => {
+    const own = keep(await startAlthing(run.nodes, run.directory));
+    await part({ ...run, own, startPeer: async () => keep(await startPostgres(run.nodes)) });
+  });
+  clearTimeout(timer);
+  await closing;
+  await close();
+  process.stderr.write(`  ${name} took ${((performance.now() - fromMs) / 1_000).toFixed(0)} s\n`);
 }
 
 export async function benchSql(args: readonly string[]): Promise<void> {
@@ -169,94 +97,61 @@ export async function benchSql(args: readonly string[]): Promise<void> {
     args: [...args],
     options: {
       nodes: { type: "string", default: "1" },
-      seconds: { type: "string", default: "5" },
-      rounds: { type: "string", default: "3" },
+      seconds: { type: "string", default: "2" },
+      rounds: { type: "string", default: "2" },
+      size: { type: "string", default: "1" },
+      rows: { type: "string" },
       scale: { type: "string", default: "1" },
-      rows: { type: "string", default: "5000000" },
       times: { type: "string", default: "1000" },
+      timeout: { type: "string" },
       only: { type: "string" },
       out: { type: "string" },
     },
   });
-  const folder = mkdtempSync(join(tmpdir(), "althing-bench-sql-"));
-  atExit(() => rmSync(folder, { recursive: true, force: true }));
-  const parts = partsOf(Number(values.nodes), folder, { rows: Number(values.rows), times: Number(values.times) });
-  if (values.only !== undefined) {
-    const part = parts.get(values.only);
-    if (part === undefined)
-      throw new Error(`Cannot use --only ${values.only}: there is ${[...parts.keys()].join(", ")}`);
-    process.stdout.write(await part());
-    return;
+  const directory = mkdtempSync(join(tmpdir(), "althing-bench-sql-"));
+  atExit(() => rmSync(directory, { recursive: true, force: true }));
+  const parts = partsOf(directory, values);
+  const selected = (values.only ?? DEFAULT_PARTS).split(",").map((name) => {
+    const part = parts.get(name);
+    if (part === undefined) throw new Error(`Cannot use --only ${name}: the parts are ${[...parts.keys()].join(", ")}`);
+    return { name, part };
+  });
+  const run: Run = {
+    nodes: Number(values.nodes),
+    seconds: Number(values.seconds),
+    rounds: Number(values.rounds),
+    size: Number(values.size),
+    rows: values.rows === undefined ? undefined : Number(values.rows),
+    report: new SqlReport(),
+    directory,
+  };
+  for (const { name, part } of selected) {
+    const timeoutSeconds = values.timeout ?? (name === "growth" ? GROWTH_TIMEOUT_SECONDS : TIMEOUT_SECONDS);
+    await runPart(name, part, run, Number(timeoutSeconds));
   }
-  const systems: System[] = [];
-  const found = new Map<string, Measured[]>();
-  const load: string[] = [];
-  const large: LargeTable[] = [];
-  try {
-    systems.push(await althing(Number(values.nodes), folder));
-    systems.push(await postgres(Number(values.nodes)));
-    for (const system of systems) {
-      const from = performance.now();
-      await pgbench(system, ["-i", "-q", "-s", values.scale]);
-      load.push(`${system.name}: ${((performance.now() - from) / 1_000).toFixed(1)} s`);
-    }
-    for (let round = 0; round <= Number(values.rounds); round++) {
-      for (const each of loads) {
-        // In turns, so that both have the same neighbours on the machine.
-        for (const system of round % 2 === 0 ? systems.toReversed() : systems) {
-          process.stderr.write(`round ${round}: ${each.name}, ${system.name}\n`);
-          const key = `${each.name} ${system.name}`;
-          const measured = await measure(system, each, Number(values.seconds));
-          if (round > 0) found.set(key, [...(found.get(key) ?? []), measured]); // in round 0 code is still being compiled
-        }
-      }
-    }
-    for (const system of systems) await verify(system);
-    for (const system of Number(values.rows) > 0 ? systems : []) {
-      process.stderr.write(`${values.rows} rows: ${system.name}\n`);
-      large.push(await measureLargeTable(system, Number(values.rows)));
-    }
-  } finally {
-    for (const system of systems) await system.close();
-  }
-  const command = ["npm run bench sql", ...(args.length > 0 ? ["--", ...args] : [])].join(" ");
-  let page = pageOf(systems, found, load, { command, scale: values.scale }, folder) + largeTablePage(systems, large);
-  for (const name of ["application", "start", "bad-input"]) page += (await parts.get(name)?.()) ?? "";
+  const page = headOf(run, args) + run.report.toMarkdown();
   process.stdout.write(page);
-  const out = values.out ?? join(root, "bench/results", values.nodes === "1" ? "sql.md" : "sql-cluster.md");
-  mkdirSync(dirname(out), { recursive: true });
-  writeFileSync(out, page);
+  const isComplete = values.only === undefined && values.rows === undefined && run.size === 1;
+  const published = join(root, "bench/results", run.nodes === 1 ? "sql.md" : "sql-cluster.md");
+  const out = values.out ?? (isComplete ? published : undefined);
+  if (out !== undefined) {
+    mkdirSync(dirname(out), { recursive: true });
+    writeFileSync(out, page);
+  }
+  if (run.report.hasFailures) process.exitCode = 1;
 }
 
-function pageOf(
-  systems: readonly System[],
-  found: ReadonlyMap<string, readonly Measured[]>,
-  load: readonly string[],
-  { command, scale }: { readonly command: string; readonly scale: string },
-  folder: string,
-): string {
-  const { cpu: processor, cores, memoryGiB, kernel, disk, node } = hardware(folder);
-  const [own, peer] = systems as readonly [System, System];
-  const rows = loads.map(({ name }) => {
-    const of = (system: System, field: keyof Measured): number =>
-      median((found.get(`${name} ${system.name}`) ?? []).map((each) => each[field]));
-    const [a, b] = [of(own, "tps"), of(peer, "tps")];
-    const cpu = `${of(own, "cpuMicros").toFixed(0)} / ${of(peer, "cpuMicros").toFixed(0)}`;
-    return `| ${name} | ${a.toFixed(0)} | ${b.toFixed(0)} | ${(a / b).toFixed(2)} | ${cpu} |`;
-  });
+function headOf({ nodes, directory }: Run, args: readonly string[]): string {
+  const { cpu, cores, memoryGiB, kernel, disk, node } = hardware(directory);
+  const command = ["npm run bench sql", ...(args.length > 0 ? ["--", ...args] : [])].join(" ");
   return [
-    `# SQL: ${own.name}`,
+    `# SQL: ${althingName(nodes)}`,
     "",
-    `Measured on ${new Date().toISOString().slice(0, 10)}.`,
-    `${processor}, ${cores} cores, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.`,
+    `Measured on ${new Date().toISOString().slice(0, 10)} with \`${command}\`.`,
+    `${cpu}, ${cores} cores, ${memoryGiB} GiB, Linux ${kernel}, ${disk}, Node.js ${node}.`,
     "",
-    `\`${command}\`: pgbench with prepared statements, scale ${scale}, medians. Every commit is synced to the disk.`,
-    "",
-    `| transactions/s | ${own.name} | ${peer.name} | ratio | CPU time of the servers, µs each |`,
-    "|---|--:|--:|--:|--:|",
-    ...rows,
-    "",
-    `Loading 100,000 rows × ${scale} and building their primary keys: ${load.join("; ")}.`,
+    `Every commit is synced to disk.${nodes > 1 ? ` PostgreSQL has ${nodes - 1} standbys, and waits for a majority.` : ""}`,
+    "A ratio above 1 means that Althing is faster, or for disk space that it needs more.",
     "",
   ].join("\n");
 }

@@ -31,9 +31,12 @@ export function childrenOf(pid: number): readonly number[] {
 /** The most memory that a process had so far. 0: it has ended. */
 export const peakBytesOf = (pid: number): number => bytesOf(pid, /VmHWM:\s+(\d+)/);
 
+/** The resident memory of a process, without the pages of files. */
+export const anonymousBytesOf = (pid: number): number => bytesOf(pid, /RssAnon:\s+(\d+)/);
+
 /** The memory of a process and of all below it, without the pages of files. */
 export function treeAnonymousBytes(pid: number): number {
-  return childrenOf(pid).reduce((sum, child) => sum + treeAnonymousBytes(child), bytesOf(pid, /RssAnon:\s+(\d+)/));
+  return childrenOf(pid).reduce((sum, child) => sum + treeAnonymousBytes(child), anonymousBytesOf(pid));
 }
 
 function bytesOf(pid: number, line: RegExp): number {

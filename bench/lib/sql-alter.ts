@@ -1,6 +1,7 @@
 /** `npm run bench sql -- --only alter`: how long writers of a large table wait while it is rewritten or gets an index. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { connectTo, copyLarge, type System } from "./sql-large-table.ts";
+import { copyLarge } from "./sql-large-table.ts";
+import { connectTo, type System } from "./sql-system.ts";
 
 const WRITERS = 4;
 /** Between two updates of one writer. */

@@ -3,12 +3,15 @@
  * values, and have to give the same rows.
  */
 import { Prng } from "../../src/base/prng.ts";
-import { connectTo, type System } from "./sql-large-table.ts";
+import { type PartContext, targetOf } from "./sql-report.ts";
+import { splitInto } from "./sql-servers.ts";
+import { connectTo } from "./sql-system.ts";
 import { median } from "./stats.ts";
 
 const USERS = 5_000;
 const POSTS = 3 * USERS;
 const RUNS = 200;
+const TABLETS = 8;
 const FIRST_POST_MS = Date.UTC(2024, 0, 1);
 
 const schema = `
@@ -56,7 +59,11 @@ const statements: readonly (readonly [name: string, sql: string, values: Values]
     "INSERT INTO users (email) VALUES ($1) RETURNING email",
     (_, run) => [email(-run)],
   ],
-  ["insert with a foreign key", "INSERT INTO posts VALUES ($1, $2, 'Nouveauté', now())", (n, run) => [-run, n]],
+  [
+    "insert with a foreign key",
+    "INSERT INTO posts VALUES ($1, $2, 'Nouveauté', $3)",
+    (n, run) => [-run, n, minute(POSTS + run)],
+  ],
   [
     "update from a list",
     "UPDATE posts p SET title = 'x' FROM unnest($1::int[]) v (id) WHERE p.id = v.id",
@@ -69,31 +76,36 @@ const statements: readonly (readonly [name: string, sql: string, values: Values]
   ],
 ];
 
-/** A part of the page. The first half of the runs is not counted: code is still being compiled. */
-export async function applicationPage(own: System, peer: System): Promise<string> {
+/** The first half of the runs is not counted, because V8 is still compiling the code. */
+export async function applicationPart(context: PartContext): Promise<void> {
+  const { own, report } = context;
   await using ours = await connectTo(own);
-  await using theirs = await connectTo(peer);
+  await using theirs = await connectTo(await context.startPeer());
   const clients = [ours, theirs];
   for (const client of clients) for (const sql of schema.split(";")) await client.query(sql);
-  await theirs.query("ANALYZE"); // its autovacuum would do that soon
+  await theirs.query("ANALYZE"); // autovacuum would do that soon
   const random = new Prng(1);
-  const lines: string[] = [];
-  for (const [name, sql, values] of statements) {
-    const times: readonly [number[], number[]] = [[], []];
-    for (let run = 1; run <= RUNS; run++) {
-      const given = values(1 + random.below(USERS), run);
-      const answers = new Set<string>();
-      for (const [i, client] of clients.entries()) {
-        const from = performance.now();
-        const { rows, rowCount } = await client.query(sql, given);
-        if (run > RUNS / 2) times[i]?.push(performance.now() - from);
-        answers.add(JSON.stringify([rowCount, rows]));
-      }
-      if (answers.size > 1) throw new Error(`${name}: the answers differ: ${[...answers].join(" and ")}`);
+  const runs = Math.ceil(RUNS * Math.min(1, context.size));
+  for (const [pass, tablets] of [1, TABLETS].entries()) {
+    await splitInto(own, tablets);
+    for (const [name, sql, values] of statements) {
+      const work = `application: ${name}${tablets > 1 ? `, ${tablets} tablets` : ""}`;
+      await report.attempt(work, async () => {
+        const times: readonly [number[], number[]] = [[], []];
+        for (let run = 1; run <= runs; run++) {
+          const given = values(1 + random.below(USERS), pass * runs + run);
+          const results = new Set<string>();
+          for (const [i, client] of clients.entries()) {
+            const from = performance.now();
+            const { rows, rowCount } = await client.query(sql, given);
+            if (run > runs / 2) times[i]?.push(performance.now() - from);
+            results.add(JSON.stringify([rowCount, rows]));
+          }
+          if (results.size > 1) throw new Error(`the results differ: ${[...results].join(" and ")}`);
+        }
+        const target = targetOf(context, 0.4, 0.2);
+        report.compare({ work, unit: "ms", own: median(times[0]), peer: median(times[1]), target });
+      });
     }
-    const [a, b] = [median(times[0]), median(times[1])];
-    lines.push(`| ${name} | ${a.toFixed(2)} | ${b.toFixed(2)} | ${(a / b).toFixed(1)} |`);
   }
-  const head = `| Statements of an application, ${POSTS.toLocaleString("en-US")} posts, ms | ${own.name} | ${peer.name} | latency ratio |`;
-  return ["", head, "|---|--:|--:|--:|", ...lines, ""].join("\n");
 }

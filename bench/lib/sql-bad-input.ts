@@ -14,7 +14,7 @@ import {
   sync,
 } from "../../src/protocols/pg/testing/raw-client.ts";
 import { treeAnonymousBytes } from "./process-cost.ts";
-import { connectTo, type System } from "./sql-large-table.ts";
+import { connectTo, type System } from "./sql-system.ts";
 
 interface BadInput {
   readonly name: string;

@@ -1,22 +1,8 @@
 /** The part of `npm run bench sql` about one large table: loading it with COPY, adding it up, and small reads meanwhile. */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client } from "pg";
-import { treeCpuMs } from "./process-cost.ts";
+import { termsOf } from "./sql-servers.ts";
+import { connectTo, copyIn, cpuMsOfSystem, type System } from "./sql-system.ts";
 import { median } from "./stats.ts";
-
-export interface System {
-  readonly name: string;
-  readonly port: number;
-  readonly database: string;
-  /** Its first processes: the others are below them. */
-  readonly pids: readonly number[];
-  /** Where its nodes answer `/metrics`. */
-  readonly metricsPorts?: readonly number[];
-  close(): Promise<void>;
-}
 
 export interface LargeTable {
   readonly rows: number;
@@ -26,13 +12,13 @@ export interface LargeTable {
   readonly worstSelectMs: number;
   /** One for each of `heavy`. */
   readonly worstSelectsBesideMs: readonly number[];
-  /** Replicas whose term has changed during the queries. */
+  /** Groups whose term has changed during the queries. */
   readonly newTerms: number;
 }
 
 const SUMS = 3;
 const SORTED_ROWS = 1_000_000;
-/** The node's own thread does these, the queries with temporary files. */
+/** The queries use temporary files. */
 const heavy: readonly { readonly name: string; readonly sql: string }[] = [
   {
     name: "up to a million rows are sorted",
@@ -53,14 +39,6 @@ const LINES_AT_ONCE = 10_000;
 const HANDOVER_SECONDS = 13;
 const valueOf = (id: number): number => id % 1_000;
 
-export const cpuMsOfSystem = ({ pids }: System): number => pids.reduce((sum, pid) => sum + treeCpuMs(pid), 0);
-
-export async function connectTo({ port, database }: System): Promise<Client & AsyncDisposable> {
-  const client = new Client({ host: "127.0.0.1", port, user: "althing", database });
-  await client.connect();
-  return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
-}
-
 function* linesOf(rows: number): Generator<string> {
   for (let from = 0; from < rows; from += LINES_AT_ONCE) {
     let text = "";
@@ -70,27 +48,9 @@ function* linesOf(rows: number): Generator<string> {
 }
 
 /** The table is made in the same transaction, as a restore or `pgbench -i` does it. */
-export async function copyLarge({ name, port, database }: System, rows: number): Promise<void> {
+export async function copyLarge(system: System, rows: number): Promise<void> {
   const commands = ["CREATE TABLE large (id int PRIMARY KEY, n int, name text)", "COPY large FROM STDIN"];
-  const where = ["-h", "127.0.0.1", "-p", String(port), "-U", "althing", "-d", database];
-  const args = [...where, "-qX1", "-v", "ON_ERROR_STOP=1", ...commands.flatMap((command) => ["-c", command])];
-  const psql = spawn("psql", args, { stdio: ["pipe", "ignore", "inherit"] });
-  psql.stdin.on("error", () => undefined); // its exit code says so
-  Readable.from(linesOf(rows)).pipe(psql.stdin);
-  const [code] = (await once(psql, "exit")) as [number | null];
-  if (code !== 0) throw new Error(`${name}: COPY has failed`);
-}
-
-/** By node and group. */
-async function termsOf({ name, metricsPorts = [] }: System): Promise<ReadonlyMap<string, string>> {
-  const terms = new Map<string, string>();
-  for (const port of metricsPorts) {
-    const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-    const found = [...text.matchAll(/^althing_group_term(\S*) (\d+)$/gm)];
-    if (found.length === 0) throw new Error(`${name}: its metrics have no terms`);
-    for (const [, group, term = ""] of found) terms.set(`${port} ${group}`, term);
-  }
-  return terms;
+  await copyIn(system, commands, linesOf(rows));
 }
 
 export async function measureLargeTable(system: System, rows: number): Promise<LargeTable> {
@@ -107,7 +67,7 @@ export async function measureLargeTable(system: System, rows: number): Promise<L
     if (answer.rows[0]?.sum !== String(expected)) throw new Error(`${system.name}: the sum is wrong`);
     return { ms: performance.now() - fromMs, cpuMs: cpuMsOfSystem(system) - cpuMs };
   };
-  for (let i = 0; (system.metricsPorts?.length ?? 0) > 1 && i < HANDOVER_SECONDS; i++) {
+  for (let i = 0; (system.nodePorts?.length ?? 0) > 1 && i < HANDOVER_SECONDS; i++) {
     await client.query("SELECT n FROM large WHERE id = ANY ($1)", [[0, rows >> 1, rows - 1]]);
     await sleep(1_000);
   }
@@ -145,7 +105,7 @@ export async function measureLargeTable(system: System, rows: number): Promise<L
     summedPerCpuSecond: (rows * 1_000) / median(sums.map(({ cpuMs }) => cpuMs)),
     worstSelectMs,
     worstSelectsBesideMs,
-    newTerms: [...terms].filter(([replica, term]) => (termsAfter.get(replica) ?? term) !== term).length,
+    newTerms: [...terms].filter(([group, term]) => (termsAfter.get(group) ?? term) !== term).length,
   };
 }
 
@@ -167,7 +127,7 @@ export function largeTablePage(systems: readonly System[], found: readonly Large
     ...heavy.map(({ name }, i) =>
       lineOf(`the same while ${name}`, (one) => one.worstSelectsBesideMs[i] ?? Number.NaN, "≤ 60"),
     ),
-    line("replicas with a new term after these queries", "newTerms", "0"),
+    line("groups with a new term after these queries", "newTerms", "0"),
     "",
   ].join("\n");
 }
