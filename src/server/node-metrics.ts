@@ -11,6 +11,7 @@ import type { TaskStatus } from "../ports/task-registry.ts";
 import type { CallCounts, MethodCounts } from "../protocols/grpc/call-counts.ts";
 import { FIRST_BUCKET_MS, LATENCY_BUCKETS, services, type Traffic } from "../protocols/request-metrics.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
+import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { TransactionOutcome } from "../txn/transaction-service.ts";
 
 /** The statistics of a node for which etcd has a metric. */
@@ -149,11 +150,20 @@ export function transactionMetrics(
   ];
 }
 
-export function sqlMetrics({ heldBytes, sessionBytes, bytesMax, rejections }: MemoryPool): readonly SampledMetric[] {
+export function sqlMetrics(
+  { heldBytes, sessionBytes, bytesMax, rejections }: MemoryPool,
+  counts: StatementCounts,
+): readonly SampledMetric[] {
   return [
     one("althing_sql_memory_bytes", "gauge", "Memory that SQL statements and cursors hold on this node.", heldBytes),
     one("althing_sql_memory_limit_bytes", "gauge", "Memory that they may hold together.", bytesMax),
     one("althing_sql_session_memory_bytes", "gauge", "Memory of prepared statements and settings.", sessionBytes),
+    {
+      name: "althing_sql_statements_total",
+      type: "counter",
+      help: "Queries and DML statements, by whether they ran without waiting (synchronous) or not (suspended).",
+      samples: Object.entries({ ...counts }).map(([execution, value]) => ({ labels: { execution }, value })),
+    },
     {
       name: "althing_sql_budget_rejections_total",
       type: "counter",

@@ -36,6 +36,7 @@ import { explainedStatus, type KnownProblems, removedNodeStatus } from "../proto
 import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
+import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
@@ -187,11 +188,17 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => requestMetrics(traffic));
   metrics.addSource(() => taskMetrics(node.tasks.list()));
   if (data !== undefined) {
-    const { keyspace, sqlMemory } = data;
+    const { keyspace, sqlMemory, sqlCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
-    metrics.addSource(() => sqlMetrics(sqlMemory));
+    metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
   }
   return new Server({ node, files, sql }, server, scope.move());
+}
+
+interface MetricSources {
+  readonly keyspace: Keyspace;
+  readonly sqlMemory: MemoryPool;
+  readonly sqlCounts: StatementCounts;
 }
 
 /** Undefined on an acceptor, which stores no data. */
@@ -200,12 +207,13 @@ function dataServices(
   node: AlthingNode,
   ports: Ports,
   options: ServerOptions,
-): (DataServices & { readonly keyspace: Keyspace; readonly sqlMemory: MemoryPool }) | undefined {
+): (DataServices & MetricSources) | undefined {
   const { keyspace, users, files, jobRuns, store } = node;
   if (keyspace === undefined || users === undefined || files === undefined || jobRuns === undefined) return undefined;
   const { observer } = ports;
   const parser = scope.own(new ChildStatementParser());
   const budget = sqlBudget(options.node, () => node.group.members.length);
+  const sqlCounts = { synchronous: 0, suspended: 0 };
   const sql: SqlServer = scope.own(
     new LazySqlServer({
       beforeLoad: options.beforeSql,
@@ -228,6 +236,7 @@ function dataServices(
           .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
       parser,
       ...budget,
+      counts: sqlCounts,
       pause: () => node.store.lane.pause("a query of SQL"),
     }),
   );
@@ -237,7 +246,17 @@ function dataServices(
     nodes: () => node.group.members.map(({ id }) => id),
     cancel: (processId, key) => sql.cancel(processId, key),
   });
-  return { keyspace, users, objects: files.objects, blobs: files, runs: jobRuns, store, sql, sqlMemory: budget.pool };
+  return {
+    keyspace,
+    users,
+    objects: files.objects,
+    blobs: files,
+    runs: jobRuns,
+    store,
+    sql,
+    sqlMemory: budget.pool,
+    sqlCounts,
+  };
 }
 
 async function openStorage(

@@ -8,3 +8,44 @@ export type MaybePromise<T> = T | Promise<T>;
 export function andThen<T, R>(value: MaybePromise<T>, map: (value: T) => MaybePromise<R>): MaybePromise<R> {
   return value instanceof Promise ? value.then(map) : map(value);
 }
+
+/**
+ * The body of an `async` function as a generator, with `yield* awaited(x)` in place of `await x`. Declare it at module
+ * level or as a method: each generator closure has a prototype of its own, which is expensive to create.
+ */
+export type Coroutine<T> = Generator<Promise<unknown>, T, unknown>;
+
+/** Suspends the coroutine if the value is a promise. Hot paths test that themselves, to avoid this generator. */
+export function* awaited<T>(value: MaybePromise<T>): Coroutine<T> {
+  return value instanceof Promise ? ((yield value) as T) : value; // `resume` passes the promise's value
+}
+
+/** Returns the result itself if the coroutine was never suspended. An error is always a rejected promise. */
+export function runCoroutine<T>(coroutine: Coroutine<T>): MaybePromise<T> {
+  try {
+    const step = coroutine.next();
+    return step.done === true ? step.value : resume(coroutine, step.value);
+  } catch (error) {
+    return rejected(error);
+  }
+}
+
+async function resume<T>(coroutine: Coroutine<T>, first: Promise<unknown>): Promise<T> {
+  for (let pending = first; ; ) {
+    let [value, hasFailed]: [unknown, boolean] = [undefined, false];
+    try {
+      value = await pending;
+    } catch (error) {
+      [value, hasFailed] = [error, true];
+    }
+    const step = hasFailed ? coroutine.throw(value) : coroutine.next(value);
+    if (step.done === true) return step.value;
+    pending = step.value;
+  }
+}
+
+function rejected(error: unknown): Promise<never> {
+  return new Promise(() => {
+    throw error;
+  });
+}

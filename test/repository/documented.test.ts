@@ -56,7 +56,7 @@ describe("undocumentedMetrics()", () => {
     ...requestMetrics(new Traffic()),
     ...counted,
     ...taskMetrics([]),
-    ...sqlMetrics(MemoryPool.unlimited()),
+    ...sqlMetrics(MemoryPool.unlimited(), { synchronous: 0, suspended: 0 }),
   ])
     catalogue.set(name, type);
 

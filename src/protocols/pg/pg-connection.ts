@@ -27,6 +27,7 @@ import type {
   SqlSession,
   StatementDescription,
 } from "../../sql/contract/sql-session.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../../sql/maybe-promise.ts";
 import { SqlError, transactionFailed } from "../../sql/sql-error.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
@@ -268,9 +269,11 @@ export class PgConnection {
       if (message === undefined || message.type === "terminate") return;
       if (this.#skipsToSync && message.type !== "sync") continue;
       try {
-        if (isFirst && message.type === "parse" && (await this.#tryOptimistic(message, session))) continue;
-        const done = this.#serveMessage(message, session);
-        if (done !== undefined) await done;
+        const done =
+          isFirst && message.type === "parse"
+            ? runCoroutine(this.#parseFirst(message, session))
+            : this.#serveMessage(message, session);
+        if (done instanceof Promise) await done;
       } catch (error) {
         // The session is over
         if (error instanceof Fatal || (error instanceof SqlError && error.sqlState === "57P01")) throw error;
@@ -291,7 +294,7 @@ export class PgConnection {
   }
 
   /** Returns a promise only if it has to wait. */
-  #serveMessage(message: ClientMessage, session: SqlSession): Promise<void> | undefined {
+  #serveMessage(message: ClientMessage, session: SqlSession): MaybePromise<void> {
     switch (message.type) {
       case "query":
         return this.#query(message.text, session);
@@ -311,7 +314,7 @@ export class PgConnection {
       case "sync": {
         this.#skipsToSync = false;
         const ended = session.sync();
-        return ended === undefined ? this.#ready(session) : ended.then(() => this.#ready(session));
+        return ended instanceof Promise ? ended.then(() => this.#ready(session)) : this.#ready(session);
       }
       case "flush":
         return this.#stream.flush();
@@ -326,20 +329,26 @@ export class PgConnection {
     }
   }
 
-  async #query(text: string, session: SqlSession): Promise<void> {
-    for await (const result of session.query(text)) await this.#send(result, []);
-    await this.#ready(session);
+  #query(text: string, session: SqlSession): MaybePromise<void> {
+    return andThen(session.queryCached(text) ?? session.query(text), (results) =>
+      andThen("type" in results ? this.#send(results, []) : this.#sendAll(results), () => this.#ready(session)),
+    );
   }
 
-  /** False: the fast path does not apply, and each message is handled separately. */
-  async #tryOptimistic(parse: Message<"parse">, session: SqlSession): Promise<boolean> {
+  async #sendAll(results: AsyncIterable<SqlResult>): Promise<void> {
+    for await (const result of results) await this.#send(result, []);
+  }
+
+  /** A Parse that follows ReadyForQuery may begin a call for the fast path of `unnamed-call.ts`. */
+  *#parseFirst(parse: Message<"parse">, session: SqlSession): Coroutine<void> {
     const stream = this.#stream;
     const bind = session.transaction === "none" ? unnamedCall(parse, stream) : undefined;
-    if (bind === undefined) return false;
-    const read = (description: StatementDescription) => parametersOf(bind, description, session.environment);
-    const result = await runOptimistically({ parse, bind }, { session, stream }, read);
-    if (result !== undefined) await this.#send(result, bind.resultFormats, true);
-    return result !== undefined;
+    if (bind !== undefined) {
+      const read = (description: StatementDescription) => parametersOf(bind, description, session.environment);
+      const result = yield* runOptimistically({ parse, bind }, { session, stream }, read);
+      if (result !== undefined) return yield* awaited(this.#send(result, bind.resultFormats, true));
+    }
+    yield* awaited(this.#parse(parse, session));
   }
 
   async #parse({ name, text, parameterTypes }: Message<"parse">, session: SqlSession): Promise<void> {
@@ -347,12 +356,10 @@ export class PgConnection {
     this.#stream.writer.plain("1");
   }
 
-  async #execute({ portal, rowsMax }: Message<"execute">, session: SqlSession): Promise<void> {
+  #execute({ portal, rowsMax }: Message<"execute">, session: SqlSession): MaybePromise<void> {
     const isSyncNext = this.#stream.peek()?.type === "sync";
     const formats = session.formatsOf(portal); // the statement may commit, which closes its portal
-    const result = await session.execute(portal, rowsMax, isSyncNext);
-    if (result.type === "done") this.#stream.writer.complete(result.tag);
-    else await this.#send(result, formats, true);
+    return andThen(session.execute(portal, rowsMax, isSyncNext), (result) => this.#send(result, formats, true));
   }
 
   async #close({ kind, name }: Message<"describe" | "close">, session: SqlSession): Promise<void> {
@@ -391,14 +398,21 @@ export class PgConnection {
   }
 
   /** Returns a promise if the client must read some rows before more can be written. */
-  #sendNow(response: DirectResult, formats: readonly number[], from = 0): Promise<void> | undefined {
+  #sendNow(
+    response: DirectResult,
+    formats: readonly number[],
+    from = 0,
+    tag = `SELECT ${response.rows.length}`,
+  ): Promise<void> | undefined {
     const { writer } = this.#stream;
     const { columns, rows, environment } = response;
     for (let i = from; i < rows.length; i++) {
-      if (writer.isFull) return this.#stream.flushAndYield().then(() => this.#sendNow(response, formats, i));
+      const { budget } = environment;
+      const pause = writer.isFull ? this.#stream.flushAndYield() : budget.isDue ? budget.pause() : undefined;
+      if (pause !== undefined) return pause.then(() => this.#sendNow(response, formats, i, tag));
       writer.dataRow(rows[i] ?? [], columns, formats, environment);
     }
-    writer.complete(`SELECT ${rows.length}`);
+    writer.complete(tag);
     return undefined;
   }
 
@@ -430,7 +444,18 @@ export class PgConnection {
   // Results
 
   /** `isExtended`: the client has already requested the description, or does not want it. */
-  async #send(result: SqlResult, formats: readonly number[], isExtended = false): Promise<void> {
+  #send(result: SqlResult, formats: readonly number[], isExtended = false): MaybePromise<void> {
+    const { writer } = this.#stream;
+    if (result.type === "done" && !writer.isFull) return writer.complete(result.tag);
+    if (result.type !== "rows" || result.all === undefined || result.end?.type !== "done")
+      return this.#sendStreamed(result, formats, isExtended);
+    const { columns, all: rows, end } = result;
+    if (!isExtended) writer.rowDescription(columns, formats);
+    const { environment } = this.#session as SqlSession; // results come from it
+    return this.#sendNow({ columns, rows, environment }, formats, 0, end.tag);
+  }
+
+  async #sendStreamed(result: SqlResult, formats: readonly number[], isExtended: boolean): Promise<void> {
     const writer = this.#stream.writer;
     if (writer.isFull) await this.#stream.flushAndYield();
     switch (result.type) {

@@ -6,6 +6,7 @@
  * response is sent until Execute has confirmed the types.
  */
 import type { SqlResult, SqlSession, StatementDescription } from "../../sql/contract/sql-session.ts";
+import { awaited, type Coroutine } from "../../sql/maybe-promise.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
 import type { ClientMessage } from "./client-messages.ts";
@@ -29,11 +30,11 @@ export function unnamedCall(parse: Message<"parse">, stream: ClientStream): Mess
  * the guess may have been wrong, and nothing has happened. Each message is then handled separately, which is also how
  * the errors of Parse and Bind are reported.
  */
-export async function runOptimistically(
+export function* runOptimistically(
   { parse, bind }: { readonly parse: Message<"parse">; readonly bind: Message<"bind"> },
   { session, stream }: { readonly session: SqlSession; readonly stream: ClientStream },
   read: (description: StatementDescription) => readonly SqlValue[],
-): Promise<SqlResult | undefined> {
+): Coroutine<SqlResult | undefined> {
   let bound: StatementDescription | undefined;
   const respond = ({ columns }: StatementDescription): void => {
     stream.skip(3);
@@ -43,10 +44,12 @@ export async function runOptimistically(
     else stream.writer.rowDescription(columns, bind.resultFormats);
   };
   try {
-    const description = await session.prepare("", parse.text, parse.parameterTypes, true);
-    await session.bind("", "", read(description));
+    const description =
+      session.prepareCached(parse.text, parse.parameterTypes) ??
+      (yield* awaited(session.prepare("", parse.text, parse.parameterTypes, true)));
+    yield* awaited(session.bind("", "", read(description)));
     bound = description;
-    const result = await session.execute("", 0, true);
+    const result = yield* awaited(session.execute("", 0, true));
     respond(description);
     return result;
   } catch (error) {

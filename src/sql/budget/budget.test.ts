@@ -154,7 +154,7 @@ describe("the size of values", async () => {
     const { session } = client;
     await server.until(session.prepare("p", "SELECT repeat('x', $1 + id) FROM k WHERE id IN (1, 2, 3)", []));
     await session.bind("", "p", [1]);
-    await server.until(session.execute("", 0, true).then((result) => client.textOf(result)));
+    await server.until(Promise.resolve(session.execute("", 0, true)).then((result) => client.textOf(result)));
     await server.until(session.sync());
     const rowCount = (length: number): number | undefined => session.executeDirect("p", () => [length])?.rows.length;
     expect([rowCount(1), rowCount(5_000_000)]).toEqual([3, undefined]);

@@ -12,6 +12,7 @@
  * Calls run sequentially, in call order. All of them fail with `SqlError`. A method whose promise is optional returns
  * one only if it has to wait: a client sends four messages per statement, and most of them need only local state.
  */
+import type { MaybePromise } from "../maybe-promise.ts";
 import type { SqlError } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlNotice, SqlRow } from "../values/sql-row.ts";
@@ -71,6 +72,12 @@ export interface SqlSession {
    * iteration early closes whatever is open.
    */
   query(text: string): AsyncIterable<SqlResult>;
+  /**
+   * Like `query`, for a single statement that this node has parsed before. It is synchronous unless it has to wait.
+   * Returns the result if it is complete, and otherwise an iterable that the caller must consume at once. undefined:
+   * nothing has happened, and the caller uses `query`.
+   */
+  queryCached(text: string): MaybePromise<SqlResult | AsyncIterable<SqlResult>> | undefined;
 
   /**
    * Synchronous fast path for `bind`, `execute` and `sync` of a prepared query. It applies if the query reads rows by
@@ -90,6 +97,8 @@ export interface SqlSession {
     parameterTypes: readonly number[],
     usesCachedCatalog?: boolean,
   ): Promise<StatementDescription>;
+  /** A synchronous `prepare("", text, parameterTypes, true)`. undefined: no plan is cached, and nothing has happened. */
+  prepareCached(text: string, parameterTypes: readonly number[]): StatementDescription | undefined;
   /** Fails with 26000 if the statement does not exist. */
   describeStatement(name: string): StatementDescription;
   /** Updates the labels and fields of the parameter types, when a value cannot be decoded with the old ones. */
@@ -110,12 +119,12 @@ export interface SqlSession {
    * `suspended`, and the next call continues it. `isSyncNext`: the client's next message is Sync and has already been
    * sent, so the statement may commit immediately and is retried automatically after a conflict.
    */
-  execute(portal: string, rowsMax: number, isSyncNext?: boolean): Promise<SqlResult>;
+  execute(portal: string, rowsMax: number, isSyncNext?: boolean): MaybePromise<SqlResult>;
   /** Both are no-ops if the name does not exist. */
   closeStatement(name: string): Promise<void>;
   closePortal(name: string): Promise<void>;
   /** Ends a sequence of extended-protocol calls: commits the implicit transaction, or rolls it back after an error. */
-  sync(): Promise<void> | undefined;
+  sync(): MaybePromise<void>;
 
   /** Reports a client message that was invalid before it led to a call. Fails the transaction, like any error. */
   fail(): void;
@@ -158,6 +167,8 @@ export interface RowsResult {
   readonly columns: readonly ResultColumn[];
   /** Returns the next non-empty batch, or undefined at the end. Must not be called after the end or after a failure. */
   next(): Promise<readonly SqlRow[] | undefined>;
+  /** Set if the rows are already in memory. The caller may then use them and `end` without calling `next`. */
+  readonly all?: readonly SqlRow[];
   /** Set after the last batch: `SELECT 5`, or `suspended` if `rowsMax` was reached. */
   readonly end: { readonly type: "done"; readonly tag: string } | { readonly type: "suspended" } | undefined;
 }

@@ -9,9 +9,11 @@ export class ColumnDefaults {
   readonly #table: Table;
   readonly #expressions: readonly (TableExpression | undefined)[];
 
-  constructor(context: PlanContext, table: Table) {
+  /** `positions`: the columns whose defaults are needed. Default: all. */
+  constructor(context: PlanContext, table: Table, positions?: readonly number[]) {
     this.#table = table;
-    this.#expressions = table.columns.map((column) => {
+    this.#expressions = table.columns.map((column, position) => {
+      if (positions?.includes(position) === false) return undefined;
       const type = context.catalog.types.byOid(column.type);
       if (column.default === undefined || type === undefined) return undefined;
       const target = { name: column.name, type, typmod: column.typmod };

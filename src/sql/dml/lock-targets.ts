@@ -1,7 +1,7 @@
 /** Locks the target rows of UPDATE and DELETE before they are changed. */
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { BATCH_BYTES } from "../budget/budget.ts";
-import type { MaybePromise } from "../maybe-promise.ts";
+import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { rowChanged, type TargetRows } from "../query/query-plan.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
@@ -16,50 +16,63 @@ import type { ChangeRun } from "./planned-change.ts";
  */
 export function changeLocked(
   targets: TargetRows,
-  strength: LockStrength | ((row: SqlRow) => LockStrength),
-  change: (row: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow>,
+  strength: LockedChange["strength"],
+  change: LockedChange["change"],
 ): ChangeRun {
+  const plan = { targets, strength, change };
+  return (execution, emit) => runCoroutine(changeRows(plan, changing(execution), emit));
+}
+
+interface LockedChange {
+  readonly targets: TargetRows;
+  readonly strength: LockStrength | ((row: SqlRow) => LockStrength);
+  readonly change: (row: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow>;
+}
+
+function* changeRows(
+  { targets, strength, change }: LockedChange,
+  execution: ChangeExecution,
+  emit: Parameters<ChangeRun>[1],
+): Coroutine<number> {
   const { table, returning } = targets;
-  return async (plain, emit) => {
-    const execution = changing(plain);
-    const { session, writes } = execution;
-    const { budget } = execution.environment;
-    const source = targets.run(execution);
-    let count = 0;
-    let isOutdated = false;
-    try {
-      for (;;) {
-        const next = source.next();
-        const rows = next instanceof Promise ? await next : next;
-        if (rows === undefined && isOutdated) throw rowChanged;
-        if (rows === undefined) return count;
-        for (const run of runsOf(rows, strength)) {
-          const locked = session.lockRows(table, run.keys, run.strength);
-          const states = locked instanceof Promise ? await locked : locked;
-          isOutdated ||= states.includes("changed");
-        }
-        const results: SqlRow[] = [];
-        let fullAt = budget.createdBytes + BATCH_BYTES;
-        for (const row of isOutdated ? [] : rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
-          const changed = change(row, execution);
-          const after = changed instanceof Promise ? await changed : changed;
-          count++;
-          if (returning === undefined) continue;
-          results.push(await returning.evaluate(after, execution));
-          if (budget.createdBytes < fullAt) continue;
-          await emit(results.splice(0));
-          fullAt = budget.createdBytes + BATCH_BYTES;
-        }
-        if (results.length > 0) await emit(results);
-        execution.check?.();
-        const pause = session.spend(rows.length);
-        if (pause !== undefined) await pause;
+  const { session, writes } = execution;
+  const { budget } = execution.environment;
+  const source = targets.run(execution);
+  let count = 0;
+  let isOutdated = false;
+  try {
+    for (;;) {
+      const next = source.next();
+      const rows = next instanceof Promise ? yield* awaited(next) : next;
+      if (rows === undefined && isOutdated) throw rowChanged;
+      if (rows === undefined) return count;
+      for (const run of runsOf(rows, strength)) {
+        const locked = session.lockRows(table, run.keys, run.strength);
+        const states = locked instanceof Promise ? yield* awaited(locked) : locked;
+        isOutdated ||= states.includes("changed");
       }
-    } finally {
-      const closed = source.close();
-      if (closed !== undefined) await closed;
+      const results: SqlRow[] = [];
+      let fullAt = budget.createdBytes + BATCH_BYTES;
+      for (const row of isOutdated ? [] : rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
+        const changed = change(row, execution);
+        const after = changed instanceof Promise ? yield* awaited(changed) : changed;
+        count++;
+        if (returning === undefined) continue;
+        const result = returning.evaluate(after, execution);
+        results.push(result instanceof Promise ? yield* awaited(result) : result);
+        if (budget.createdBytes < fullAt) continue;
+        yield* awaited(emit(results.splice(0)));
+        fullAt = budget.createdBytes + BATCH_BYTES;
+      }
+      if (results.length > 0) yield* awaited(emit(results));
+      execution.check?.();
+      const pause = session.spend(rows.length);
+      if (pause !== undefined) yield* awaited(pause);
     }
-  };
+  } finally {
+    const closed = source.close();
+    if (closed !== undefined) yield* awaited(closed);
+  }
 }
 
 /** Splits the row keys, in order, into runs with the same lock strength. */

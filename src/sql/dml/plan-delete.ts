@@ -1,5 +1,6 @@
 /** DELETE. */
 import type { DeleteStmt } from "@pgsql/types";
+import { andThen } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { changeLocked } from "./lock-targets.ts";
@@ -15,9 +16,9 @@ export function planDelete(statement: DeleteStmt, change: ChangeBinding, context
     columns: returning?.columns,
     description: { title: `Delete on ${table.name}`, source: targets.operator },
     byKey: targets.isByKey ? { table, strength: "update" } : undefined,
-    run: changeLocked(targets, "update", async (row, execution) => {
-      await writer.remove(row[0] as Uint8Array, row.slice(2, 2 + width), execution); // the key
-      return row;
+    run: changeLocked(targets, "update", (row, execution) => {
+      const key = row[0] as Uint8Array; // the first column of target rows
+      return andThen(writer.remove(key, row.slice(2, 2 + width), execution), () => row);
     }),
   };
 }

@@ -5,9 +5,9 @@
 import type { InsertStmt } from "@pgsql/types";
 import { BATCH_BYTES } from "../budget/budget.ts";
 import type { Column, Table } from "../catalog/relation.ts";
-import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
-import { DEFAULT_VALUE, type PlanContext } from "../query/query-plan.ts";
+import { DEFAULT_VALUE, type InsertRows, type PlanContext, type ReturningRows } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
@@ -17,7 +17,7 @@ import { type ChangeExecution, changing } from "./change-execution.ts";
 import { referencesOf } from "./change-work.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
 import { planConflict } from "./on-conflict.ts";
-import type { PlannedChange } from "./planned-change.ts";
+import type { ChangeRun, PlannedChange } from "./planned-change.ts";
 import { PrivateLoad } from "./private-load.ts";
 import { TableWriter } from "./table-writer.ts";
 
@@ -39,60 +39,79 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   // does not allow (sql-session/safe-retry).
   const mayLoad = referencesOf(table).length === 0 && !change.binding.locksRows;
   const allDefaults = columns.map(() => DEFAULT_VALUE);
+  const plan = { writer, source, allDefaults, complete, conflict, returning, mayLoad };
   return {
     columns: returning?.columns,
     description: { title: `Insert on ${table.name}`, source: source?.operator },
-    run: async (plain, emit) => {
-      const execution = changing(plain);
-      const sink = conflict === undefined ? new RowSink(writer, execution, mayLoad) : undefined;
-      if (sink === undefined) await execution.session.lockForWrites(table);
-      const input = source?.run(execution);
-      const { budget } = execution.environment;
-      let count = 0;
-      /** The row of DEFAULT VALUES, or rows postponed because the defaults and generated columns are large. */
-      let rest: readonly SqlRow[] | undefined = input === undefined ? [allDefaults] : undefined;
-      try {
-        for (;;) {
-          const next: MaybePromise<readonly SqlRow[] | undefined> = rest ?? input?.next();
-          const batch: readonly SqlRow[] | undefined = next instanceof Promise ? await next : next;
-          if (batch === undefined) {
-            const finished = sink?.finish();
-            if (finished !== undefined) await finished;
-            return count;
-          }
-          const rows: SqlRow[] = [];
-          let fullAt = budget.createdBytes + BATCH_BYTES;
-          for (const values of batch) {
-            const row = complete(values, execution);
-            rows.push(row instanceof Promise ? await row : row);
-            if (budget.createdBytes >= fullAt) break;
-          }
-          rest = rows.length < batch.length ? batch.slice(rows.length) : undefined;
-          const written = conflict === undefined ? rows : await conflict(rows, execution);
-          const added = sink?.add(rows);
-          if (added !== undefined) await added;
-          count += written.length;
-          if (returning !== undefined && written.length > 0) {
-            const results: SqlRow[] = [];
-            for (const row of written) {
-              const withXmax = row.length > table.columns.length ? row : [...row, 0];
-              results.push(await returning.evaluate(withXmax, execution));
-              if (budget.createdBytes < fullAt) continue;
-              await emit(results.splice(0));
-              fullAt = budget.createdBytes + BATCH_BYTES;
-            }
-            if (results.length > 0) await emit(results);
-          }
-          execution.check?.();
-          const pause = execution.session.spend(rows.length);
-          if (pause !== undefined) await pause;
-        }
-      } finally {
-        const closed = input?.close();
-        if (closed !== undefined) await closed;
-      }
-    },
+    run: (execution, emit) => runCoroutine(insertRows(plan, changing(execution), emit)),
   };
+}
+
+interface InsertPlan {
+  readonly writer: TableWriter;
+  /** undefined: DEFAULT VALUES. */
+  readonly source: InsertRows | undefined;
+  readonly allDefaults: SqlRow;
+  readonly complete: RowCompletion;
+  readonly conflict: ReturnType<typeof planConflict> | undefined;
+  readonly returning: ReturningRows | undefined;
+  readonly mayLoad: boolean;
+}
+
+function* insertRows(
+  { writer, source, allDefaults, complete, conflict, returning, mayLoad }: InsertPlan,
+  execution: ChangeExecution,
+  emit: Parameters<ChangeRun>[1],
+): Coroutine<number> {
+  const { table } = writer;
+  const sink = conflict === undefined ? new RowSink(writer, execution, mayLoad) : undefined;
+  if (sink === undefined) yield* awaited(execution.session.lockForWrites(table));
+  const input = source?.run(execution);
+  const { budget } = execution.environment;
+  let count = 0;
+  /** The row of DEFAULT VALUES, or rows postponed because the defaults and generated columns are large. */
+  let rest: readonly SqlRow[] | undefined = input === undefined ? [allDefaults] : undefined;
+  try {
+    for (;;) {
+      const next: MaybePromise<readonly SqlRow[] | undefined> = rest ?? input?.next();
+      const batch: readonly SqlRow[] | undefined = next instanceof Promise ? yield* awaited(next) : next;
+      if (batch === undefined) {
+        const finished = sink?.finish();
+        if (finished !== undefined) yield* awaited(finished);
+        return count;
+      }
+      const rows: SqlRow[] = [];
+      let fullAt = budget.createdBytes + BATCH_BYTES;
+      for (const values of batch) {
+        const row = complete(values, execution);
+        rows.push(row instanceof Promise ? yield* awaited(row) : row);
+        if (budget.createdBytes >= fullAt) break;
+      }
+      rest = rows.length < batch.length ? batch.slice(rows.length) : undefined;
+      const written = conflict === undefined ? rows : yield* awaited(conflict(rows, execution));
+      const added = sink?.add(rows);
+      if (added !== undefined) yield* awaited(added);
+      count += written.length;
+      if (returning !== undefined && written.length > 0) {
+        const results: SqlRow[] = [];
+        for (const row of written) {
+          const withXmax = row.length > table.columns.length ? row : [...row, 0];
+          const result = returning.evaluate(withXmax, execution);
+          results.push(result instanceof Promise ? yield* awaited(result) : result);
+          if (budget.createdBytes < fullAt) continue;
+          yield* awaited(emit(results.splice(0)));
+          fullAt = budget.createdBytes + BATCH_BYTES;
+        }
+        if (results.length > 0) yield* awaited(emit(results));
+      }
+      execution.check?.();
+      const pause = execution.session.spend(rows.length);
+      if (pause !== undefined) yield* awaited(pause);
+    }
+  } finally {
+    const closed = input?.close();
+    if (closed !== undefined) yield* awaited(closed);
+  }
 }
 
 /** Sends new rows to the write buffer, or to a bulk load if there are many and the table is still private. */

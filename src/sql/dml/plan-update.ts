@@ -78,8 +78,8 @@ export function assignments(
       detail: `Column "${column.name}" is ${kind}.`,
     });
   }
-  const defaults = new ColumnDefaults(context, table);
   const byDefault = positions.filter((_, i) => assigned[i]?.isDefault === true);
+  const defaults = new ColumnDefaults(context, table, byDefault);
   const setDefaults = async (after: SqlValue[], execution: ChangeExecution): Promise<void> => {
     for (const position of byDefault) after[position] = await defaults.value(position, execution);
   };

@@ -14,7 +14,7 @@
 import { equalBytes } from "../../base/bytes.ts";
 import type { Column, Constraint, Index, Table } from "../catalog/relation.ts";
 import { type EncodedEntry, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../catalog/table-entries.ts";
-import type { MaybePromise } from "../maybe-promise.ts";
+import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
@@ -122,20 +122,20 @@ export class TableWriter {
 
   /** Computes generated columns in place, and checks the row. Fails with 23502 or 23514. Usually synchronous. */
   complete(values: SqlValue[], execution: ChangeExecution): MaybePromise<SqlRow> {
-    if (this.#generated.length + this.#checks.length > 0) return this.#evaluate(values, execution);
+    if (this.#generated.length + this.#checks.length > 0) return runCoroutine(this.#evaluate(values, execution));
     this.#checkNulls(values, execution);
     return values;
   }
 
-  async #evaluate(values: SqlValue[], execution: ChangeExecution): Promise<SqlRow> {
+  *#evaluate(values: SqlValue[], execution: ChangeExecution): Coroutine<SqlRow> {
     for (const { position, expression } of this.#generated) {
       const value = expression.evaluate(values, execution);
-      values[position] = value instanceof Promise ? await value : value;
+      values[position] = value instanceof Promise ? yield* awaited(value) : value;
     }
     this.#checkNulls(values, execution);
     for (const { name, expression } of this.#checks) {
       const found = expression.evaluate(values, execution);
-      if ((found instanceof Promise ? await found : found) === false) {
+      if ((found instanceof Promise ? yield* awaited(found) : found) === false) {
         throw new SqlError("23514", `new row for relation "${this.table.name}" violates check constraint "${name}"`, {
           detail: `Failing row contains ${this.#textOf(values, execution)}.`,
           ...this.#names,
@@ -209,7 +209,7 @@ export class TableWriter {
     return entries instanceof Promise ? entries.then(insertAll) : insertAll(entries);
   }
 
-  /** `before`: the stored row, which the statement has locked. Synchronous unless the table has other indexes. */
+  /** `before`: the stored row, which the statement has locked. Usually synchronous. */
   update(key: Uint8Array, before: SqlRow, after: SqlRow, execution: ChangeExecution): MaybePromise<void> {
     const { writes, work } = execution;
     const newKey = this.table.rows.key.length === 0 ? key : this.keyOf(after, execution);
@@ -228,23 +228,25 @@ export class TableWriter {
     this.#log(key, execution);
     if (isMoved) this.#log(newKey, execution);
     if (this.#indexes.length === 0) return work.recordUpdate(this.table, before, after, this);
-    return this.#updateEntries({ key, newKey }, before, after, execution);
+    return runCoroutine(this.#updateEntries({ key, newKey }, before, after, execution));
   }
 
-  async #updateEntries(
+  *#updateEntries(
     { key, newKey }: { readonly key: Uint8Array; readonly newKey: Uint8Array },
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
-  ): Promise<void> {
+  ): Coroutine<void> {
     const { writes, work } = execution;
-    const old = new Map((await this.entriesOf(before, key, execution)).map((entry) => [entry.index.oid, entry]));
-    for (const entry of await this.entriesOf(after, newKey, execution)) {
+    const old = new Map(
+      (yield* awaited(this.entriesOf(before, key, execution))).map((entry) => [entry.index.oid, entry]),
+    );
+    for (const entry of yield* awaited(this.entriesOf(after, newKey, execution))) {
       const previous = old.get(entry.index.oid);
       old.delete(entry.index.oid);
       if (previous !== undefined && equalBytes(previous.key, entry.key)) {
         if (equalBytes(previous.value, entry.value)) continue;
-        if (await this.#owns(previous, execution)) {
+        if (!mayBeShared(previous) || (yield* awaited(this.#owns(previous, execution)))) {
           // Foreign keys and upserts lock key entries without holding the row lock.
           if (!writes.update(entry.key, entry.value, "no-key-update", isKey(entry.index)))
             throw work.duplicateOf(entry.key);
@@ -253,18 +255,22 @@ export class TableWriter {
       }
       if (previous !== undefined) {
         const removed = this.#removeEntry(previous, execution);
-        if (removed !== undefined) await removed;
+        if (removed !== undefined) yield* awaited(removed);
       }
       if (entry.index.state !== "delete-only") this.#insertEntry(entry, execution);
     }
-    await this.#removeEntries(old.values(), execution); // the index predicate now excludes the row
+    yield* this.#removeEntries(old.values(), execution); // the index predicate now excludes the row
     work.recordUpdate(this.table, before, after, this);
   }
 
-  async remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution): Promise<void> {
+  remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution): MaybePromise<void> {
+    return runCoroutine(this.#remove(key, values, execution));
+  }
+
+  *#remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution): Coroutine<void> {
     execution.writes.remove(key);
     this.#log(key, execution);
-    await this.#removeEntries(await this.entriesOf(values, key, execution), execution);
+    yield* this.#removeEntries(yield* awaited(this.entriesOf(values, key, execution)), execution);
     execution.work.recordDelete(this.table, values);
   }
 
@@ -304,10 +310,10 @@ export class TableWriter {
     if (!execution.writes.insert(entry.key, entry.value)) throw execution.work.duplicateOf(entry.key);
   }
 
-  async #removeEntries(entries: Iterable<TableEntry>, execution: ChangeExecution): Promise<void> {
+  *#removeEntries(entries: Iterable<TableEntry>, execution: ChangeExecution): Coroutine<void> {
     for (const entry of entries) {
       const removed = this.#removeEntry(entry, execution);
-      if (removed !== undefined) await removed;
+      if (removed !== undefined) yield* awaited(removed);
     }
   }
 
@@ -321,7 +327,6 @@ export class TableWriter {
 
   /** index/entry-owner */
   async #owns(entry: TableEntry, { writes }: ChangeExecution): Promise<boolean> {
-    if (!mayBeShared(entry)) return true;
     const [stored] = await writes.getLocked([entry.key], "update");
     return stored !== undefined && equalBytes(stored, entry.value);
   }
@@ -337,22 +342,22 @@ export class TableWriter {
   /** The entries that a stored row has in the other indexes. */
   entriesOf(values: SqlRow, key: Uint8Array, execution: ChangeExecution): MaybePromise<readonly TableEntry[]> {
     if (this.#indexes.length === 0) return NO_ENTRIES;
-    if (this.#hasExpressions) return this.#evaluateEntries(values, key, execution);
+    if (this.#hasExpressions) return runCoroutine(this.#evaluateEntries(values, key, execution));
     return this.#indexes.map((writer) => {
       const columns = writer.parts.map(({ position }) => values[position] ?? null);
       return this.#entry(writer, columns, values, key);
     });
   }
 
-  async #evaluateEntries(values: SqlRow, key: Uint8Array, execution: ChangeExecution): Promise<readonly TableEntry[]> {
+  *#evaluateEntries(values: SqlRow, key: Uint8Array, execution: ChangeExecution): Coroutine<readonly TableEntry[]> {
     const entries: TableEntry[] = [];
     for (const writer of this.#indexes) {
       const { parts, where } = writer;
-      if (where !== undefined && (await where.evaluate(values, execution)) !== true) continue;
+      if (where !== undefined && (yield* awaited(where.evaluate(values, execution))) !== true) continue;
       const columns: SqlValue[] = [];
       for (const { position, expression } of parts) {
         const value = expression === undefined ? (values[position] ?? null) : expression.evaluate(values, execution);
-        columns.push(value instanceof Promise ? await value : value);
+        columns.push(value instanceof Promise ? yield* awaited(value) : value);
       }
       entries.push(this.#entry(writer, columns, values, key));
     }

@@ -32,11 +32,13 @@ import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { RowNumbers } from "./row-numbers.ts";
+import type { StatementCache } from "./statement-cache.ts";
 
 /** The components shared by all sessions of a node. */
 export interface SharedServices extends SqlServerOptions {
   readonly store: CatalogStore;
   readonly plans: PlanCache;
+  readonly statements: StatementCache;
   readonly sequences: SequenceValues;
   readonly rowNumbers: RowNumbers;
   readonly logLanes: LogLanes;
@@ -72,7 +74,7 @@ export interface SessionContext {
   /** Returns the open transaction, or starts one for the next statements. */
   begin(isExplicit?: boolean): TransactionBlock;
   /** Ends the transaction. Rethrows a commit error; the transaction has ended in that case too. */
-  commit(): Promise<"committed" | "rolled-back">;
+  commit(): MaybePromise<"committed" | "rolled-back">;
   rollBack(): void;
   /** SET TRANSACTION ISOLATION LEVEL before the first query. */
   restartBlock(level: IsolationLevel): void;
@@ -91,8 +93,8 @@ export interface SessionContext {
   /** Waits for another process. The signal aborts at a cancel request, at the timeout, and when the session closes. */
   abortable<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T>;
   /** An error leaves the transaction failed, and reaches the client as `SqlError`. */
-  guarded<T>(work: () => Promise<T>): Promise<T>;
-  utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;
+  guarded<T>(work: () => MaybePromise<T>): MaybePromise<T>;
+  utility(statement: ParsedStatement, options: RunOptions): MaybePromise<StatementRun>;
   cancel(): void;
   /** Closes the session, and reports the error to its client as FATAL. */
   terminate(error: SqlError): void;
@@ -117,7 +119,7 @@ export type BoundParameters = Pick<RunOptions, "parameters" | "parameterTypes">;
 
 /** Statement execution, for statements that contain other statements. */
 export interface StatementServices {
-  run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;
+  run(statement: ParsedStatement, options: RunOptions): MaybePromise<StatementRun>;
   describe(
     statement: ParsedStatement,
     parameterTypes: readonly number[],
@@ -137,7 +139,7 @@ export interface StatementServices {
   change(
     planned: { readonly plan: PlannedChange },
     execution: SessionExecution,
-  ): Promise<{ readonly rows: readonly SqlRow[]; readonly count: number }>;
+  ): MaybePromise<{ readonly rows: readonly SqlRow[]; readonly count: number }>;
   /** Sends the statement's buffered writes, then checks its immediate constraints. */
   finish(execution: SessionExecution): MaybePromise<void>;
   readonly setup: {

@@ -145,7 +145,7 @@ export interface ChangePlan {
   /** The RETURNING columns. Undefined without RETURNING; the CTE then cannot be referenced. */
   readonly columns: readonly ResultColumn[] | undefined;
   /** Executes the change and returns the number of affected rows. Streams the RETURNING rows to `emit`. */
-  readonly run: (execution: Execution, emit: (rows: readonly SqlRow[]) => unknown) => Promise<number>;
+  readonly run: (execution: Execution, emit: (rows: readonly SqlRow[]) => unknown) => MaybePromise<number>;
 }
 
 /** An expression over rows of a given layout. Asynchronous only for subqueries and functions such as nextval. */

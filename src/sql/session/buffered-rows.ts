@@ -1,5 +1,6 @@
 /** Results that are fully buffered, within a memory limit. */
 import type { Budget } from "../budget/budget.ts";
+import { awaited, type Coroutine } from "../maybe-promise.ts";
 import type { Execution, QueryRows } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
@@ -30,15 +31,15 @@ export class BufferedRows {
   }
 }
 
-export async function collected(rows: QueryRows, execution: Execution): Promise<readonly SqlRow[]> {
+export function* collected(rows: QueryRows, execution: Execution): Coroutine<readonly SqlRow[]> {
   const buffered = new BufferedRows(execution);
   try {
     for (;;) {
-      const batch = await rows.next();
+      const batch = yield* awaited(rows.next());
       if (batch === undefined) return buffered.rows;
       buffered.add(batch);
     }
   } finally {
-    await rows.close();
+    yield* awaited(rows.close());
   }
 }

@@ -1,7 +1,8 @@
 /**
  * One session. It executes its client's calls sequentially.
  * Owns    the transaction block, prepared statements, portals, settings.
- * Leaves  running a statement to `statement-runner.ts`, and utility statements to `utility.ts`.
+ * Leaves  running a statement to `statement-runner.ts`, utility statements to `utility.ts`, and simple queries to
+ *         `simple-queries.ts`.
  * Source  section 55.2 of PostgreSQL's documentation (message flow); exec_simple_query(), exec_bind_message() and
  *         related functions in src/backend/tcop/postgres.c, for the order of checks and the messages.
  */
@@ -9,7 +10,7 @@ import { isCoreError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { Budget, limitErrorOf, statementTimeout } from "../budget/budget.ts";
-import { holdTree, SessionMemory } from "../budget/session-memory.ts";
+import { SessionMemory } from "../budget/session-memory.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import type {
   DirectResult,
@@ -22,12 +23,12 @@ import type {
 } from "../contract/sql-session.ts";
 import { internalError } from "../execution/notices.ts";
 import type { RunOptions, SessionContext, SharedServices } from "../execution/session-context.ts";
-import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
 import { SqlError, transactionFailed } from "../sql-error.ts";
 import type { Cursor } from "../state/cursor.ts";
-import { endingWith, inMemoryRows, Portal, type Prepared, type RowGuard, type StatementRun } from "../state/portal.ts";
+import { inMemoryRows, Portal, type Prepared, type RowGuard, type StatementRun } from "../state/portal.ts";
 import { reportedSettings, SessionSettings } from "../state/settings.ts";
 import { endsFailure, type TransactionBlock } from "../state/transaction-block.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -39,16 +40,19 @@ import { describe, resultColumnsOf, runUtility } from "../utility/utility.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { LARGE_TEXT, SimpleQueries } from "./simple-queries.ts";
 import { StatementRunner } from "./statement-runner.ts";
-
-/** A simple query yields after this many statements, because reads and rolled-back changes may never wait. */
-const PAUSE_STATEMENTS = 32;
 
 /** The unnamed portal is charged only if its parameters are larger. Each of them counts as at least 64 bytes. */
 const FREE_PARAMETER_BYTES = 64 * 1024;
 
-/** The number of characters that can be parsed in a few milliseconds. */
-const LARGE_TEXT = 16 * 1024;
+/** The timeouts of some settings in milliseconds. 0: none. */
+interface Timeouts {
+  readonly of: SessionSettings;
+  readonly statementMs: number;
+  readonly idleMs: number;
+  readonly idleInTransactionMs: number;
+}
 
 /** The state of a guarded call: its timeout, and the planning step count at its start. */
 interface Watch {
@@ -90,15 +94,12 @@ export class Session implements SqlSession, SessionContext {
   #otherTransaction: SqlTransaction | undefined;
   /** Aborts the wait for another process: the parser of large statements, or the schema mirror. */
   #waiting: AbortController | undefined;
-  #timeout: { readonly of: SessionSettings; readonly ms: number } | undefined;
+  #knownTimeouts: Timeouts | undefined;
   #isCancelled = false;
   #isTimedOut = false;
   /** True from the start of a call until the client has the whole result. Only then can it be cancelled. */
   #isRunning = false;
-  /** A simple query runs until its last statement is done. */
-  #isInQuery = false;
-  /** The running simple query has several statements, which form an implicit transaction block. */
-  #isInScript = false;
+  readonly #queries: SimpleQueries;
   #idleTimer: Timer | undefined;
   #isClosed = false;
   /** The reason for closing, if the client did not request it. */
@@ -118,6 +119,16 @@ export class Session implements SqlSession, SessionContext {
     this.prepared = new PreparedStatements(this.#memory);
     this.advisoryLocks = new AdvisoryLocks(this);
     this.runner = new StatementRunner(this);
+    this.#queries = new SimpleQueries(this, {
+      start: () => this.#start(),
+      nextStatement: () => this.#beginBudget(),
+      end: () => this.#endQuery(),
+      parse: (text) => this.#parse(text, true),
+      hasIdleTimeout: () => this.idleLimitMs > 0,
+      dropUnnamedPortal: () => this.#dropUnnamedPortal(),
+      commitImplicit: () => this.#endImplicit(),
+      guardRows: this.#guardRows,
+    });
     this.report();
   }
 
@@ -132,8 +143,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   get idleLimitMs(): number {
-    const name = this.transaction === "none" ? "idle_session_timeout" : "idle_in_transaction_session_timeout";
-    return this.settings.number(name);
+    return this.transaction === "none" ? this.#timeouts.idleMs : this.#timeouts.idleInTransactionMs;
   }
 
   get settings(): SessionSettings {
@@ -152,7 +162,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   get isInBlock(): boolean {
-    return this.#isInScript || this.#block?.isExplicit === true;
+    return this.#queries.isInScript || this.#block?.isExplicit === true;
   }
 
   report(): void {
@@ -195,7 +205,11 @@ export class Session implements SqlSession, SessionContext {
     this.#otherTransaction = transaction;
   }
 
-  async commit(): Promise<"committed" | "rolled-back"> {
+  commit(): MaybePromise<"committed" | "rolled-back"> {
+    return runCoroutine(this.#commit());
+  }
+
+  *#commit(): Coroutine<"committed" | "rolled-back"> {
     const block = this.#block;
     if (block === undefined) {
       this.#closeUnheld();
@@ -206,7 +220,7 @@ export class Session implements SqlSession, SessionContext {
       return "rolled-back";
     }
     try {
-      await this.runner.commit(block);
+      yield* this.runner.commit(block);
     } catch (error) {
       this.rollBack();
       throw error;
@@ -218,7 +232,7 @@ export class Session implements SqlSession, SessionContext {
       for (const channel of channels) this.channels.add(channel);
       if (channels.size === 0) this.services.notifications.forget(this);
     }
-    if (block.state.notifications.length > 0) await this.services.notifications.deliver(this);
+    if (block.state.notifications.length > 0) yield* awaited(this.services.notifications.deliver(this));
     return "committed";
   }
 
@@ -250,7 +264,12 @@ export class Session implements SqlSession, SessionContext {
   #dropPortal(portal: Portal): void {
     this.portals.delete(portal.name);
     this.cursors.delete(portal.name);
-    portal.close().catch(() => undefined); // its rows are no longer needed
+    if (!portal.isDone) portal.close().catch(() => undefined); // its rows are no longer needed
+  }
+
+  #dropUnnamedPortal(): void {
+    const unnamed = this.portals.get("");
+    if (unnamed !== undefined) this.#dropPortal(unnamed);
   }
 
   // Calls
@@ -263,60 +282,33 @@ export class Session implements SqlSession, SessionContext {
     return prepared === undefined ? undefined : this.runner.executeDirect(prepared, parametersOf);
   }
 
-  async *query(text: string): AsyncGenerator<SqlResult> {
-    this.#start();
-    this.#isInQuery = true;
-    this.prepared.delete("");
-    let heldBytes = 0;
-    try {
-      const statements = await this.guarded(() => this.#parse(text));
-      const { count } = statements;
-      this.#isInScript = count > 1;
-      if (count === 0) {
-        await this.guarded(() => this.#endImplicit());
-        yield { type: "empty" };
-      }
-      for (let index = 0; index < count; index++) {
-        if ((index + 1) % PAUSE_STATEMENTS === 0) await this.services.pause?.();
-        if (index > 0) this.#beginBudget();
-        const statement = statements.at(index);
-        const isLast = index === count - 1;
-        const run = await this.guarded(() => {
-          this.checkNotFailed(statement);
-          if (text.length >= LARGE_TEXT) heldBytes = holdTree(this.budget, statement, heldBytes);
-          const unnamed = this.portals.get("");
-          if (unnamed !== undefined) this.#dropPortal(unnamed);
-          return this.runner.run(statement, { index, parameters: [], parameterTypes: [], mayCommit: count === 1 });
-        });
-        const portal = new Portal("", run, { isHeld: false });
-        try {
-          const result = portal.result(0, this.#guardRows);
-          // The last command tag tells the client that the implicit transaction has committed.
-          const mayFail =
-            isLast &&
-            this.#block?.isExplicit === false &&
-            (this.#block.hasChanged || this.#block.transaction.hasWritten || run.type === "copy-in");
-          yield mayFail ? await endingWith(result, () => this.guarded(() => this.#endImplicit())) : result;
-        } finally {
-          await portal.close().catch(() => undefined); // the client may have disconnected mid-result
-        }
-        if (isLast) await this.guarded(() => this.#endImplicit());
-      }
-    } finally {
-      if (heldBytes > 0) this.budget.release(heldBytes);
-      this.#isInQuery = false;
-      this.#isInScript = false;
-      if (this.#block === undefined) this.#closeUnheld();
-      else if (!this.#block.isExplicit) this.rollBack(); // the caller stopped early, or a statement failed
-      this.#ended();
-    }
+  query(text: string): AsyncIterable<SqlResult> {
+    return this.#queries.run(text);
   }
 
-  /** Parses large SQL strings off the main thread, so that the node keeps sending heartbeats. */
-  async #parse(text: string): Promise<ParsedText> {
-    const { parser } = this.services;
-    if (parser === undefined || text.length < LARGE_TEXT) return parsedText(parseStatements(text));
-    return openStatements(await this.abortable((signal) => parser.parse(text, signal)), text);
+  queryCached(text: string): MaybePromise<SqlResult | AsyncIterable<SqlResult>> | undefined {
+    return this.#queries.runCached(text);
+  }
+
+  #endQuery(): void {
+    if (this.#block === undefined) this.#closeUnheld();
+    else if (!this.#block.isExplicit) this.rollBack(); // the caller stopped early, or a statement failed
+    this.#ended();
+  }
+
+  /**
+   * Parses large SQL strings off the main thread, so that the node keeps sending heartbeats. `isShared` is false for a
+   * named statement, whose plan must not be replaced by those of other sessions (`statement-plans.ts`).
+   */
+  async #parse(text: string, isShared: boolean): Promise<ParsedText> {
+    const { parser, statements } = this.services;
+    if (parser !== undefined && text.length >= LARGE_TEXT)
+      return openStatements(await this.abortable((signal) => parser.parse(text, signal)), text);
+    const cached = isShared ? statements.get(text) : undefined;
+    if (cached !== undefined) return parsedText([cached]);
+    const parsed = parsedText(parseStatements(text));
+    if (isShared && parsed.count === 1) statements.add(parsed.at(0));
+    return parsed;
   }
 
   async abortable<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
@@ -338,7 +330,7 @@ export class Session implements SqlSession, SessionContext {
   ): Promise<StatementDescription> {
     return await this.#call(async () => {
       if (name === "") this.prepared.delete(""); // if Parse fails, Bind must not find the previous statement
-      const statements = await this.#parse(text);
+      const statements = await this.#parse(text, name === "");
       const { count } = statements;
       if (count > 1) throw new SqlError("42601", "cannot insert multiple commands into a prepared statement");
       const statement = count === 0 ? undefined : statements.at(0);
@@ -347,6 +339,17 @@ export class Session implements SqlSession, SessionContext {
       storePrepared(this, { name, text, statement, parameterTypes, description });
       return description;
     });
+  }
+
+  prepareCached(text: string, parameterTypes: readonly number[]): StatementDescription | undefined {
+    const statement = this.#block === undefined ? this.services.statements.get(text) : undefined;
+    const description = statement && this.runner.describeCached(statement, parameterTypes);
+    if (description === undefined) return undefined;
+    this.#callSync(() => {
+      this.prepared.delete("");
+      storePrepared(this, { name: "", text, statement, parameterTypes, description });
+    });
+    return description;
   }
 
   describeStatement(name: string): StatementDescription {
@@ -392,7 +395,7 @@ export class Session implements SqlSession, SessionContext {
       }
       this.portals.set(portal, bound);
     });
-    return before === undefined || before.isDone ? undefined : this.#call(() => before.close());
+    return before === undefined || before.isDone ? undefined : Promise.resolve(this.#call(() => before.close()));
   }
 
   formatsOf(portal: string): readonly number[] {
@@ -416,21 +419,24 @@ export class Session implements SqlSession, SessionContext {
     throw new SqlError("34000", `portal "${name}" does not exist`);
   }
 
-  async execute(name: string, rowsMax: number, isSyncNext = false): Promise<SqlResult> {
-    // An inlined `#call`: each extra `async` layer is a measurable part of the cost of a small statement.
+  execute(name: string, rowsMax: number, isSyncNext = false): MaybePromise<SqlResult> {
+    return runCoroutine(this.#execute(name, rowsMax, isSyncNext));
+  }
+
+  *#execute(name: string, rowsMax: number, isSyncNext: boolean): Coroutine<SqlResult> {
     this.#start();
     const watch = this.#enter();
     let result: SqlResult;
     try {
       let portal = this.portal(name);
-      if (portal.isStarted) portal = await this.#resume(portal, rowsMax);
+      if (portal.isStarted) portal = yield* awaited(this.#resume(portal, rowsMax));
       else {
         const { prepared, parameters } = portal;
         if (prepared?.statement === undefined) return { type: "empty" };
         const { statement, parameterTypes, description } = prepared;
         this.checkNotFailed(statement);
         portal.isFailed = true; // until it has started
-        const run = await this.runner.run(statement, {
+        const run = this.runner.run(statement, {
           index: 0,
           parameters,
           parameterTypes,
@@ -438,18 +444,18 @@ export class Session implements SqlSession, SessionContext {
           described: description,
           rowsRequested: rowsMax === 0 ? undefined : rowsMax,
         });
-        portal.start(run);
+        portal.start(run instanceof Promise ? yield* awaited(run) : run);
       }
       result = portal.result(rowsMax, this.#guardRows);
     } catch (error) {
       throw this.#errorOf(error);
     } finally {
       const left = this.#leave(watch);
-      if (left !== undefined) await left;
+      if (left !== undefined) yield* awaited(left);
       this.#ended();
     }
     if (result.type === "done" || result.type === "empty") return result;
-    this.#isRunning = true;
+    this.#isRunning = result.type !== "rows" || result.all === undefined;
     this.#idleTimer?.cancel();
     return result;
   }
@@ -478,21 +484,21 @@ export class Session implements SqlSession, SessionContext {
     });
   }
 
-  sync(): Promise<void> | undefined {
+  sync(): MaybePromise<void> {
     if (this.#block !== undefined && !this.#block.isExplicit) return this.#call(() => this.#endImplicit());
     if (this.#block === undefined && this.portals.size > 0) this.#closeUnheld();
     return this.#callSync(() => undefined);
   }
 
-  async #endImplicit(): Promise<void> {
-    if (this.#block !== undefined && !this.#block.isExplicit) await this.commit();
+  #endImplicit(): MaybePromise<void> {
+    if (this.#block !== undefined && !this.#block.isExplicit) return andThen(this.commit(), () => undefined);
   }
 
   checkNotFailed(statement: ParsedStatement | undefined): void {
     if (this.#block?.isFailed === true && statement !== undefined && !endsFailure(statement)) throw transactionFailed();
   }
 
-  utility(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
+  utility(statement: ParsedStatement, options: RunOptions): MaybePromise<StatementRun> {
     return runUtility(this, statement, options);
   }
 
@@ -507,18 +513,24 @@ export class Session implements SqlSession, SessionContext {
     this.#isRunning = true;
     this.#isCancelled = false;
     this.#otherTransaction = undefined;
+    if (this.#block !== undefined) this.#block.rowsSincePause = 0; // the protocol yields between calls
     this.#beginBudget();
   }
 
   #beginBudget(): void {
-    this.budget.begin(this.#timeoutMs());
+    this.budget.begin(this.#timeouts.statementMs);
   }
 
-  #timeoutMs(): number {
+  /** Every client message needs them, so the settings are looked up only when they may have changed. */
+  get #timeouts(): Timeouts {
     const { settings } = this;
-    // This runs for every client message, so the setting is looked up only when it may have changed.
-    if (this.#timeout?.of !== settings) this.#timeout = { of: settings, ms: settings.number("statement_timeout") };
-    return this.#timeout.ms;
+    if (this.#knownTimeouts?.of === settings) return this.#knownTimeouts;
+    return (this.#knownTimeouts = {
+      of: settings,
+      statementMs: settings.number("statement_timeout"),
+      idleMs: settings.number("idle_session_timeout"),
+      idleInTransactionMs: settings.number("idle_in_transaction_session_timeout"),
+    });
   }
 
   /** Called when the client has its response. Starts the idle timer, so that a lost client cannot keep locks. */
@@ -526,16 +538,19 @@ export class Session implements SqlSession, SessionContext {
     this.#isRunning = false;
     if (this.#isClosed) return;
     if (this.#block === undefined && this.portals.size === 0) this.budget.release();
-    const limit = this.#block === undefined ? "idle_session_timeout" : "idle_in_transaction_session_timeout";
-    const limitMs = this.settings.number(limit);
+    const limitMs = this.#block === undefined ? this.#timeouts.idleMs : this.#timeouts.idleInTransactionMs;
     this.#idleTimer?.cancel();
     this.#idleTimer = limitMs === 0 ? undefined : this.services.clock.timer(limitMs, () => void this.close());
   }
 
-  async #call<T>(work: () => Promise<T>): Promise<T> {
+  #call<T>(work: () => MaybePromise<T>): MaybePromise<T> {
+    return runCoroutine(this.#callSteps(work));
+  }
+
+  *#callSteps<T>(work: () => MaybePromise<T>): Coroutine<T> {
     this.#start();
     try {
-      return await this.guarded(work);
+      return yield* this.#guarded(work);
     } finally {
       this.#ended();
     }
@@ -552,22 +567,26 @@ export class Session implements SqlSession, SessionContext {
     }
   }
 
-  async guarded<T>(work: () => MaybePromise<T>): Promise<T> {
+  guarded<T>(work: () => MaybePromise<T>): MaybePromise<T> {
+    return runCoroutine(this.#guarded(work));
+  }
+
+  *#guarded<T>(work: () => MaybePromise<T>): Coroutine<T> {
     const watch = this.#enter();
     try {
       const result = work();
-      return result instanceof Promise ? await result : result;
+      return result instanceof Promise ? yield* awaited(result) : result;
     } catch (error) {
       throw this.#errorOf(error);
     } finally {
       const left = this.#leave(watch);
-      if (left !== undefined) await left;
+      if (left !== undefined) yield* awaited(left);
     }
   }
 
   #enter(): Watch {
     this.#checkOpen();
-    const limitMs = this.#timeoutMs();
+    const limitMs = this.#timeouts.statementMs;
     const timer = limitMs === 0 ? undefined : this.services.clock.timer(limitMs, () => this.#timeOut());
     return { timer, steps: stepsSpent() };
   }
@@ -615,7 +634,7 @@ export class Session implements SqlSession, SessionContext {
       rows = await this.guarded(next);
       return rows;
     } finally {
-      if (rows === undefined) this.#isRunning = this.#isInQuery;
+      if (rows === undefined) this.#isRunning = this.#queries.isRunning;
     }
   };
 

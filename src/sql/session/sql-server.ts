@@ -16,6 +16,7 @@ import { LogLanes } from "../dml/change-log.ts";
 import { PlanCache } from "../execution/plan-cache.ts";
 import { RowNumbers } from "../execution/row-numbers.ts";
 import type { SharedServices } from "../execution/session-context.ts";
+import { StatementCache } from "../execution/statement-cache.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { LongTransactions } from "../services/long-transactions.ts";
 import { Notifications } from "../services/notifications.ts";
@@ -50,6 +51,7 @@ export class LocalSqlServer implements SqlServer {
       ...options,
       store,
       plans: new PlanCache(),
+      statements: new StatementCache(options.statementCache),
       sequences: new SequenceValues(transactions),
       rowNumbers: new RowNumbers(clock, options.random),
       logLanes: new LogLanes(options.node, random),

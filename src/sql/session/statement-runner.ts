@@ -31,9 +31,10 @@ import {
   shapeOf,
 } from "../execution/planned-statement.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "../execution/session-context.ts";
+import { hasSameTypes, StatementPlans } from "../execution/statement-plans.ts";
 import { Attempts, afterWrites, isRetryable, StatementSetup } from "../execution/statement-setup.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
-import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { CatalogQueries } from "../mirror/catalog-queries.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
@@ -42,7 +43,7 @@ import { alterTableOnline, type Definition, mayBeOnline } from "../schema-change
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { changeOnline } from "../schema-change/online-change.ts";
 import { hasState, readOnly, SqlError } from "../sql-error.ts";
-import { inMemoryRows, type Prepared, type StatementRun } from "../state/portal.ts";
+import { type Prepared, runOfRows, type StatementRun } from "../state/portal.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -51,20 +52,16 @@ import { BufferedRows, collected } from "./buffered-rows.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { executeDdl } from "./execute-ddl.ts";
 
-/** A plan and its dependencies. While they are unchanged, the statement is not bound, planned or checked again. */
-interface CachedPlan {
-  readonly planned: PlannedStatement;
-  readonly catalog: CatalogVersion;
-  readonly path: readonly string[];
-  readonly parameterTypes: readonly number[];
+interface ChangeResult {
+  readonly rows: readonly SqlRow[];
+  readonly count: number;
 }
 
 export class StatementRunner implements StatementServices {
   readonly setup: StatementSetup;
   readonly constraints: ConstraintChecks;
   readonly session: SessionContext;
-  /** Plans of statements that were prepared once and run often. */
-  readonly #plans = new WeakMap<ParsedStatement, CachedPlan>();
+  readonly #plans: StatementPlans;
   readonly #direct: DirectReads;
   readonly #catalogQueries: CatalogQueries;
   readonly #described = new DescribedPlan();
@@ -72,6 +69,7 @@ export class StatementRunner implements StatementServices {
   constructor(session: SessionContext) {
     this.session = session;
     this.setup = new StatementSetup(session, this);
+    this.#plans = new StatementPlans(session);
     this.constraints = new ConstraintChecks(this.setup);
     this.#catalogQueries = new CatalogQueries(session, this.setup);
     this.#direct = new DirectReads(session.services.transactions, this.setup.header);
@@ -89,6 +87,8 @@ export class StatementRunner implements StatementServices {
     const isLarge = !plans.mayCache(statement.text);
     // The client caches the described types, so they must reflect changes that other nodes have committed.
     const catalog = await (usesCachedCatalog ? this.setup.catalog(block) : this.setup.current(block));
+    const cached = this.#plans.get(statement, catalog, given);
+    if (cached !== undefined) return descriptionOf(cached, usesCachedCatalog);
     if (isLarge) await pause?.();
     const catalogQuery = await this.#catalogQueries.request(statement, block, catalog);
     if (catalogQuery !== undefined) return await this.#catalogQueries.describe(catalogQuery);
@@ -96,16 +96,30 @@ export class StatementRunner implements StatementServices {
     const context = this.setup.context(block, catalog, given);
     const planned = planStatement(statement, 0, context, isLarge ? this.#described.forParse : plans);
     if (isLarge) await pause?.();
-    const { columns, parameterTypes } = shapeOf(planned);
-    return usesCachedCatalog ? { parameterTypes, columns, usesCachedCatalog } : { parameterTypes, columns };
+    return descriptionOf(planned, usesCachedCatalog);
   }
 
-  /** May also throw synchronously. */
-  run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun> {
+  /** `describe` with this node's cached catalog, outside a transaction. undefined: the statement has no plan yet. */
+  describeCached(statement: ParsedStatement, given: readonly number[]): StatementDescription | undefined {
+    const { services, database } = this.session;
+    const catalog = services.store.newest(database.oid);
+    const planned = catalog && this.#plans.get(statement, catalog, given);
+    return planned && descriptionOf(planned, true);
+  }
+
+  /** Synchronous unless the statement has to wait. May also throw synchronously. */
+  run(statement: ParsedStatement, options: RunOptions): MaybePromise<StatementRun> {
     const session = this.session;
     session.checkNotFailed(statement);
     const { node } = statement;
-    if (!isPlannable(node) && !isDdl(node)) {
+    if (isPlannable(node)) {
+      const isSingle = options.mayCommit && session.begin().isUntouched;
+      const run = runCoroutine(this.#runWithRetry(statement, options, isSingle));
+      const { counts } = session.services;
+      if (counts !== undefined) counts[run instanceof Promise ? "suspended" : "synchronous"]++;
+      return run;
+    }
+    if ("TransactionStmt" in node || !isDdl(node)) {
       if (!options.mayCommit) session.begin(); // among other statements, even SET is part of their transaction
       return session.utility(statement, options);
     }
@@ -119,30 +133,32 @@ export class StatementRunner implements StatementServices {
       ("AlterTableStmt" in node || "IndexStmt" in node) &&
       session.begin().level === "read-committed"
     ) {
-      const define = (definition: Definition): Promise<StatementRun> =>
-        this.#runWithRetry(statement, options, true, definition);
+      const define = async (definition: Definition): Promise<StatementRun> =>
+        await runCoroutine(this.#runWithRetry(statement, options, true, definition));
       return "AlterTableStmt" in node && mayBeOnline(node.AlterTableStmt)
         ? alterTableOnline(session, statement, node.AlterTableStmt, define)
         : changeOnline(session, statement, define);
     }
-    return this.#runWithRetry(statement, options, isSingleStatement);
+    return runCoroutine(this.#runWithRetry(statement, options, isSingleStatement));
   }
 
   /** sql-session/safe-retry */
-  async #runWithRetry(
+  *#runWithRetry(
     statement: ParsedStatement,
     options: RunOptions,
     isSingleStatement: boolean,
     definition?: Definition,
-  ): Promise<StatementRun> {
+  ): Coroutine<StatementRun> {
     const session = this.session;
     for (const attempts = new Attempts(); ; ) {
       const block = session.begin();
       block.isUsed = true;
       try {
-        const run = await this.#runOnce(statement, options, block, isSingleStatement, definition);
+        const run = isPlannable(statement.node)
+          ? yield* this.#runOnce(statement, options, block, isSingleStatement)
+          : yield* awaited(this.#runDdl(statement, block, isSingleStatement, definition));
         // Commit before sending RETURNING rows, because they cannot be taken back if the commit fails.
-        if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) await session.commit();
+        if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) yield* awaited(session.commit());
         return run;
       } catch (error) {
         if (
@@ -150,7 +166,7 @@ export class StatementRunner implements StatementServices {
           !isRetryable(error, block, isSingleStatement)
         )
           throw afterWrites(error);
-        if (error instanceof CatalogOutdated) await this.setup.current(block);
+        if (error instanceof CatalogOutdated) yield* awaited(this.setup.current(block));
         else if (!(error instanceof RowChanged)) session.rollBack();
         session.check();
       }
@@ -178,7 +194,7 @@ export class StatementRunner implements StatementServices {
       session.alsoCancel(block.transaction);
       try {
         const result = await work(block);
-        await this.commit(block);
+        await runCoroutine(this.commit(block));
         return result;
       } catch (error) {
         block.transaction.rollBack();
@@ -190,63 +206,54 @@ export class StatementRunner implements StatementServices {
     }
   }
 
-  async #runOnce(
+  async #runDdl(
     statement: ParsedStatement,
-    options: RunOptions,
     block: TransactionBlock,
     isSingleStatement: boolean,
     definition: Definition | undefined,
   ): Promise<StatementRun> {
-    if (isDdl(statement.node)) {
-      const work = definition?.work ?? ((ddl: DdlContext): Promise<string> => runDdl(ddl, statement.node));
-      return {
-        type: "done",
-        tag: await executeDdl(this, statement, block, work, isSingleStatement, definition?.announced),
-      };
-    }
+    const work = definition?.work ?? ((ddl: DdlContext): Promise<string> => runDdl(ddl, statement.node));
+    const tag = await executeDdl(this, statement, block, work, isSingleStatement, definition?.announced);
+    return { type: "done", tag };
+  }
+
+  *#runOnce(
+    statement: ParsedStatement,
+    options: RunOptions,
+    block: TransactionBlock,
+    isSingleStatement: boolean,
+  ): Coroutine<StatementRun> {
     const { index, parameters, parameterTypes, described } = options;
-    const catalog = this.setup.knownCatalog(block) ?? (await this.setup.catalog(block));
-    let planned = this.#cachedPlan(statement, catalog, parameterTypes);
+    const catalog = this.setup.knownCatalog(block) ?? (yield* awaited(this.setup.catalog(block)));
+    let planned = this.#plans.get(statement, catalog, parameterTypes, described);
     if (planned === undefined) {
       const { plans, pause } = this.session.services;
       const isLarge = !plans.mayCache(statement.text); // as in `describe`
-      if (isLarge) await pause?.();
-      const catalogQuery = await this.#catalogQueries.request(statement, block, catalog);
-      if (catalogQuery !== undefined) return await this.#catalogQueries.run(catalogQuery, parameters, block);
-      if (isLarge) await pause?.();
-      planned = await this.#plan(statement, options, block, catalog);
-      if (isLarge) await pause?.();
-      // A simple query with $1. Planning it without parameters raises the error with its position.
-      if (shapeOf(planned).parameterTypes.length > parameters.length) {
-        const context = { ...this.setup.context(block, catalog, []), hasParameters: false };
-        planned = planStatement(statement, index, context, new PlanCache());
-      }
+      if (isLarge) yield* awaited(pause?.());
+      const catalogQuery = yield* awaited(this.#catalogQueries.request(statement, block, catalog));
+      if (catalogQuery !== undefined) return yield* awaited(this.#catalogQueries.run(catalogQuery, parameters, block));
+      if (isLarge) yield* awaited(pause?.());
+      planned = yield* this.#plan(statement, options, block, catalog);
+      if (isLarge) yield* awaited(pause?.());
+    }
+    // A simple query with $1. Planning it without parameters raises the error with its position.
+    if (shapeOf(planned).parameterTypes.length > parameters.length) {
+      const context = { ...this.setup.context(block, catalog, []), hasParameters: false };
+      planned = planStatement(statement, index, context, new PlanCache());
     }
     assert(planned.type !== "other", "only queries and changes come here");
     if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns)) throw resultTypeChanged();
     const execution = this.setup.execution(block, catalog, parameters);
     if (planned.type === "query")
-      return await this.#query(planned.plan, execution, isSingleStatement, options.rowsRequested);
+      return yield* this.#query(planned.plan, execution, isSingleStatement, options.rowsRequested);
     if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
     const { columns, verb, byKey } = planned.plan;
     // A deposed leader would fail the commit. Clients do not expect that without BEGIN, so the statement must remain
     // retryable (sql-session/safe-retry).
     if (isSingleStatement || block.isExplicit)
       execution.checked.willChange(byKey, columns !== undefined && !isSingleStatement);
-    const { rows, count } = await this.change(planned, execution);
-    return columns === undefined
-      ? { type: "done", tag: `${verb} ${count}` }
-      : { type: "rows", columns, rows: inMemoryRows(rows), tag: verb, isComplete: true };
-  }
-
-  #cachedPlan(
-    statement: ParsedStatement,
-    catalog: CatalogVersion,
-    parameterTypes: readonly number[],
-  ): PlannedStatement | undefined {
-    const known = this.#plans.get(statement);
-    if (known === undefined || known.catalog !== catalog || known.parameterTypes !== parameterTypes) return undefined;
-    return known.path === this.setup.path ? known.planned : undefined;
+    const { rows, count } = yield* this.#change(planned.plan, execution);
+    return columns === undefined ? { type: "done", tag: `${verb} ${count}` } : runOfRows(columns, rows, verb, true);
   }
 
   /** Implements `SqlSession.executeDirect`, outside a transaction. */
@@ -254,7 +261,7 @@ export class StatementRunner implements StatementServices {
     const { services, database, settings } = this.session;
     const catalog = services.store.newest(database.oid);
     if (statement === undefined || catalog === undefined) return undefined;
-    const planned = this.#cachedPlan(statement, catalog, parameterTypes);
+    const planned = this.#plans.get(statement, catalog, parameterTypes, description);
     if (planned?.type !== "query" || !planned.plan.isDirect) return undefined;
     const { plan } = planned;
     if (!hasSameColumns(description.columns, plan.columns) || !settings.allowsDirectReads) return undefined;
@@ -265,84 +272,87 @@ export class StatementRunner implements StatementServices {
     return rows === undefined ? undefined : { columns: plan.columns, rows, environment };
   }
 
-  async #plan(
+  *#plan(
     statement: ParsedStatement,
     { index, parameterTypes, described }: RunOptions,
     block: TransactionBlock,
     catalog: CatalogVersion,
-  ): Promise<PlannedStatement> {
+  ): Coroutine<PlannedStatement> {
     const { plans } = this.session.services;
     try {
       const cache = plans.mayCache(statement.text) ? plans : this.#described.forExecute;
       let planned = planStatement(statement, index, this.setup.context(block, catalog, parameterTypes), cache);
       // The values were decoded as the types described to the client, even if a column's type has changed since.
-      const describedTypes = described?.parameterTypes.map(({ oid }) => oid);
-      if (
-        describedTypes !== undefined &&
-        shapeOf(planned).parameterTypes.some(({ oid }, i) => oid !== describedTypes[i])
-      ) {
-        if (described?.usesCachedCatalog === true) throw resultTypeChanged();
+      const isInferred =
+        described === undefined || hasSameTypes(shapeOf(planned).parameterTypes, described.parameterTypes);
+      if (!isInferred) {
+        if (described.usesCachedCatalog === true) throw resultTypeChanged();
+        const describedTypes = described.parameterTypes.map(({ oid }) => oid);
         planned = planStatement(statement, index, this.setup.context(block, catalog, describedTypes), cache);
       }
-      if (plans.hasCached(planned))
-        this.#plans.set(statement, { planned, catalog, path: this.setup.path, parameterTypes });
+      if (plans.hasCached(planned)) this.#plans.set(statement, { planned, catalog, parameterTypes, isInferred });
       return planned;
     } catch (error) {
-      if (block.state.draft === undefined && (await this.setup.current(block)).version !== catalog.version)
+      if (block.state.draft === undefined && (yield* awaited(this.setup.current(block))).version !== catalog.version)
         throw new CatalogOutdated("planned with an old catalog");
       throw error;
     }
   }
 
   /** Reads the first rows eagerly. After that the catalog is verified and the statement is no longer retried. */
-  async #query(
+  *#query(
     plan: Extract<PlannedStatement, { readonly type: "query" }>["plan"],
     execution: SessionExecution,
     isSingleStatement: boolean,
     rowsRequested = Number.POSITIVE_INFINITY,
-  ): Promise<StatementRun> {
+  ): Coroutine<StatementRun> {
     const { columns } = plan;
     if (plan.isDirect && execution.block.transaction.hasWritten) execution.checked.willReadByKey();
     const rows = plan.run(execution);
     if (!plan.isWriting) {
       const next = rowsRequested === 0 ? [] : rows.next(rowsRequested);
-      const first = next instanceof Promise ? await next : next;
+      const first = next instanceof Promise ? yield* awaited(next) : next;
       if (first !== undefined) {
-        if (first.length >= rowsRequested) await execution.checked.check();
-        if (execution.checked.isChecked)
+        if (first.length >= rowsRequested) yield* awaited(execution.checked.check());
+        // A read by key usually has one batch, and then the result is complete.
+        const mayBeAll = plan.isDirect && rowsRequested === Number.POSITIVE_INFINITY;
+        if (execution.checked.isChecked && !mayBeAll)
           return { type: "rows", columns, rows: withFirst([first], rows), tag: "SELECT" };
         // `SELECT 1 UNION ALL SELECT n FROM t` has not read a table yet.
-        const second = await rows.next(rowsRequested - first.length);
-        if (second === undefined) return { type: "rows", columns, rows: inMemoryRows(first), tag: "SELECT" };
-        await execution.checked.check();
+        const more = rows.next(rowsRequested - first.length);
+        const second = more instanceof Promise ? yield* awaited(more) : more;
+        if (second === undefined) return runOfRows(columns, first, "SELECT", false);
+        yield* awaited(execution.checked.check());
         return { type: "rows", columns, rows: withFirst([first, second], rows), tag: "SELECT" };
       }
       if (isSingleStatement && !execution.block.hasChanged) this.session.rollBack(); // it has only read
-      return { type: "rows", columns, rows: inMemoryRows([]), tag: "SELECT" };
+      return runOfRows(columns, [], "SELECT", false);
     }
     if (execution.block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
-    const all = await lockedRows(rows, execution);
-    await this.finish(execution);
-    return { type: "rows", columns, rows: inMemoryRows(all), tag: "SELECT", isComplete: true };
+    const all = yield* lockedRows(rows, execution);
+    yield* awaited(this.finish(execution));
+    return runOfRows(columns, all, "SELECT", true);
   }
 
-  async change(
-    { plan }: { readonly plan: PlannedChange },
-    execution: SessionExecution,
-  ): Promise<{ readonly rows: readonly SqlRow[]; readonly count: number }> {
+  change({ plan }: { readonly plan: PlannedChange }, execution: SessionExecution): MaybePromise<ChangeResult> {
+    return runCoroutine(this.#change(plan, execution));
+  }
+
+  *#change(plan: PlannedChange, execution: SessionExecution): Coroutine<ChangeResult> {
     const buffered = new BufferedRows(execution);
     let count: number;
     try {
-      count = await plan.run(execution, (rows) => buffered.add(rows));
+      const changed = plan.run(execution, (rows) => buffered.add(rows));
+      count = changed instanceof Promise ? yield* awaited(changed) : changed;
     } catch (error) {
       if (error instanceof RowChanged) execution.statement.abandon();
       // The error may be spurious: from a constraint of an outdated catalog, or a row of a deposed leader.
-      if (error instanceof SqlError && !/^(40|5)/.test(error.sqlState)) await execution.checked.check();
+      if (error instanceof SqlError && !/^(40|5)/.test(error.sqlState)) yield* awaited(execution.checked.check());
       throw error;
     }
-    if (!execution.checked.mayWrite) await execution.checked.check(); // it has not read a table
+    if (!execution.checked.mayWrite) yield* awaited(execution.checked.check()); // it has not read a table
     const finished = this.finish(execution);
-    if (finished !== undefined) await finished;
+    if (finished !== undefined) yield* awaited(finished);
     return { rows: buffered.rows, count };
   }
 
@@ -354,16 +364,16 @@ export class StatementRunner implements StatementServices {
     });
   }
 
-  async commit(block: TransactionBlock): Promise<void> {
+  *commit(block: TransactionBlock): Coroutine<void> {
     const { services, database } = this.session;
-    if (block.state.deferredChecks.length > 0) await this.constraints.beforeCommit(block);
+    if (block.state.deferredChecks.length > 0) yield* awaited(this.constraints.beforeCommit(block));
     const { notifications, channels } = block.state;
-    if (channels !== undefined && channels.size > 0) await services.notifications.listen(this.session);
+    if (channels !== undefined && channels.size > 0) yield* awaited(services.notifications.listen(this.session));
     if (notifications.length > 0)
-      await services.notifications.write(this.session, block.transaction, notifications.all());
+      yield* awaited(services.notifications.write(this.session, block.transaction, notifications.all()));
     const fenced = this.session.advisoryLocks.fence(block);
-    if (fenced !== undefined) await fenced;
-    await block.transaction.commit();
+    if (fenced !== undefined) yield* awaited(fenced);
+    yield* awaited(block.transaction.commit());
     const { draft } = block.state;
     if (draft !== undefined) services.store.cacheVersion(database.oid, draft.catalog.with(draft.committedVersion, []));
   }
@@ -408,7 +418,7 @@ export class StatementRunner implements StatementServices {
       try {
         if (planned.type === "change") return (await this.change(planned, execution)).rows;
         assert(planned.type === "query", "an inner statement reads or changes rows");
-        return await lockedRows(planned.plan.run(execution), execution);
+        return await runCoroutine(lockedRows(planned.plan.run(execution), execution));
       } catch (error) {
         if (!attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
         if (error instanceof CatalogOutdated) catalog = await this.setup.current(block);
@@ -418,10 +428,15 @@ export class StatementRunner implements StatementServices {
   }
 }
 
+function descriptionOf(planned: PlannedStatement, usesCachedCatalog: boolean): StatementDescription {
+  const { columns, parameterTypes } = shapeOf(planned);
+  return usesCachedCatalog ? { parameterTypes, columns, usesCachedCatalog } : { parameterTypes, columns };
+}
+
 /** Collects all rows of a query that may lock them. */
-async function lockedRows(rows: QueryRows, execution: SessionExecution): Promise<readonly SqlRow[]> {
+function* lockedRows(rows: QueryRows, execution: SessionExecution): Coroutine<readonly SqlRow[]> {
   try {
-    return await collected(rows, execution);
+    return yield* collected(rows, execution);
   } catch (error) {
     if (error instanceof RowChanged) execution.statement.abandon();
     throw error;

@@ -36,6 +36,8 @@ export type StatementRun =
       readonly isCompleteTag?: boolean;
       /** The statement has ended, and reading its rows no longer needs a transaction. */
       readonly isComplete?: boolean;
+      /** All rows that `rows` will return, if they are known. */
+      readonly all?: readonly SqlRow[];
     }
   | { readonly type: "done"; readonly tag: string }
   | CopyInResult
@@ -71,6 +73,7 @@ export class Portal {
   /** Buffered rows of the last batch that the client has not requested yet. */
   #buffered: readonly SqlRow[] = [];
   #isAtEnd = false;
+  #hasTaken = false;
 
   constructor(
     name: string,
@@ -118,11 +121,18 @@ export class Portal {
   result(rowsMax: number, guard: RowGuard): SqlResult {
     const run = this.#run;
     if (run === undefined) return { type: "empty" };
+    const complete = rowsMax === 0 && !this.#hasTaken ? completeResult(run) : undefined;
+    this.#hasTaken = true;
+    if (complete !== undefined) {
+      this.#isAtEnd = true;
+      return complete;
+    }
     return run.type === "rows" ? new PortalRows(this, run, { rowsMax, guard }) : run;
   }
 
   /** Returns the next rows, or undefined if none remain. */
   take(limit: number): MaybePromise<readonly SqlRow[] | undefined> {
+    this.#hasTaken = true;
     if (this.#buffered.length > 0) return this.#takeBuffered(limit);
     if (this.#isAtEnd || this.#run?.type !== "rows") return undefined;
     return andThen(this.#run.rows.next(limit), (batch) => {
@@ -200,8 +210,44 @@ class PortalRows implements RowsResult {
   }
 }
 
+/** Returns the result of a run that has ended and holds no resources. undefined: the result has to be streamed. */
+export function completeResult(run: StatementRun): SqlResult | undefined {
+  if (run.type === "done") return run;
+  return run.type === "rows" && run.all !== undefined ? new CompleteRows(run.columns, run.all, run.tag) : undefined;
+}
+
+class CompleteRows implements RowsResult {
+  readonly type = "rows";
+  readonly columns: readonly ResultColumn[];
+  readonly all: readonly SqlRow[];
+  readonly end: RowsResult["end"];
+  #isTaken = false;
+
+  constructor(columns: readonly ResultColumn[], all: readonly SqlRow[], tag: string) {
+    this.columns = columns;
+    this.all = all;
+    this.end = { type: "done", tag: `${tag} ${all.length}` };
+  }
+
+  next(): Promise<readonly SqlRow[] | undefined> {
+    const rows = this.#isTaken || this.all.length === 0 ? undefined : this.all;
+    this.#isTaken = true;
+    return Promise.resolve(rows);
+  }
+}
+
+/** The run of a statement whose rows are all in memory. `isComplete`: as in `StatementRun`. */
+export function runOfRows(
+  columns: readonly ResultColumn[],
+  all: readonly SqlRow[],
+  tag: string,
+  isComplete: boolean,
+): StatementRun {
+  return { type: "rows", columns, rows: inMemoryRows(all), tag, isComplete, all };
+}
+
 /** Runs `last` after the data of a result and before its command tag, so that an error of `last` replaces the tag. */
-export async function endingWith(result: SqlResult, last: () => Promise<void>): Promise<SqlResult> {
+export async function endingWith(result: SqlResult, last: () => MaybePromise<void>): Promise<SqlResult> {
   const thenLast = async <T>(next: Promise<T | undefined>): Promise<T | undefined> => {
     const data = await next;
     if (data === undefined) await last();

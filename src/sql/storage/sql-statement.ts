@@ -18,7 +18,7 @@ import type {
   TransactionStep,
   WriteStatement,
 } from "../../txn/transaction-service.ts";
-import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
 import { readableRange } from "./row-keys.ts";
@@ -382,12 +382,12 @@ export class SqlStatement implements StatementWrites {
     this.#lockPosition = undefined; // the writes rely on the locks
     if (changes.length > 0) this.#context.hold(this.#bytes - this.#heldBytes + changes.length * WRITE_BYTES);
     this.#heldBytes = this.#bytes;
-    if (changes.some(({ locks }) => locks)) return this.#write(changes);
+    if (changes.some(({ locks }) => locks)) return runCoroutine(this.#write(changes));
     this.#context.apply(changes);
     return undefined;
   }
 
-  async #write(changes: readonly Change[]): Promise<Uint8Array | undefined> {
+  *#write(changes: readonly Change[]): Coroutine<Uint8Array | undefined> {
     let entries = 0;
     const writes = changes.map((change): WriteStatement => {
       const { key, value, strength, isReplaced, locks, isNew } = change;
@@ -398,8 +398,8 @@ export class SqlStatement implements StatementWrites {
     });
     for (const batch of batchesOf(writes, this.#context.batchSizes.keys)) {
       // All responses may arrive in one event-loop iteration
-      if (writes.length > this.#context.batchSizes.keys) await this.#context.pause?.();
-      const result = await this.#context.run({ type: "write", writes: batch, waitMs: this.#context.lockMs });
+      if (writes.length > this.#context.batchSizes.keys) yield* awaited(this.#context.pause?.());
+      const result = yield* awaited(this.#context.run({ type: "write", writes: batch, waitMs: this.#context.lockMs }));
       // The earlier batches are written, but a transaction with a failed statement never commits them.
       if (result.type === "exists") return result.key;
     }

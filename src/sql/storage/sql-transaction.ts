@@ -212,14 +212,20 @@ export class SqlTransaction {
   }
 
   /** Fails with 40001, 40P01, 40003, … */
-  async commit(): Promise<void> {
-    await this.#carrier;
+  commit(): Promise<void> | undefined {
+    if (this.#begun !== undefined || this.#hasWritten) return this.#commit();
+    this.#isDone = true; // sql-txn/local-read: it has made no call
+    this.#setHeldBytes(0);
+    return undefined;
+  }
+
+  async #commit(): Promise<void> {
+    if (this.#carrier !== undefined) await this.#carrier;
     if (this.#lost !== undefined) throw this.#lost;
     const writes = this.#takeWrites();
-    const plain = this.#begun === undefined && writes.length === 0 ? undefined : this.#plain;
+    const plain = this.#plain;
     this.#isDone = true;
     this.#setHeldBytes(0);
-    if (plain === undefined) return;
     this.#isInDoubt = true;
     const outcome = await plain.commit(writes).catch(throwAsSql);
     this.#isInDoubt = outcome.type === "unknown";

@@ -11,6 +11,7 @@ import type { RunOptions, SessionContext } from "../execution/session-context.ts
 import { missingRelation } from "../execution/statement-setup.ts";
 import { changeSetting, checkOutsideBlock, formatSetting, resetSetting } from "../execution/transaction-settings.ts";
 import { quotedName } from "../functions/quote.ts";
+import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
@@ -65,14 +66,23 @@ function queryIn(node: Node): Node | undefined {
   return query === undefined || isPlannable(query) ? query : queryIn(query);
 }
 
-export async function runUtility(
+export function runUtility(
+  session: SessionContext,
+  statement: ParsedStatement,
+  options: RunOptions,
+): MaybePromise<StatementRun> {
+  const { node } = statement;
+  if ("TransactionStmt" in node) return runCoroutine(controlTransaction(session, node.TransactionStmt));
+  return runOther(session, statement, options);
+}
+
+async function runOther(
   session: SessionContext,
   statement: ParsedStatement,
   { mayCommit, parameters, described }: RunOptions,
 ): Promise<StatementRun> {
   const { node } = statement;
   const bound = { parameters, parameterTypes: described?.parameterTypes.map(({ oid }) => oid) ?? [] };
-  if ("TransactionStmt" in node) return await controlTransaction(session, node.TransactionStmt);
   if ("VariableSetStmt" in node) return done(setVariable(session, node.VariableSetStmt));
   if ("VariableShowStmt" in node) return show(session, node.VariableShowStmt.name ?? "");
   if ("DiscardStmt" in node) return done(discard(session, node.DiscardStmt.target));
@@ -142,9 +152,9 @@ function nameOfStatement(node: Node): string {
 
 // Transactions
 
-async function controlTransaction(session: SessionContext, statement: TransactionStmt): Promise<StatementRun> {
+function* controlTransaction(session: SessionContext, statement: TransactionStmt): Coroutine<StatementRun> {
   const { kind, savepoint_name: name = "", chain } = statement;
-  if (chain === true) return await endAndChain(session, kind === "TRANS_STMT_COMMIT");
+  if (chain === true) return yield* awaited(endAndChain(session, kind === "TRANS_STMT_COMMIT"));
   switch (kind) {
     case "TRANS_STMT_BEGIN":
     case "TRANS_STMT_START": {
@@ -157,22 +167,22 @@ async function controlTransaction(session: SessionContext, statement: Transactio
     case "TRANS_STMT_COMMIT":
       if (session.block?.isExplicit !== true) {
         warn(session, "25P01", "there is no transaction in progress");
-        await session.commit();
+        yield* awaited(session.commit());
         return done("COMMIT");
       }
-      return done((await session.commit()) === "committed" ? "COMMIT" : "ROLLBACK");
+      return done((yield* awaited(session.commit())) === "committed" ? "COMMIT" : "ROLLBACK");
     case "TRANS_STMT_ROLLBACK":
       if (session.block?.isExplicit !== true) warn(session, "25P01", "there is no transaction in progress");
       session.rollBack();
       return done("ROLLBACK");
     case "TRANS_STMT_SAVEPOINT":
-      await explicitBlock(session, "SAVEPOINT").savepoint(name);
+      yield* awaited(explicitBlock(session, "SAVEPOINT").savepoint(name));
       return done("SAVEPOINT");
     case "TRANS_STMT_RELEASE":
-      await explicitBlock(session, "RELEASE SAVEPOINT").release(name);
+      yield* awaited(explicitBlock(session, "RELEASE SAVEPOINT").release(name));
       return done("RELEASE");
     case "TRANS_STMT_ROLLBACK_TO":
-      session.closePortals(await explicitBlock(session, "ROLLBACK TO SAVEPOINT").rollBackTo(name));
+      session.closePortals(yield* awaited(explicitBlock(session, "ROLLBACK TO SAVEPOINT").rollBackTo(name)));
       session.advisoryLocks.unpin(session.block?.state.advisoryPins ?? 0);
       session.report(); // settings roll back too
       return done("ROLLBACK");

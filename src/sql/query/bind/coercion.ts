@@ -72,6 +72,7 @@ function asComposite(
 
 /** Matches date literals whose value does not depend on the current time or on settings. */
 const fixedDate = /^\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d(\.\d+)?)?)?$/;
+const fixedInstant = /^\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d(:\d\d)?)$/;
 
 function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number): Expression | undefined {
   if (to.name === "unknown") return e;
@@ -85,9 +86,11 @@ function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number
   if (to.kind === "pseudo" && to.name !== "record" && to.name !== "cstring") return undefined;
   const text = e.value as string; // of the type unknown
   const { category, name } = to.element ?? to;
-  // Dates, ranges, and composite types, which may contain them.
+  // Dates, ranges, and composite types, which may contain them. A `regclass`, as in the default of a serial column,
+  // depends only on the catalog version and the search path, as every plan does.
   const isPlain =
-    !("DRC".includes(category) || name.startsWith("reg")) || (to.name !== "timestamptz" && fixedDate.test(text));
+    !("DRC".includes(category) || (name.startsWith("reg") && name !== "regclass")) ||
+    (to.name === "timestamptz" ? fixedInstant : fixedDate).test(text);
   spend(category === "D" || category === "T" ? 40 : 2);
   // IntervalStyle decides whether the minus of `-1 day 2 hours` also applies to the hours.
   if (!isPlain || (category === "T" && text.includes("-") && /\d[^\d.]+\d/.test(text))) binding.markNotReusable();

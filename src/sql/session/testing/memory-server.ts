@@ -100,7 +100,7 @@ export class TestSession {
   async #rows(text: string): Promise<readonly (readonly (string | null)[])[] | string> {
     const found: (readonly (string | null)[])[] = [];
     try {
-      for await (const result of this.session.query(text)) {
+      for await (const result of this.#query(text)) {
         if (result.type !== "rows") continue;
         for (let rows = await result.next(); rows !== undefined; rows = await result.next()) {
           const { environment } = this.session;
@@ -125,12 +125,19 @@ export class TestSession {
   async start(text: string): Promise<readonly string[]> {
     const results: string[] = [];
     try {
-      for await (const result of this.session.query(text)) results.push(await this.textOf(result));
+      for await (const result of this.#query(text)) results.push(await this.textOf(result));
     } catch (error) {
       if (!(error instanceof SqlError)) throw error;
       results.push(`${error.sqlState} ${error.message}`);
     }
     return results;
+  }
+
+  /** Prefers the cached statement, as a connection does. */
+  async *#query(text: string): AsyncGenerator<SqlResult> {
+    const started = this.session.queryCached(text) ?? this.session.query(text);
+    const results = started instanceof Promise ? await started : started;
+    yield* "type" in results ? [results] : results;
   }
 
   async textOf(result: SqlResult): Promise<string> {

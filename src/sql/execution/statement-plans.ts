@@ -1,0 +1,67 @@
+/**
+ * The last plan of each parse tree. While its dependencies are unchanged, the statement is not bound, planned or
+ * checked again, and needs no key for `plan-cache.ts`.
+ *
+ * statement-plan/same-context. Sessions share parse trees (`statement-cache.ts`), so a plan is used only with the
+ *     catalog version, user, search path and parameter types that it was made for.
+ */
+import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { StatementDescription } from "../contract/sql-session.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import { type PlannedStatement, shapeOf } from "./planned-statement.ts";
+import type { SessionContext } from "./session-context.ts";
+
+type PlanningSession = Pick<SessionContext, "user" | "settings">;
+
+interface StatementPlan {
+  readonly planned: PlannedStatement;
+  readonly catalog: CatalogVersion;
+  readonly user: string;
+  readonly path: readonly string[];
+  /** As the client has declared them. */
+  readonly parameterTypes: readonly number[];
+  /** False: the other parameters have the types of an earlier description, which this catalog would not infer. */
+  readonly isInferred: boolean;
+}
+
+const plans = new WeakMap<ParsedStatement, StatementPlan>();
+
+export class StatementPlans {
+  readonly #session: PlanningSession;
+
+  constructor(session: PlanningSession) {
+    this.#session = session;
+  }
+
+  /** statement-plan/same-context. `described`: the description by which the parameters were decoded. */
+  get(
+    statement: ParsedStatement,
+    catalog: CatalogVersion,
+    parameterTypes: readonly number[],
+    described?: StatementDescription,
+  ): PlannedStatement | undefined {
+    const known = plans.get(statement);
+    const { user, settings } = this.#session;
+    if (known === undefined || known.catalog !== catalog || known.user !== user) return undefined;
+    if (!isSameList(known.path, settings.path) || !isSameList(known.parameterTypes, parameterTypes)) return undefined;
+    const { planned, isInferred } = known;
+    const isValid =
+      described === undefined ? isInferred : hasSameTypes(shapeOf(planned).parameterTypes, described.parameterTypes);
+    return isValid ? planned : undefined;
+  }
+
+  set(statement: ParsedStatement, plan: Omit<StatementPlan, "user" | "path">): void {
+    const { user, settings } = this.#session;
+    plans.set(statement, { ...plan, user, path: settings.path });
+  }
+}
+
+function isSameList<T>(a: readonly T[], b: readonly T[]): boolean {
+  if (a.length !== b.length) return false;
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  return true;
+}
+
+export const hasSameTypes = (planned: readonly SqlType[], described: readonly SqlType[]): boolean =>
+  planned === described || planned.every(({ oid }, i) => oid === described[i]?.oid);
