@@ -32,6 +32,7 @@ for await (const page of tables.scan({ from: new Uint8Array(0), to: undefined })
 /** Answers at once, so that only the engine's own work is measured. */
 const reads: StatementReads = {
   get: (keys) => Promise.resolve(keys.map(() => stored[7]?.[1])),
+  firstPages: ({ scans }) => scans.map(() => undefined),
   async *scan() {
     for (let at = 0; at < stored.length; at += PAGE_ROWS) yield stored.slice(at, at + PAGE_ROWS);
   },

@@ -121,6 +121,8 @@ class MemoryTransaction implements PlainTransaction {
       }
       case "locked-read":
         return { type: "declined" };
+      case "scan-ranges":
+        return { type: "pages", pages: step.scans.map(() => undefined), at: timestamp(at) };
       case "compute":
         return { type: "computed", page: undefined };
       case "lock":

@@ -94,6 +94,23 @@ export interface TabletWork {
 /** Counts from 1. A commit that needs a newer timestamp prepares another attempt. A decision names its attempt. */
 export type Attempt = number;
 
+/** One range of a request with many, and the maximum number of its rows. */
+export interface RangeScan {
+  readonly range: KeyRange;
+  readonly limit: number;
+}
+
+/** `more`: where the next request starts (inclusive; with `reverse`, its exclusive upper end), if rows remain. */
+export interface VersionPage {
+  readonly rows: readonly (readonly [key: Uint8Array, value: VersionedValue])[];
+  readonly more: Uint8Array | undefined;
+}
+
+export interface RequestedLock {
+  readonly key: Uint8Array;
+  readonly strength: LockStrength;
+}
+
 export type TabletRequest =
   /** Waits for intents at or below `at`, and records the read in the timestamp cache, for absent keys too. */
   | {
@@ -108,6 +125,15 @@ export type TabletRequest =
       readonly range: KeyRange;
       readonly limit: number;
       readonly reverse: boolean;
+      readonly transaction: TransactionId | undefined;
+    }
+  /** Scans the ranges in order, until the response has `rowsMax` rows or is full (`gateway/range-batch.ts`). */
+  | {
+      readonly type: "scan-ranges";
+      readonly at: Timestamp;
+      readonly scans: readonly RangeScan[];
+      readonly reverse: boolean;
+      readonly rowsMax: number;
       readonly transaction: TransactionId | undefined;
     }
   /**
@@ -132,6 +158,13 @@ export type TabletRequest =
       readonly epoch?: LockEpoch;
       /** The lock is needed only if the key has no value. The request may be rejected with `exists`. */
       readonly isArbiter?: boolean;
+    }
+  /** Takes the locks in order, up to the first one that is not free in this tablet. Never waits. */
+  | {
+      readonly type: "try-locks";
+      readonly transaction: TransactionId;
+      readonly locks: readonly RequestedLock[];
+      readonly epoch?: LockEpoch;
     }
   /**
    * Locks `shared` (`key-share`), and `keys` up to the first one that is not free, without waiting
@@ -246,12 +279,9 @@ export type Rejection =
 export type TabletResponse =
   /** The values of the first keys, at least one. If they are large, the other keys need another request. */
   | { readonly type: "values"; readonly values: readonly (VersionedValue | undefined)[] }
-  /** `more`: where the next request starts (inclusive; with `reverse`, its exclusive upper end), if rows remain. */
-  | {
-      readonly type: "rows";
-      readonly rows: readonly (readonly [key: Uint8Array, value: VersionedValue])[];
-      readonly more: Uint8Array | undefined;
-    }
+  | ({ readonly type: "rows" } & VersionPage)
+  /** One page for each of the first ranges, at least one. */
+  | { readonly type: "pages"; readonly pages: readonly VersionPage[] }
   /** The program's output for the rows before `more`. */
   | {
       readonly type: "computed";
@@ -259,6 +289,8 @@ export type TabletResponse =
       readonly more: Uint8Array | undefined;
     }
   | ({ readonly type: "locked" } & LockGrant)
+  /** One grant for each of the first locks of `try-locks`. There may be none. */
+  | { readonly type: "grants"; readonly grants: readonly LockGrant[] }
   /** `rows`: one per key, undefined if its lock is not free. `isProved`: leadership was confirmed locally. */
   | {
       readonly type: "locked-values";
@@ -312,8 +344,8 @@ export type CommitRequest = RequestOf<"one-phase-commit" | "prepare" | "stage">;
 export type ComputeRequest = RequestOf<"compute">;
 
 /** A request that a tablet's leader can often serve from memory. */
-export type ReadRequest = RequestOf<"read" | "scan">;
+export type ReadRequest = RequestOf<"read" | "scan" | "scan-ranges">;
 export type RowLockRequest = RequestOf<"lock">;
 export type LockedReadRequest = RequestOf<"locked-read">;
 /** A request for locks, which a tablet's leader can often grant immediately. */
-export type LockingRequest = RowLockRequest | LockedReadRequest;
+export type LockingRequest = RowLockRequest | LockedReadRequest | RequestOf<"try-locks">;

@@ -73,6 +73,20 @@ const grant = fc.record({ seen: at, grant: fc.maxSafeNat(), value: optional(valu
 const request: fc.Arbitrary<TabletRequest> = fc.oneof(
   fc.record({ type: type("read"), at, keys, transaction: optional(id) }),
   fc.record({ type: type("scan"), at, range, limit: fc.nat(), reverse: fc.boolean(), transaction: optional(id) }),
+  fc.record({
+    type: type("scan-ranges"),
+    at,
+    scans: fc.array(fc.record({ range, limit: fc.nat() }), { maxLength: 4 }),
+    reverse: fc.boolean(),
+    rowsMax: fc.nat(),
+    transaction: optional(id),
+  }),
+  fc.record({
+    type: type("try-locks"),
+    transaction: id,
+    locks: fc.array(fc.record({ key, strength: fc.constantFrom(...lockStrengths) }), { maxLength: 4 }),
+    epoch: attempt,
+  }),
   fc.record({ type: type("compute"), at, range, limit: fc.nat(), program: value, transaction: optional(id) }),
   fc.record({
     type: type("lock"),
@@ -134,6 +148,11 @@ const request: fc.Arbitrary<TabletRequest> = fc.oneof(
 const response: fc.Arbitrary<TabletResponse> = fc.oneof(
   fc.record({ type: type("values"), values: fc.array(optional(version), { maxLength: 4 }) }),
   fc.record({ type: type("rows"), rows: fc.array(fc.tuple(key, version), { maxLength: 4 }), more: optional(key) }),
+  fc.record({
+    type: type("pages"),
+    pages: fc.array(fc.record({ rows: fc.array(fc.tuple(key, version), { maxLength: 2 }), more: optional(key) })),
+  }),
+  fc.record({ type: type("grants"), grants: fc.array(grant, { maxLength: 4 }) }),
   fc.record({ type: type("locked"), seen: at, grant: fc.maxSafeNat(), value: optional(value) }),
   fc.record({ type: type("locked-values"), shared: grant, rows: fc.array(optional(grant)), isProved: fc.boolean() }),
   fc.record({ type: type("lock-rejected"), why: fc.constantFrom("timeout", "exists"), holders: ids }),

@@ -14,7 +14,14 @@ import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { decodeRange, encodeRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
 import { rankOf } from "./lock-strength.ts";
-import type { LockGrant, PartialUnlock, TabletRequest, TabletResponse, VersionedValue } from "./tablet-protocol.ts";
+import type {
+  LockGrant,
+  PartialUnlock,
+  TabletRequest,
+  TabletResponse,
+  VersionedValue,
+  VersionPage,
+} from "./tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId } from "./transaction-id.ts";
 import {
   putKeys,
@@ -64,6 +71,8 @@ const requestTags = [
   "compute",
   "locked-read",
   "overtake",
+  "scan-ranges",
+  "try-locks",
 ] as const satisfies readonly TabletRequest["type"][];
 
 const responseTags = [
@@ -85,6 +94,8 @@ const responseTags = [
   "changed",
   "computed",
   "locked-values",
+  "pages",
+  "grants",
 ] as const satisfies readonly TabletResponse["type"][];
 
 const messageTags = ["blocked", "probe", "victim"] as const satisfies readonly DeadlockMessage["type"][];
@@ -103,6 +114,19 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
       putTransaction(out.u53(request.at), request.transaction);
       encodeRange(out, request.range);
       out.varint(request.limit).u8(request.reverse ? 1 : 0);
+      break;
+    case "scan-ranges":
+      putTransaction(out.u53(request.at), request.transaction);
+      out
+        .varint(request.rowsMax)
+        .u8(request.reverse ? 1 : 0)
+        .varint(request.scans.length);
+      for (const { range, limit } of request.scans) encodeRange(out.varint(limit), range);
+      break;
+    case "try-locks":
+      encodeTransactionId(out, request.transaction);
+      out.varint(request.epoch ?? 0).varint(request.locks.length);
+      for (const { key, strength } of request.locks) out.bytes(key).u8(rankOf(strength));
       break;
     case "compute":
       putTransaction(out.u53(request.at), request.transaction);
@@ -191,6 +215,19 @@ function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       const range = decodeRange(input);
       const limit = input.varint();
       return { type, at, range, limit, reverse: readFlag(input), transaction };
+    }
+    case "scan-ranges": {
+      const head = { type, at: readTimestamp(input), transaction: readTransaction(input), rowsMax: input.varint() };
+      const reverse = readFlag(input);
+      return {
+        ...head,
+        reverse,
+        scans: readList(input, 3, () => ({ limit: input.varint(), range: decodeRange(input) })),
+      };
+    }
+    case "try-locks": {
+      const head = { type, transaction: decodeTransactionId(input), ...readEpoch(input) };
+      return { ...head, locks: readList(input, 2, () => ({ key: input.bytes(), strength: readStrength(input) })) };
     }
     case "compute": {
       const at = readTimestamp(input);
@@ -285,9 +322,15 @@ export function encodeResponse(response: TabletResponse, prefix?: number): Uint8
       }
       break;
     case "rows":
-      out.varint(response.rows.length);
-      for (const [key, found] of response.rows) out.bytes(key).u53(found.timestamp).bytes(found.value);
-      putOptional(out, response.more);
+      putPage(out, response);
+      break;
+    case "pages":
+      out.varint(response.pages.length);
+      for (const page of response.pages) putPage(out, page);
+      break;
+    case "grants":
+      out.varint(response.grants.length);
+      for (const grant of response.grants) putGrant(out, grant);
       break;
     case "computed":
       out.varint(response.rows.length);
@@ -361,14 +404,12 @@ function readResponse(input: ByteReader, type: TabletResponse["type"]): TabletRe
       }
       return { type, values };
     }
-    case "rows": {
-      const rows: (readonly [Uint8Array, VersionedValue])[] = [];
-      for (let left = readCount(input, TIMESTAMP_BYTES + 2); left > 0; left--) {
-        const key = input.bytes();
-        rows.push([key, { timestamp: readTimestamp(input), value: input.bytes() }]);
-      }
-      return { type, rows, more: readOptional(input) };
-    }
+    case "rows":
+      return { type, ...readPage(input) };
+    case "pages":
+      return { type, pages: readList(input, 2, readPage) };
+    case "grants":
+      return { type, grants: readList(input, TIMESTAMP_BYTES, readGrant) };
     case "computed": {
       const rows: (readonly [Uint8Array, Uint8Array])[] = [];
       for (let left = readCount(input, 2); left > 0; left--) rows.push([input.bytes(), input.bytes()]);
@@ -406,6 +447,28 @@ function readResponse(input: ByteReader, type: TabletResponse["type"]): TabletRe
     case "unknown":
       return { type };
   }
+}
+
+/** `itemBytes`: the minimum size of an item. */
+function readList<T>(input: ByteReader, itemBytes: number, read: (input: ByteReader) => T): readonly T[] {
+  const items: T[] = [];
+  for (let left = readCount(input, itemBytes); left > 0; left--) items.push(read(input));
+  return items;
+}
+
+function putPage(out: ByteWriter, { rows, more }: VersionPage): void {
+  out.varint(rows.length);
+  for (const [key, found] of rows) out.bytes(key).u53(found.timestamp).bytes(found.value);
+  putOptional(out, more);
+}
+
+function readPage(input: ByteReader): VersionPage {
+  const rows: (readonly [Uint8Array, VersionedValue])[] = [];
+  for (let left = readCount(input, TIMESTAMP_BYTES + 2); left > 0; left--) {
+    const key = input.bytes();
+    rows.push([key, { timestamp: readTimestamp(input), value: input.bytes() }]);
+  }
+  return { rows, more: readOptional(input) };
 }
 
 function putGrant(out: ByteWriter, { seen, grant, value }: LockGrant): void {
@@ -500,6 +563,8 @@ function requestBytes(request: TabletRequest): number {
   if (request.type === "watch") for (const { key } of request.keys) size += key.length + 10;
   else if ("keys" in request) for (const key of request.keys) size += key.length + 2;
   if (request.type === "locked-read") size += 64 + request.guard.value.length;
+  if (request.type === "scan-ranges") size += 48 * request.scans.length;
+  if (request.type === "try-locks") size += 24 * request.locks.length;
   if (!("work" in request)) return size;
   const { writes, locks, absent, reads } = request.work;
   size += 64 * (locks.length + absent.length + reads.length);
@@ -510,9 +575,17 @@ function requestBytes(request: TabletRequest): number {
 function responseBytes(response: TabletResponse): number {
   let size = 32;
   if (response.type === "values") for (const found of response.values) size += 16 + (found?.value.length ?? 0);
-  if (response.type === "rows") for (const [key, { value }] of response.rows) size += 20 + key.length + value.length;
+  if (response.type === "rows") size += pageBytes(response);
+  if (response.type === "pages") for (const page of response.pages) size += pageBytes(page);
+  if (response.type === "grants") for (const { value } of response.grants) size += 20 + (value?.length ?? 0);
   if (response.type === "computed") for (const [key, value] of response.rows) size += 8 + key.length + value.length;
   if (response.type === "locked") size += response.value?.length ?? 0;
   if (response.type === "locked-values") for (const row of response.rows) size += 20 + (row?.value?.length ?? 0);
+  return size;
+}
+
+function pageBytes({ rows }: VersionPage): number {
+  let size = 4;
+  for (const [key, { value }] of rows) size += 20 + key.length + value.length;
   return size;
 }

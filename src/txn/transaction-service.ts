@@ -17,7 +17,7 @@
  */
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
-import type { Guard, LockStrength, TransactionId, WatchedKey, Write } from "./tablet-protocol.ts";
+import type { Guard, LockStrength, RangeScan, TransactionId, WatchedKey, Write } from "./tablet-protocol.ts";
 import type { TxnLimits } from "./txn-limits.ts";
 
 export interface TransactionService {
@@ -58,9 +58,26 @@ export type PlainRead =
       readonly reverse: boolean;
       readonly limit: number;
       readonly at?: Timestamp | undefined;
-    };
+    }
+  | ({ readonly type: "scan-ranges"; readonly at?: Timestamp | undefined } & RangeScans);
+
+/** The first page of many ranges. The tablets return about `rowsMax` rows in total, so later ranges may get no page. */
+export interface RangeScans {
+  readonly scans: readonly RangeScan[];
+  readonly reverse: boolean;
+  readonly rowsMax: number;
+}
+
+/** One page for each range. undefined: it was not read. The transaction's own writes may add to a page's `limit`. */
+export interface RangePages {
+  readonly type: "pages";
+  readonly pages: readonly (RowPage | undefined)[];
+  readonly at: Timestamp;
+  readonly written?: number;
+}
 
 export type ReadResponse =
+  | RangePages
   | { readonly type: "values"; readonly values: readonly (Uint8Array | undefined)[]; readonly at: Timestamp }
   /** `rest` is the remaining range. There may be fewer than `limit` rows, or none, even if a range remains. */
   | {
@@ -225,6 +242,13 @@ export type Statement = ByteLimit &
         readonly lock?: LockStrength;
         readonly waitMs?: number;
       }
+    /** `at` and `written`: as for `read`. Only in the gateway's process. */
+    | (RangeScans & {
+        readonly type: "scan-ranges";
+        readonly at?: Timestamp;
+        readonly written?: number;
+        readonly isLatest?: boolean;
+      })
     /**
      * The next part of a scan, processed by a pushed-down program at the tablet (`tablet/row-programs.ts`). `at` and
      * `written` come from an earlier page. Only in the gateway's process.
@@ -325,6 +349,7 @@ export type StatementResult =
       /** `bytesMax` has ended the page, so the range may have more rows although there are fewer than `limit`. */
       readonly isTruncated?: true;
     }
+  | RangePages
   /** `page` undefined: the program did not run, and the caller scans the rows themselves. */
   | { readonly type: "computed"; readonly page: RowPage | undefined }
   | { readonly type: "locked" }

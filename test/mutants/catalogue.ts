@@ -15,6 +15,7 @@ import { nodeMutants } from "./node.ts";
 import { objectMutants } from "./objects.ts";
 import { oracleMutants } from "./oracle.ts";
 import { paxosMutants } from "./paxos.ts";
+import { plannerMutants } from "./planner.ts";
 import { raftElections } from "./raft-elections.ts";
 import { raftLog } from "./raft-log.ts";
 import { raftMembers } from "./raft-members.ts";
@@ -39,6 +40,7 @@ export const mutants: readonly Mutant[] = [
   ...oracleMutants,
   ...txnMutants,
   ...lockAndBatchMutants,
+  ...plannerMutants,
   ...keyspaceMutants,
   ...livenessMutants,
   ...nodeMutants,

@@ -102,8 +102,10 @@ const steps = [
   "read-at",
 ] as const satisfies readonly (TransactionStep["type"] | "read-at")[];
 /** SQL statements run in the same process as their gateway, and need no encoding. */
-type LocalStep = Extract<TransactionStep, { readonly type: "lock-rows" | "locked-read" | "compute" }> | RunStep;
-type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" | "declined" | "ingested" }>;
+type LocalStep =
+  | Extract<TransactionStep, { readonly type: "lock-rows" | "locked-read" | "compute" | "scan-ranges" }>
+  | RunStep;
+type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" | "declined" | "ingested" | "pages" }>;
 type RunStep = Extract<TransactionStep, { readonly type: "ingest" | "undo-writes" }>;
 export const isRunStep = (step: TransactionStep): step is RunStep =>
   step.type === "ingest" || step.type === "undo-writes";
@@ -246,7 +248,11 @@ function putStep(out: ByteWriter, step: TransactionStep): void {
 }
 
 const isLocal = (step: TransactionStep): step is LocalStep =>
-  isRunStep(step) || step.type === "lock-rows" || step.type === "locked-read" || step.type === "compute";
+  isRunStep(step) ||
+  step.type === "lock-rows" ||
+  step.type === "locked-read" ||
+  step.type === "compute" ||
+  step.type === "scan-ranges";
 
 function readStep(input: ByteReader): TransactionStep {
   const type = readTag(input, steps);
@@ -393,7 +399,11 @@ function putResult(out: ByteWriter, result: StepResult): void {
 }
 
 const isLocalResult = (result: StepResult): result is LocalResult =>
-  result.type === "row-locks" || result.type === "computed" || result.type === "declined" || result.type === "ingested";
+  result.type === "row-locks" ||
+  result.type === "computed" ||
+  result.type === "declined" ||
+  result.type === "ingested" ||
+  result.type === "pages";
 
 function readResult(input: ByteReader): StepResult {
   const type = readTag(input, results);

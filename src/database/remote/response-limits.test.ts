@@ -2,6 +2,7 @@
 import { beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
+import { requestedLocks } from "../../txn/testing/memory-link.ts";
 import type { IsolationLevel, StepResult, TransactionStep } from "../../txn/transaction-service.ts";
 import { TOO_MANY_BYTES } from "../../txn/txn-limits.ts";
 import { openDatabase } from "../database.ts";
@@ -96,9 +97,10 @@ it.each([
 ] satisfies [string, TransactionStep][])(
   "%s of many large values is rejected before the last ones are loaded",
   async (_, step) => {
-    let [locks, unread] = [0, LARGE_ROWS];
+    const locks = new Set<string>();
+    let unread = LARGE_ROWS;
     cluster.link.onSend = (request) => {
-      if (request.type === "lock") locks++;
+      for (const { key } of requestedLocks(request)) locks.add(key.join());
       if (request.type === "read") unread = request.keys.length;
       return undefined;
     };
@@ -113,7 +115,7 @@ it.each([
     else expect(await response).toEqual({ type: "result", result: { type: "rejected", why: TOO_MANY_BYTES } });
     await cluster.until(sessions.respond({ ...call, action: { type: "abort" } }));
     await cluster.pass(10);
-    expect(locks).toBeLessThan(LARGE_ROWS);
+    expect(locks.size).toBeLessThan(LARGE_ROWS);
     expect(unread).toBeGreaterThan(LARGE_ROWS - FITTING - 1);
   },
 );

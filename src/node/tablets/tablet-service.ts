@@ -147,6 +147,10 @@ function keyOf(request: TabletRequest): Uint8Array {
     case "scan":
     case "compute":
       return request.range.from;
+    case "scan-ranges":
+      return request.scans[0]?.range.from ?? EMPTY_BYTES;
+    case "try-locks":
+      return request.locks[0]?.key ?? EMPTY_BYTES;
     case "lock":
     case "overtake":
       return request.key;

@@ -11,7 +11,7 @@
 import { equalBytes } from "../../base/bytes.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Guard, LockStrength } from "../../txn/tablet-protocol.ts";
-import type { RowLockState } from "../../txn/transaction-service.ts";
+import type { RangeScans, RowLockState, RowPage } from "../../txn/transaction-service.ts";
 import { decodeHeader, headerKey } from "../catalog/catalog-store.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
 import type { RowsByKey } from "../dml/planned-change.ts";
@@ -136,6 +136,10 @@ export class CheckedStatement implements StatementWrites {
   async *scan(range: KeyRange, options?: StatementScanOptions): AsyncGenerator<readonly StoredRow[]> {
     if (!this.#isChecked) await this.check();
     yield* this.#inner.scan(range, options);
+  }
+
+  firstPages(scans: RangeScans): MaybePromise<readonly (RowPage | undefined)[]> {
+    return andThen(this.check(), () => this.#inner.firstPages(scans));
   }
 
   lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): MaybePromise<readonly RowLockState[]> {

@@ -230,6 +230,7 @@ export class StatementSetup {
       reads: checked,
       writes: checked,
       memoryBytesMax: settings.number("work_mem") * PLANNED_ROWS_BYTES,
+      batchSizes: services.batchSizes,
       check: this.watch(),
       temporaryFiles: services.temporaryFiles(),
       pause: this.#pause,

@@ -9,6 +9,7 @@ import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
+import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementReads, StatementWrites } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
@@ -83,6 +84,8 @@ export interface Execution {
   readonly session?: TableLocks;
   /** The combined limit for sorts, hash tables and materialized results. */
   readonly memoryBytesMax: number;
+  /** Default: `defaultBatchSizes`. */
+  readonly batchSizes?: BatchSizes | undefined;
   /** For spilling. Without them, or if an operator cannot spill, the statement fails with 53200. */
   readonly temporaryFiles?: TemporaryFiles | undefined;
   /** Resolves when the next few milliseconds of work may begin. Called between batches. */

@@ -4,6 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { requestedLocks } from "../../txn/testing/memory-link.ts";
 import { CatalogStore, encodeCatalogValue, garbageKey, storageIdsOf } from "../catalog/catalog-store.ts";
 import { StorageCleaner, tryDiscarding } from "../catalog/dropped-storages.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
@@ -391,8 +392,11 @@ test("it is retried if it has lost its locks, and reports no duplicate that clea
   await b.run("update t set n = 1");
   await step();
   // Only the claim of the new rows is lost, so their entries stay.
-  const claim = link.sent.filter((it) => it.type === "lock" && it.key[5] === 0xff).at(-4);
-  if (claim?.type !== "lock") return expect.unreachable("it has claimed four storages");
+  const claim = link.sent
+    .flatMap(requestedLocks)
+    .filter((it) => it.key[5] === 0xff)
+    .at(-4);
+  if (claim === undefined) return expect.unreachable("it has claimed four storages");
   link.send(claim.key, { type: "unlock", transaction: claim.transaction, keys: [claim.key] }, 1_000, () => undefined);
   await storedIn(server);
   expect([await ends(), await b.run("select sum(n) from t")]).toEqual(["ALTER TABLE", ["6"]]);
@@ -511,9 +515,8 @@ test("dropped-storage/relisted: nothing is left of a copy that continued after i
   const { link } = server.cluster;
   link.readsNow = false;
   const { ends } = await starts(REWRITE);
-  for (const it of link.sent.filter((one) => one.type === "lock" && one.key[5] === 0xff)) {
-    if (it.type === "lock")
-      link.send(it.key, { type: "unlock", transaction: it.transaction, keys: [it.key] }, 1_000, () => undefined);
+  for (const it of link.sent.flatMap(requestedLocks).filter((one) => one.key[5] === 0xff)) {
+    link.send(it.key, { type: "unlock", transaction: it.transaction, keys: [it.key] }, 1_000, () => undefined);
   }
   await storedIn(server);
   await b.run("update t set n = 1");

@@ -68,4 +68,8 @@ export class DirectReads implements StatementReads {
   scan(): never {
     throw notApplicable;
   }
+
+  firstPages(): never {
+    throw notApplicable;
+  }
 }

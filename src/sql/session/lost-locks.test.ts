@@ -34,9 +34,10 @@ test("isolation/key-exists: a row that only a deposed leader still has is no dup
   const server = new MemoryServer();
   const session = await server.connect();
   await session.run(TABLE);
+  const stale = { seen: timestamp(1), value: Uint8Array.of(1), grant: 1 };
   server.cluster.link.onSend = (request) =>
-    request.type === "lock" && request.strength === "no-key-update"
-      ? { type: "locked", seen: timestamp(1), value: Uint8Array.of(1), grant: 1 }
+    request.type === "try-locks" && request.locks.every(({ strength }) => strength === "no-key-update")
+      ? { type: "grants", grants: request.locks.map(() => stale) }
       : undefined;
   expect(await session.run("BEGIN; INSERT INTO t VALUES (1, 'a', 0)")).toEqual(["BEGIN", RUN_AGAIN]);
 });

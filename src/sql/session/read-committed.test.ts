@@ -8,6 +8,7 @@ import { timestamp } from "../../base/timestamp.ts";
 import { defaultCoordinatorOptions } from "../../txn/gateway/coordinator.ts";
 import { defaultTransactionOptions } from "../../txn/gateway/transaction.ts";
 import type { TabletRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
+import { requestedLocks } from "../../txn/testing/memory-link.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import { ATTEMPTS_MAX } from "../execution/statement-setup.ts";
 import { MemoryServer, withBatchesOf } from "./testing/memory-server.ts";
@@ -87,7 +88,7 @@ describe("isolation/no-retry: no limit of attempts", () => {
     let [isTaking, count] = [false, 0];
     const send = link.send.bind(link);
     link.send = (key, request, timeoutMs, done) => {
-      if (isTaking || count === taken || request.type !== "lock" || request.strength !== "update")
+      if (isTaking || count === taken || !requestedLocks(request).some(({ strength }) => strength === "update"))
         return send(key, request, timeoutMs, done);
       isTaking = true;
       void b.start(`delete from job where id = ${++count}`).finally(() => {
@@ -242,7 +243,8 @@ describe("lock-order/spare-locks: a statement that starts again", () => {
     await a.run(`begin; ${COUNT}`);
     link.readsNow = false;
     let requests = 0;
-    link.onSend = (request) => void (request.type === "lock" && request.strength === "no-key-update" && requests++);
+    link.onSend = (request) =>
+      void (requestedLocks(request).some(({ strength }) => strength === "no-key-update") && requests++);
     const running = b.start("begin; update post set n = n + 1 where id < 2");
     await server.cluster.pass(30);
     const before = requests;

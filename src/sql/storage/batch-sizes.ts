@@ -5,6 +5,8 @@ export interface BatchSizes {
   /** The first page of a scan, and the largest one. */
   readonly firstPageRows: number;
   readonly pageRows: number;
+  /** Keys or ranges of a lookup join or a correlated subquery that share a request. */
+  readonly lookups: number;
   /** Parent rows of foreign keys that are locked in one batch. */
   readonly parents: number;
   /** Checks of deferrable keys that share a scan. */
@@ -25,6 +27,7 @@ export const defaultBatchSizes: BatchSizes = {
   keys: 256,
   firstPageRows: 128,
   pageRows: 1_024,
+  lookups: 1_024,
   parents: 500,
   keyChecks: 256,
   storedRows: 128,

@@ -11,6 +11,7 @@ import type {
   PlainRead,
   PlainTransaction,
   PlainWrite,
+  RangeScans,
   ReadResponse,
   RowLockState,
   RowPage,
@@ -189,6 +190,16 @@ export class SqlStatement implements StatementWrites {
     }
   }
 
+  firstPages({ scans: requested, reverse, rowsMax }: RangeScans): MaybePromise<readonly (RowPage | undefined)[]> {
+    const { keyBytesMax } = this.#context;
+    const scans = requested.map(({ range, limit }) => ({ range: readableRange(range, keyBytesMax), limit }));
+    const read = { type: "scan-ranges", scans, reverse, rowsMax } as const;
+    return andThen(this.#readNow(read) ?? this.#read((at) => ({ ...read, ...at })), (result) => {
+      assert(result.type === "pages", "a scan of ranges returns pages", { type: result.type });
+      return result.pages;
+    });
+  }
+
   #page(range: KeyRange, reverse: boolean, limit: number): RowPage | Promise<RowPage> {
     const now = this.#readNow({ type: "scan", range, reverse, limit });
     return now?.type === "rows" ? now : this.#nextPage(range, reverse, limit);
@@ -313,7 +324,10 @@ export class SqlStatement implements StatementWrites {
   }
 
   #setSnapshot(result: StepSuccess): Snapshot {
-    assert(result.type === "values" || result.type === "rows", "a read returns what it has read");
+    assert(
+      result.type === "values" || result.type === "rows" || result.type === "pages",
+      "a read returns what it has read",
+    );
     const { at, written = 0 } = result;
     assert(at !== undefined, "a local gateway returns its read timestamp");
     return (this.#snapshot = this.#context.isLatest ? { at, written, isLatest: true } : { at, written });

@@ -8,7 +8,7 @@
  */
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
-import type { RowLockState } from "../../txn/transaction-service.ts";
+import type { RangeScans, RowLockState, RowPage } from "../../txn/transaction-service.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 
 export type StoredValues = readonly (Uint8Array | undefined)[];
@@ -20,6 +20,8 @@ export interface StatementReads {
   get(keys: readonly Uint8Array[]): MaybePromise<StoredValues>;
   /** Yields pages of rows in key order. The next page is prefetched while the caller processes the current one. */
   scan(range: KeyRange, options?: StatementScanOptions): AsyncIterable<readonly StoredRow[]>;
+  /** Reads the first page of many ranges in one round trip. A range without a page has to be read with `scan`. */
+  firstPages(scans: RangeScans): MaybePromise<readonly (RowPage | undefined)[]>;
 }
 
 export interface StatementScanOptions {

@@ -240,6 +240,7 @@ export class GatewayTransaction implements PlainTransaction {
     switch (step.type) {
       case "read":
       case "scan":
+      case "scan-ranges":
       case "compute":
       case "lock":
       case "lock-rows":
@@ -380,7 +381,7 @@ export class GatewayTransaction implements PlainTransaction {
 
   #send(effect: SendEffect): void {
     const cancel = this.#gateway.send(this, effect);
-    if (effect.request.type !== "lock") return;
+    if (effect.request.type !== "lock" && effect.request.type !== "try-locks") return;
     this.#lockRequests ??= new Map();
     this.#lockRequests.set(effect.id, cancel);
   }

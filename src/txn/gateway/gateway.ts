@@ -35,6 +35,7 @@ import type {
 } from "../transaction-service.ts";
 import { type GatewayContext, GatewayTransaction } from "./gateway-transaction.ts";
 import { watchKeys } from "./key-watch-call.ts";
+import { pagesNow } from "./range-batch.ts";
 import { readNow } from "./read-now.ts";
 import { defaultTransactionOptions, Transaction, type TransactionOptions } from "./transaction.ts";
 
@@ -130,7 +131,8 @@ export class Gateway implements TransactionService {
       send: (transaction, effect) => this.#send(transaction, effect),
       respondNow: ({ key, request }) => {
         if (this.#closing !== undefined) return undefined;
-        if (request.type === "lock" || request.type === "locked-read") return link.lockNow?.(key, request);
+        if (request.type === "lock" || request.type === "locked-read" || request.type === "try-locks")
+          return link.lockNow?.(key, request);
         return request.type === "read" && request.keys.length <= KEYS_NOW_MAX
           ? link.readNow?.(key, request)
           : undefined;
@@ -162,14 +164,15 @@ export class Gateway implements TransactionService {
   }
 
   readNow(read: PlainRead): ReadResponse | undefined {
-    if (this.#closing !== undefined || (read.type === "scan" && this.#rowsNow > ITERATION_ROWS_MAX)) return undefined;
+    if (this.#closing !== undefined || (read.type !== "read" && this.#rowsNow > ITERATION_ROWS_MAX)) return undefined;
     const { link, timestamps, clock } = this.#options;
-    const { pageRowsMax } = this.#defaults["read-committed"];
-    const response = readNow({ link, timestamps, pageRowsMax }, read);
+    const local = { link, timestamps, pageRowsMax: this.#defaults["read-committed"].pageRowsMax };
+    const response = read.type === "scan-ranges" ? pagesNow(local, read) : readNow(local, read);
     if (response !== undefined && response.at > this.#newest) this.#newest = response.at;
-    if (response?.type !== "rows") return response;
+    if (response === undefined || response.type === "values") return response;
     if (this.#rowsNow === 0) clock.afterIteration(() => (this.#rowsNow = 0));
-    this.#rowsNow += response.rows.length + 1;
+    for (const page of response.type === "rows" ? [response] : response.pages)
+      this.#rowsNow += (page?.rows.length ?? 0) + 1;
     return response;
   }
 

@@ -12,8 +12,8 @@
  * lock-order/on-conflict. ON CONFLICT holds none of a row's unique keys while it waits for another one, and stops at
  *     the first key that has a value. Its wait for such a key never aborts a transaction (row-lock/arbiter).
  *
- * A round trip for each key would be too slow. So a round requests several keys concurrently, without waiting. If one
- * is busy, the locks after it are released, and the next round waits for that key alone.
+ * A round trip for each key would be too slow. So a round requests several keys without waiting, in one request per
+ * tablet. If one is busy, the locks after it are released, and the next round waits for that key alone.
  *
  * Without lock-order/no-later-locks: T1 holds a, and will lock b next. T2 locks a and b in one statement, gets b and
  * waits for a. Both lock in the same order, and yet they deadlock.
@@ -21,18 +21,20 @@
  * has locked a and waits for b, while T1 waits for a.
  */
 import { RetriedRequest, type SendEffect } from "../retried-request.ts";
-import type { LockGrant, LockStrength } from "../tablet-protocol.ts";
+import type { LockGrant, RequestedLock, TabletRequest } from "../tablet-protocol.ts";
 import type { TransactionState } from "./transaction-state.ts";
 
-export interface RequestedLock {
-  readonly key: Uint8Array;
-  readonly strength: LockStrength;
-}
-
-export interface LockCall extends RequestedLock {
-  readonly call: RetriedRequest;
+interface RoundLock extends RequestedLock {
   /** undefined: no response yet, or the key is busy. */
   grant: LockGrant | undefined;
+  /** The tablet may have granted the lock in a response that was lost. */
+  isInDoubt: boolean;
+}
+
+/** One request, for one lock or for several of one tablet. */
+export interface LockCall {
+  readonly locks: readonly [RoundLock, ...RoundLock[]];
+  readonly call: RetriedRequest;
 }
 
 export interface LockSequenceOptions {
@@ -49,7 +51,7 @@ export class LockSequence {
   /** Maximum keys in the next round. */
   #window: number;
   readonly #windowMax: number;
-  #round: readonly LockCall[] = [];
+  #round: readonly RoundLock[] = [];
   #open: LockCall[] = [];
   #isTryLock = false;
   /** The key that the last round found busy. The next round waits for it. */
@@ -92,27 +94,51 @@ export class LockSequence {
     const waitMs = this.#isTryLock ? 0 : longestMs;
     const unlocks = waitMs > 0 && state.hasSpareLocks ? state.releaseSpareLocks() : undefined; // lock-order/spare-locks
     const { id: transaction, ids, options, lockEpoch: epoch } = state;
-    this.#round = requested.map(({ key, strength }) => {
-      const plain = { type: "lock", transaction, key, strength, waitMs } as const;
-      const first = this.#isArbiter ? { ...plain, isArbiter: true } : plain;
-      const request = epoch === 0 ? first : { ...first, epoch };
-      return { key, strength, call: new RetriedRequest({ key, request }, ids, options), grant: undefined };
+    this.#round = requested.map(({ key, strength }) => ({ key, strength, grant: undefined, isInDoubt: false }));
+    this.#open = this.#groups().map((locks) => {
+      const [{ key, strength }] = locks;
+      const plain: TabletRequest =
+        locks.length > 1
+          ? { type: "try-locks", transaction, locks: locks.map((lock) => ({ key: lock.key, strength: lock.strength })) }
+          : { type: "lock", transaction, key, strength, waitMs, ...(this.#isArbiter ? { isArbiter: true } : {}) };
+      const request = epoch === 0 ? plain : { ...plain, epoch };
+      return { locks, call: new RetriedRequest({ key, request }, ids, options) };
     });
-    this.#open = [...this.#round];
-    const sends = this.#round.map(({ call }) => call.send());
+    const sends = this.#open.map(({ call }) => call.send());
     return unlocks === undefined ? sends : [...unlocks, ...sends];
   }
 
-  onResponse(lock: LockCall, grant: LockGrant | undefined): void {
-    lock.grant = grant;
-    this.#open.splice(this.#open.indexOf(lock), 1);
+  /** Divides the round into requests. NOWAIT, SKIP LOCKED and ON CONFLICT need a response for each key. */
+  #groups(): readonly LockCall["locks"][] {
+    if (!this.#isTryLock || this.#isArbiter) return this.#round.map((lock) => [lock]);
+    const groups = new Map<string, [RoundLock, ...RoundLock[]]>();
+    for (const lock of this.#round) {
+      const { tablet } = this.#state.routing.at(lock.key);
+      if (groups.get(tablet)?.push(lock) === undefined) groups.set(tablet, [lock]);
+    }
+    return [...groups.values()];
+  }
+
+  /** `grants`: those of the first locks of the call. */
+  onResponse(call: LockCall, grants: readonly LockGrant[]): void {
+    for (const [i, lock] of call.locks.entries()) lock.grant = grants[i];
+    this.#open.splice(this.#open.indexOf(call), 1);
+  }
+
+  /**
+   * Ends a call for several locks that got no grants, as if its first key were busy. A request for that key alone
+   * handles retries and changes of the tablet map.
+   */
+  onFailure(call: LockCall): void {
+    for (const lock of call.locks) lock.isInDoubt = true;
+    this.onResponse(call, []);
   }
 
   /**
    * Called after the last response of a round. `settled`: locked, or skipped as busy. `early`: granted out of order
    * (lock-order/no-later-locks).
    */
-  endRound(): { readonly settled: readonly LockCall[]; readonly early: readonly Uint8Array[] } {
+  endRound(): { readonly settled: readonly RoundLock[]; readonly early: readonly Uint8Array[] } {
     const round = this.#round;
     const busy = this.#isTryLock ? round.findIndex(({ grant }) => grant === undefined) : -1;
     const settled = busy < 0 ? round : round.slice(0, busy);
@@ -128,7 +154,7 @@ export class LockSequence {
    * lock-order/on-conflict: each round without waiting requests all keys, including the one that the round before has
    * waited for.
    */
-  #endArbiterRound(round: readonly LockCall[], settled: readonly LockCall[]): ReturnType<LockSequence["endRound"]> {
+  #endArbiterRound(round: readonly RoundLock[], settled: readonly RoundLock[]): ReturnType<LockSequence["endRound"]> {
     const isFound = settled.some(({ grant }) => grant === undefined || grant.value !== undefined);
     if (!isFound && settled.length < this.#left.length)
       return { settled: [], early: this.#isTryLock ? grantedKeys(round) : [] };
@@ -137,5 +163,5 @@ export class LockSequence {
   }
 }
 
-const grantedKeys = (locks: readonly LockCall[]): readonly Uint8Array[] =>
-  locks.flatMap(({ key, grant }) => (grant === undefined ? [] : [key]));
+const grantedKeys = (locks: readonly RoundLock[]): readonly Uint8Array[] =>
+  locks.flatMap(({ key, grant, isInDoubt }) => (grant === undefined && !isInDoubt ? [] : [key]));

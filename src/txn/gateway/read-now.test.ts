@@ -14,7 +14,8 @@ function textOf(response: ReadResponse | undefined): string {
   if (response === undefined) return "ask";
   if (response.type === "values")
     return response.values.map((value) => (value === undefined ? "" : fromUtf8(value))).join();
-  return response.rows.map(([key]) => fromUtf8(key)).join();
+  const pages = response.type === "rows" ? [response] : response.pages;
+  return pages.flatMap((page) => page?.rows.map(([key]) => fromUtf8(key))).join();
 }
 
 async function filled(splits: readonly string[], keys: string, pageRowsMax?: number): Promise<MemoryCluster> {

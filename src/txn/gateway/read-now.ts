@@ -30,7 +30,10 @@ export interface LocalReads {
 }
 
 /** Returns undefined if the read needs a message or has to wait. */
-export function readNow(local: LocalReads, read: PlainRead): ReadResponse | undefined {
+export function readNow(
+  local: LocalReads,
+  read: Exclude<PlainRead, { readonly type: "scan-ranges" }>,
+): ReadResponse | undefined {
   const { link, timestamps } = local;
   if (link.readNow === undefined) return undefined;
   const at = read.at ?? timestamps.takeNow?.(1);

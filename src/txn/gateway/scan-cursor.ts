@@ -141,7 +141,7 @@ export class ScanCursor {
 }
 
 /** Applies the transaction's own writes to a tablet's rows. */
-function withWrites(rows: readonly Row[], writes: readonly Write[], reverse: boolean): readonly Row[] {
+export function withWrites(rows: readonly Row[], writes: readonly Write[], reverse: boolean): readonly Row[] {
   const merged = new Map<string, Row>();
   for (const row of rows) merged.set(keyName(row[0]), row);
   for (const { key, value } of writes) {

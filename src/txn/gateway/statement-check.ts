@@ -27,6 +27,8 @@ export function statementError(
     case "scan":
       if (!Number.isSafeInteger(statement.limit) || statement.limit < 0) return "a limit is not a count";
       return isLong(statement.range.from) || isLong(statement.range.to) ? keyError : undefined;
+    case "scan-ranges":
+      return statement.scans.some(({ range }) => isLong(range.from) || isLong(range.to)) ? keyError : undefined;
     case "compute":
       return isLong(statement.range.from) || isLong(statement.range.to) ? keyError : undefined;
     case "write": {

@@ -20,7 +20,14 @@ import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { type FinalResponse, RetriedKeysRequest, RetriedRequest, type SendEffect } from "../retried-request.ts";
-import type { LockedReadRequest, LockGrant, LockStrength, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
+import type {
+  LockedReadRequest,
+  LockGrant,
+  LockStrength,
+  RequestedLock,
+  TabletRequest,
+  TabletResponse,
+} from "../tablet-protocol.ts";
 import type {
   Row,
   RowLockState,
@@ -31,8 +38,9 @@ import type {
 } from "../transaction-service.ts";
 import { MANY_LOCKS, TOO_MANY_BYTES, TOO_MANY_LOCKS } from "../txn-limits.ts";
 import { LockCheck } from "./lock-check.ts";
-import { LockSequence, type RequestedLock } from "./lock-sequence.ts";
+import { LockSequence } from "./lock-sequence.ts";
 import { type LockedRead, lockedReadRequest, proofOf, takeLockedValues } from "./locked-read.ts";
+import { RangeBatch } from "./range-batch.ts";
 import { pieceOf, restOf } from "./read-now.ts";
 import { ScanCursor } from "./scan-cursor.ts";
 import type { TransactionState } from "./transaction-state.ts";
@@ -57,6 +65,7 @@ type Stage =
   | { readonly type: "validating"; readonly call: RetriedKeysRequest }
   | { readonly type: "reading"; readonly call: RetriedKeysRequest }
   | { readonly type: "scanning"; readonly scan: ScanCursor }
+  | { readonly type: "scanning-ranges"; readonly batch: RangeBatch }
   /** `piece` is the requested part of `range`. */
   | { readonly type: "computing"; readonly id: number; readonly range: KeyRange; readonly piece: KeyRange };
 
@@ -144,7 +153,7 @@ export class StatementRun {
   requestedLock(key: Uint8Array): LockStrength | undefined {
     const stage = this.#stage;
     return stage.type === "locking"
-      ? stage.sequence.open.find((lock) => equalBytes(lock.key, key))?.strength
+      ? stage.sequence.open.flatMap(({ locks }) => locks).find((lock) => equalBytes(lock.key, key))?.strength
       : undefined;
   }
 
@@ -204,6 +213,11 @@ export class StatementRun {
         return this.#lock(each(this.#unlocked(statement.keys, statement.lock), statement.lock), nowMs);
       case "scan":
         return this.#scan(statement);
+      case "scan-ranges": {
+        const batch = new RangeBatch(statement, this.#state, statement.written);
+        this.#stage = { type: "scanning-ranges", batch };
+        return [...batch.start(this.#snapshot), ...this.#pagesIfDone(batch)];
+      }
       case "compute":
         return this.#compute(statement);
       case "locked-read":
@@ -309,7 +323,7 @@ export class StatementRun {
 
   #locked(): readonly StatementEffect[] {
     const statement = this.#statement;
-    assert(statement.type !== "compute", "a program locks nothing");
+    assert(statement.type !== "compute" && statement.type !== "scan-ranges", "these statements lock nothing");
     // isolation/no-lost-update. If a key changed after its first lock, the commit would fail (held-locks/first-grant).
     if (this.#isOutdated && !this.#mayRestart) return fail({ type: "retry", why: "changed" });
     if (this.#toValidate !== undefined) return this.#validateKeyShare(this.#toValidate);
@@ -461,6 +475,10 @@ export class StatementRun {
     return scan.isDone ? done(this.#rowsAt([])) : sends;
   }
 
+  #pagesIfDone({ isDone, pages }: RangeBatch): readonly StatementEffect[] {
+    return isDone ? done({ type: "pages", pages, ...this.#seen() }) : NOTHING;
+  }
+
   /** Sends one request without retries. The caller falls back to a scan, which handles every other response. */
   #compute({ range, program, written }: Extract<Statement, { readonly type: "compute" }>): readonly StatementEffect[] {
     const { id: transaction, buffer, routing, ids, options } = this.#state;
@@ -569,6 +587,9 @@ export class StatementRun {
         const sends = stage.scan.onResponse(id, response, nowMs);
         return stage.scan.isDone ? this.#scanned(stage.scan, nowMs) : sends;
       }
+      case "scanning-ranges":
+        stage.batch.onResponse(id, response);
+        return this.#pagesIfDone(stage.batch);
       case "computing":
         return id === stage.id ? done(this.#computed(stage, response)) : NOTHING;
     }
@@ -594,26 +615,35 @@ export class StatementRun {
   ): readonly StatementEffect[] {
     const lock = sequence.open.find(({ call }) => call.has(id));
     if (lock === undefined) return NOTHING;
+    if (lock.locks.length > 1) {
+      if (response.type === "grants") sequence.onResponse(lock, response.grants);
+      else sequence.onFailure(lock);
+      return this.#afterLockCall(sequence, nowMs);
+    }
     const final = lock.call.onResponse(id, response, nowMs);
     if (final === undefined) return this.#noLock(response, nowMs);
-    const unblocked: StatementEffect = { type: "unblocked", key: lock.key };
+    const unblocked: StatementEffect = { type: "unblocked", key: lock.locks[0].key };
     if (final.type === "no") return [unblocked, ...fail({ type: "retry", why: final.rejection.type })];
     const mayBeBusy = sequence.isTryLock || (this.#statement.type === "lock-rows" && this.#statement.skipsLocked);
     if (final.type === "lock-rejected" && final.why === "timeout" && !mayBeBusy) {
       return [unblocked, ...fail({ type: "aborted", why: { type: "lock-timeout", holders: final.holders } })];
     }
     assert(final.type === "locked" || final.type === "lock-rejected", "a lock is granted or rejected", final.type);
-    sequence.onResponse(lock, final.type === "locked" ? final : undefined);
+    sequence.onResponse(lock, final.type === "locked" ? [final] : []);
+    return [unblocked, ...this.#afterLockCall(sequence, nowMs)];
+  }
+
+  #afterLockCall(sequence: LockSequence, nowMs: number): readonly StatementEffect[] {
     if (this.#excludesLockWait) this.#untilMs = nowMs + this.#state.options.statementMs;
-    if (sequence.open.length > 0) return [unblocked];
+    if (sequence.open.length > 0) return NOTHING;
     const { settled, early } = sequence.endRound();
     for (const one of settled) {
       if (one.grant === undefined) (this.#rowStates ??= new Map()).set(keyName(one.key), "busy");
       else this.#granted(one, one.grant);
     }
-    if (this.#isTooLarge) return [unblocked, ...this.#state.restoreLocks(early), ...done(TOO_LARGE)];
+    if (this.#isTooLarge) return [...this.#state.restoreLocks(early), ...done(TOO_LARGE)];
     const unlocks = this.#state.restoreLocks(early);
-    return [unblocked, ...unlocks, ...(sequence.isDone ? this.#locked() : this.#lockRound(sequence, nowMs))];
+    return [...unlocks, ...(sequence.isDone ? this.#locked() : this.#lockRound(sequence, nowMs))];
   }
 
   /** The tablet rejected the request. It is retried, unless this transaction's own locks are the cause. */
@@ -638,6 +668,7 @@ export class StatementRun {
     switch (stage.type) {
       case "timing":
       case "trying":
+      case "scanning-ranges":
       case "computing":
         return NOTHING;
       case "locking":

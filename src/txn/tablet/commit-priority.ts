@@ -44,6 +44,7 @@ export class CommitPriority {
       this.#granted = undefined;
       return true;
     }
-    return !("work" in request || request.type === "read" || request.type === "scan" || request.type === "compute");
+    const { type } = request;
+    return !("work" in request || type === "read" || type === "scan" || type === "scan-ranges" || type === "compute");
   }
 }

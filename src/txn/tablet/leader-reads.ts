@@ -4,21 +4,23 @@
  * Leaves  queueing blocked requests to `tablet-leader.ts`, and the proof of leadership to `tablet-server.ts`.
  * Source  reads in basic timestamp ordering: Bernstein & Goodman 1981, section 4.
  */
+
+import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import { containsKeys, containsRange } from "../../keyspace/key-range.ts";
+import { compareEnds, containsKeys, containsRange, type KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import type { RequestOf, TabletResponse, TabletWork, VersionedValue } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
 import type { DeletedRanges } from "./deleted-ranges.ts";
 import { DONE, FORBIDDEN, responseFor, YES } from "./leader-responses.ts";
 import type { RowLocks } from "./row-locks.ts";
-import { scanPage } from "./scan-page.ts";
+import { type ScanPage, scanPage } from "./scan-page.ts";
 import { valueOf } from "./stored-value.ts";
 import type { TimestampCache } from "./timestamp-cache.ts";
 import { isWithin, validate, wrongTablet } from "./validation.ts";
 import type { Blocker, WriteConflicts } from "./write-conflicts.ts";
 
-export type ReadOnlyRequest = RequestOf<"read" | "scan" | "compute" | "validate">;
+export type ReadOnlyRequest = RequestOf<"read" | "scan" | "scan-ranges" | "compute" | "validate">;
 
 /** A response, or the transactions that block the request. */
 type Found = TabletResponse | readonly Blocker[];
@@ -40,6 +42,8 @@ export function evaluateRead(memory: LeaderMemory, request: ReadOnlyRequest): Fo
       return valuesOf(memory, request);
     case "scan":
       return rowsOf(memory, request);
+    case "scan-ranges":
+      return pagesOf(memory, request);
     case "compute":
       return settleRange(memory, request);
     case "validate":
@@ -86,6 +90,44 @@ function rowsOf({ state, limits, timestampCache, conflicts, deleted }: LeaderMem
   timestampCache.raiseRange(covered, at);
   return { type: "rows", rows, more };
 }
+
+/** The ranges share the limits of one scan. A range counts as a skipped key, so empty ranges are bounded too. */
+function pagesOf(memory: LeaderMemory, request: RequestOf<"scan-ranges">): Found {
+  const { state, limits, timestampCache, conflicts, deleted } = memory;
+  const { at, scans, reverse, transaction } = request;
+  if (!scans.every(({ range }) => containsRange(state.range, range))) return wrongTablet(state);
+  if (at < state.horizon) return FORBIDDEN;
+  const remaining = { rows: request.rowsMax, scanBytesMax: limits.scanBytesMax, scanSkipsMax: limits.scanSkipsMax };
+  const pages: ScanPage[] = [];
+  for (const { range, limit } of scans) {
+    const page = scanPage(
+      deleted,
+      { at, range, limit: Math.min(limit, remaining.rows), reverse, transaction },
+      remaining,
+    );
+    const writers = conflicts.within(page.covered, at, transaction);
+    if (writers.length > 0) {
+      // The caller may not need this range, so only the first one waits.
+      if (pages.length === 0) return writers;
+      break;
+    }
+    pages.push(page);
+    remaining.rows -= page.rows.length;
+    remaining.scanBytesMax -= page.bytes;
+    remaining.scanSkipsMax -= page.skips + 1;
+    if (remaining.rows < 1 || remaining.scanBytesMax < 0 || remaining.scanSkipsMax < 1) break;
+  }
+  // So many ranges would evict all others from the cache, which then treats every key as read.
+  const covered = pages.map((page) => page.covered);
+  for (const range of 4 * covered.length > limits.readSpansMax ? [covered.reduce(spanning)] : covered)
+    timestampCache.raiseRange(range, at);
+  return { type: "pages", pages };
+}
+
+const spanning = (a: KeyRange, b: KeyRange): KeyRange => ({
+  from: compareBytes(a.from, b.from) <= 0 ? a.from : b.from,
+  to: compareEnds(a.to, b.to) >= 0 ? a.to : b.to,
+});
 
 /** Prepares a range for a reader thread: after `done`, its content at `at` is final. */
 function settleRange({ state, timestampCache, conflicts }: LeaderMemory, request: RequestOf<"compute">): Found {

@@ -22,7 +22,15 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
     case "scan":
     case "compute":
       if (isLong(request.range.from) || (request.range.to !== undefined && isLong(request.range.to))) return LONG_KEY;
-      return Number.isSafeInteger(request.limit) && request.limit >= 1 ? undefined : "its limit is no positive number";
+      return isPositive(request.limit) ? undefined : LIMIT;
+    case "scan-ranges": {
+      const { scans, rowsMax } = request;
+      if (scans.some(({ range: { from, to } }) => isLong(from) || (to !== undefined && isLong(to)))) return LONG_KEY;
+      if (scans.length === 0) return "it names no range";
+      return isPositive(rowsMax) && scans.every(({ limit }) => isPositive(limit)) ? undefined : LIMIT;
+    }
+    case "try-locks":
+      return request.locks.some(({ key }) => isLong(key)) ? LONG_KEY : undefined;
     case "lock":
     case "overtake":
       return isLong(request.key) ? LONG_KEY : undefined;
@@ -51,9 +59,11 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
 }
 
 const LONG_KEY = "a key is over the limit";
+const LIMIT = "its limit is no positive number";
 const ATTEMPT = "attempts count from 1";
 
-const isAttempt = (attempt: number): boolean => Number.isSafeInteger(attempt) && attempt >= 1;
+const isPositive = (count: number): boolean => Number.isSafeInteger(count) && count >= 1;
+const isAttempt = isPositive;
 
 function workError({ writes, locks, absent, reads }: TabletWork, limits: TxnLimits): string | undefined {
   const { keyBytesMax, valueBytesMax, transactionBytesMax } = limits;

@@ -32,6 +32,7 @@ import type {
   LockedReadRequest,
   PartialUnlock,
   Rejection,
+  RequestOf,
   RowLockRequest,
   TabletResponse,
   TabletWork,
@@ -132,6 +133,21 @@ export class RowLocks {
     if (!this.#table.acquireIfFree(transaction, name, strength, epoch)) return undefined;
     this.#heartbeats.heartbeat(transaction, nowMs);
     return this.#lockedResponse(transaction, key, name);
+  }
+
+  /** Stops at the first lock that is not free (lock-order/no-later-locks), or when the values fill the response. */
+  tryLocks({ transaction, locks, epoch }: RequestOf<"try-locks">, nowMs: number): TabletResponse {
+    const { state, limits } = this.#port;
+    const grants: Locked[] = [];
+    let bytes = 0;
+    for (const { key, strength } of locks) {
+      if (bytes > limits.scanBytesMax || !containsKey(state.range, key)) break;
+      const grant = this.requestNow({ transaction, key, strength, epoch }, nowMs);
+      if (grant === undefined) break;
+      grants.push(grant);
+      bytes += grant.value?.length ?? 0;
+    }
+    return { type: "grants", grants };
   }
 
   /** locked-read/one-leader and locked-read/existing-rows. Never waits. */

@@ -3,7 +3,7 @@
  * Source  reads of multiversion timestamp ordering: Bernstein & Goodman 1983, section 3.
  */
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { TabletRequest, VersionedValue } from "../tablet-protocol.ts";
+import type { RequestOf, VersionedValue } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
 import type { DeletedRanges } from "./deleted-ranges.ts";
 import { valueOf } from "./stored-value.ts";
@@ -13,12 +13,15 @@ export interface ScanPage {
   /** Where the rest of the range begins, or in reverse where it ends. undefined: there is none. */
   readonly more: Uint8Array | undefined;
   readonly covered: KeyRange;
+  /** The size of the rows, and the number of keys without a value that were skipped. */
+  readonly bytes: number;
+  readonly skips: number;
 }
 
 export function scanPage(
   source: DeletedRanges,
-  { at, range, limit, reverse }: Extract<TabletRequest, { readonly type: "scan" }>,
-  { scanBytesMax, scanSkipsMax }: TxnLimits,
+  { at, range, limit, reverse }: Omit<RequestOf<"scan">, "type">,
+  { scanBytesMax, scanSkipsMax }: Pick<TxnLimits, "scanBytesMax" | "scanSkipsMax">,
 ): ScanPage {
   const rows: (readonly [Uint8Array, VersionedValue])[] = [];
   let bytes = 0;
@@ -41,5 +44,5 @@ export function scanPage(
   const more = next === undefined ? undefined : reverse ? last : next;
   const covered: KeyRange =
     more === undefined ? range : reverse ? { from: more, to: range.to } : { from: range.from, to: more };
-  return { rows, more, covered };
+  return { rows, more, covered, bytes, skips };
 }

@@ -212,6 +212,7 @@ export class TabletLeader {
     switch (request.type) {
       case "read":
       case "scan":
+      case "scan-ranges":
       case "compute":
       case "validate":
       case "one-phase-commit":
@@ -223,6 +224,8 @@ export class TabletLeader {
         return this.#locks.request(id, request, nowMs);
       case "locked-read":
         return this.#respond(id, this.#locks.lockAndRead(request, nowMs));
+      case "try-locks":
+        return this.#respond(id, this.#locks.tryLocks(request, nowMs));
       case "unlock":
         this.#locks.unlock(request.transaction, request.keys, request.partial);
         return this.#respond(id, DONE);
@@ -259,6 +262,7 @@ export class TabletLeader {
   lockNow(request: LockingRequest, nowMs: number): TabletResponse | undefined {
     if (this.#phase !== "open" || requestError(request, this.#limits) !== undefined) return undefined;
     if (request.type === "locked-read") return this.#locks.lockAndRead(request, nowMs);
+    if (request.type === "try-locks") return this.#locks.tryLocks(request, nowMs);
     return containsKey(this.#state.range, request.key) ? this.#locks.requestNow(request, nowMs) : undefined;
   }
 

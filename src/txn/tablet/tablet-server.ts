@@ -295,13 +295,14 @@ export class TabletServer {
   #evaluate(leader: TabletLeader, call: PendingRequest, nowMs: number): void {
     const { id, request } = call;
     const { type } = request;
-    if ((type === "lock" || type === "locked-read") && !this.lockGate.admits(request.transaction, nowMs))
-      return this.#calls.respond(call, GATE_CLOSED);
-    if (type === "lock" || type === "locked-read" || type === "watch") this.#tickWithin(LOCK_TICK_MS, nowMs);
+    const isLocking = type === "lock" || type === "locked-read" || type === "try-locks";
+    if (isLocking && !this.lockGate.admits(request.transaction, nowMs)) return this.#calls.respond(call, GATE_CLOSED);
+    if (isLocking || type === "watch") this.#tickWithin(LOCK_TICK_MS, nowMs);
     if (type === "watch") this.#calls.wait(call); // so that the leader is notified when the caller times out
     // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. A watcher at a deposed
     // leader learns of the change as soon as that leader does.
-    if (type === "read" || type === "scan" || type === "compute" || type === "validate") this.#prove(leader, call);
+    if (type === "read" || type === "scan" || type === "scan-ranges" || type === "compute" || type === "validate")
+      this.#prove(leader, call);
     else this.#step(leader, { type: "request", id, request, nowMs });
   }
 

@@ -48,6 +48,18 @@ export class Ledger {
 
   /** Called for each response of a tablet's leader, whether it is delivered or not. */
   onResponse(request: TabletRequest, response: TabletResponse): void {
+    if (request.type === "try-locks" && response.type === "grants") {
+      for (const [i, lock] of request.locks.entries()) {
+        const [single, grant] = [{ ...lock, transaction: request.transaction, waitMs: 0 }, response.grants[i]];
+        if (grant !== undefined) this.onResponse({ ...single, type: "lock" }, { ...grant, type: "locked" });
+      }
+    }
+    if (request.type === "scan-ranges" && response.type === "pages") {
+      for (const [i, scan] of request.scans.entries()) {
+        const page = response.pages[i];
+        if (page !== undefined) this.onResponse({ ...request, ...scan, type: "scan" }, { ...page, type: "rows" });
+      }
+    }
     if (request.type === "lock" && response.type === "locked") {
       const name = `${keyName(request.key)}@${response.grant}`;
       const holder = this.#grants.get(name) ?? request.transaction;

@@ -20,13 +20,28 @@ import { computeRows, type ProgramRun } from "../tablet/row-programs.ts";
 import { decodeCommand } from "../tablet/tablet-command-codec.ts";
 import { TabletLeader } from "../tablet/tablet-leader.ts";
 import type { TabletLink } from "../tablet-link.ts";
-import type { LockingRequest, ReadRequest, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
+import type {
+  LockingRequest,
+  ReadRequest,
+  RequestedLock,
+  TabletRequest,
+  TabletResponse,
+  TransactionId,
+} from "../tablet-protocol.ts";
 import { processOf } from "../transaction-id.ts";
 import { defaultTxnLimits } from "../txn-limits.ts";
 import { PlainRouting } from "./plain-routing.ts";
 
 /** A fault injected into a request. `lost-response`: the request is executed, and its response is lost. */
 export type InjectedFault = TabletResponse | "lost" | "lost-response" | undefined;
+
+/** The locks of a `lock` or `try-locks` request. */
+export const requestedLocks = (
+  request: TabletRequest,
+): readonly (RequestedLock & { readonly transaction: TransactionId })[] => {
+  if (request.type !== "try-locks") return request.type === "lock" ? [request] : [];
+  return request.locks.map((lock) => ({ ...lock, transaction: request.transaction }));
+};
 
 const TERM = term(1);
 const TICK_MS = 50;

@@ -47,6 +47,24 @@ export function* scan(
   return result.rows.map(([key, value]) => [fromUtf8(key), valueFrom(value)]);
 }
 
+/** Reads each prefix completely, as SQL does: the first pages in one statement, and the rest with scans. */
+export function* scanRanges(
+  prefixes: readonly string[],
+  { limit, reverse, rowsMax }: { readonly limit: number; readonly reverse: boolean; readonly rowsMax: number },
+): Generator<Statement, readonly (readonly (readonly [string, unknown])[])[], StatementResult> {
+  const scans = prefixes.map((prefix) => ({ range: prefixRange(utf8(prefix)), limit }));
+  const result = yield { type: "scan-ranges", scans, reverse, rowsMax };
+  if (result.type !== "pages") throw new StatementFailed(result.type);
+  const all: (readonly [string, unknown])[][] = [];
+  for (const [i, { range }] of scans.entries()) {
+    const { rows, rest } = result.pages[i] ?? { rows: [], rest: range };
+    const more = rest && (yield { type: "scan", range: rest, reverse, limit: 1_000, at: result.at });
+    if (more !== undefined && more.type !== "rows") throw new StatementFailed(more.type);
+    all.push([...rows, ...(more?.rows ?? [])].map(([key, value]) => [fromUtf8(key), valueFrom(value)]));
+  }
+  return all;
+}
+
 /** Writes several keys and commits. */
 export function* writeAll(values: Readonly<Record<string, unknown>>, locks = false): Program {
   for (const [key, value] of Object.entries(values)) yield* write(key, value, locks);

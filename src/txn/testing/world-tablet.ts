@@ -467,4 +467,5 @@ export class WorldTablet {
   }
 }
 
-const needsProof = ({ type }: TabletRequest): boolean => type === "read" || type === "scan" || type === "validate";
+const needsProof = ({ type }: TabletRequest): boolean =>
+  type === "read" || type === "scan" || type === "scan-ranges" || type === "validate";

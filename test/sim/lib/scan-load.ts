@@ -35,7 +35,8 @@ export function scanLoad(): Load {
       const step = random.between(1, 9);
       const moved = `case id when ${from} then -${step} else ${step} end`;
       await rowsOf(session, `update purses set n = n + ${moved} where id in (${from}, ${to})`);
-    } else await scan(session, random.pick(["read committed", "repeatable read"]), random.chance(0.5));
+    } else
+      await scan(session, random.pick(["read committed", "repeatable read"]), random.chance(0.5), random.chance(0.4));
   };
 
   return {
@@ -60,10 +61,14 @@ export function scanLoad(): Load {
   };
 }
 
-async function scan(session: SqlSession, level: string, isAggregate: boolean): Promise<void> {
+/** `isBatched`: reads the table as many ranges in one request (`txn/gateway/range-batch.ts`). */
+async function scan(session: SqlSession, level: string, isAggregate: boolean, isBatched = false): Promise<void> {
   await rowsOf(session, `begin isolation level ${level}`);
   const columns = isAggregate ? "count(*), sum(n)" : "id, n";
-  const rows = await rowsOf(session, `select ${columns} from purses where n + id is not null`);
+  const from = isBatched
+    ? `generate_series(0, ${ROWS - 1}, 3) i, lateral (select * from purses where id > i and id <= i + 3) p`
+    : "purses where n + id is not null";
+  const rows = await rowsOf(session, `select ${columns} from ${from}`);
   const ids = rows.map(([id]) => Number(id));
   const wanted = isAggregate ? [ROWS] : Array.from({ length: ROWS }, (_, i) => i + 1);
   assert(ids.join() === wanted.join(), "scan-ahead/exact-position: a scan returns each row once", { ids });

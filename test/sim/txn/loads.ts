@@ -7,7 +7,16 @@ import { Prng } from "../../../src/base/prng.ts";
 import { defaultCoordinatorOptions } from "../../../src/txn/gateway/coordinator.ts";
 import { defaultTransactionOptions } from "../../../src/txn/gateway/transaction.ts";
 import { allFaults, noFaults } from "../../../src/txn/testing/faults.ts";
-import { insert, orRollBack, read, scan, undone, write, writeAll } from "../../../src/txn/testing/programs.ts";
+import {
+  insert,
+  orRollBack,
+  read,
+  scan,
+  scanRanges,
+  undone,
+  write,
+  writeAll,
+} from "../../../src/txn/testing/programs.ts";
 import { TxnWorld, type WorldOptions } from "../../../src/txn/testing/txn-world.ts";
 import type { Program, RunEnd } from "../../../src/txn/testing/world-gateway.ts";
 import type { IsolationLevel } from "../../../src/txn/transaction-service.ts";
@@ -93,7 +102,13 @@ export function runBank(shape: LoadShape): { readonly sums: number; readonly mov
     let rows: readonly (readonly [string, unknown])[] = [];
     return {
       program: (function* (): Program {
-        rows = yield* scan("account", { reverse: client === 1 });
+        const reverse = client === 1;
+        if (sums % 2 === 0) rows = yield* scan("account", { reverse });
+        else {
+          const prefixes = reverse ? ["account1", "account0"] : ["account0", "account1"];
+          const sizes = { limit: 1 + (sums % 7), rowsMax: 1 + (sums % 11) };
+          rows = (yield* scanRanges(prefixes, { reverse, ...sizes })).flat();
+        }
         return "commit";
       })(),
       ended: (end) => {

@@ -232,7 +232,7 @@ function lateral(
   const variables = variablesOfJoin(kind, left, inner);
   const info = planner.describe(loopTitle(kind), [left, inner], rows, left.info.rows * inner.info.cost);
   const test = condition && compileAsync(condition, all);
-  return nestedLoop({ kind, left, right: inner, variables, condition: test, info }, fill);
+  return nestedLoop({ kind, left, right: inner, variables, condition: test, info }, { frame: inside, fill });
 }
 
 /** Plans x IN (SELECT y …) as one index lookup per distinct y. Undefined if a full scan is faster. */

@@ -351,10 +351,7 @@ export function rangesOf(
   const [low, high] = [bound(lower), bound(upper)];
   const encode = (value: SqlValue, comparison: Comparison | undefined): Uint8Array =>
     encodeKey([value], [typedAs(column, comparison)], types);
-  return async (runtime) => {
-    const found = await prefixes(runtime);
-    const from = low === undefined ? undefined : await low([], runtime);
-    const to = high === undefined ? undefined : await high([], runtime);
+  const between = (found: readonly Uint8Array[], from?: SqlValue, to?: SqlValue): readonly KeyRange[] => {
     if (from === null || to === null) return [];
     // in a descending index the greatest value comes first
     const [first, last] = column.isDescending ? [to, from] : [from, to];
@@ -373,4 +370,8 @@ export function rangesOf(
       return [{ from: start, to: end }];
     });
   };
+  return (runtime) =>
+    andThen(prefixes(runtime), (found) =>
+      andThen(low?.([], runtime), (from) => andThen(high?.([], runtime), (to) => between(found, from, to))),
+    );
 }

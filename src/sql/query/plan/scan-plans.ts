@@ -136,12 +136,15 @@ export function planScan(
   const info = planner.describe(titleOf(best, table, name), [], rows, best.cost, details);
 
   const guards = plain.filter((e) => isRowIndependent(e, tableIds));
+  const bounds = [...best.span.equal, best.span.lower, best.span.upper].flatMap((bound) => bound?.values ?? []);
+  const frame = bounds.length === 0 || bounds.some(isAsync) ? undefined : required.frame;
   let operator: Operator;
   if (isLookup) {
     operator = lookup({
       parts,
       variables,
       keys: guarded(prefixesOf(best.index, best.span.equal, outerLayout, planner.types), guards, outerLayout),
+      frame,
       condition: compute,
       isDirect: !best.span.equal.some(({ values }) => values.some(isAsync)),
       info,
@@ -154,6 +157,7 @@ export function planScan(
       parts,
       variables,
       ranges: guarded(ranges, guards, outerLayout),
+      frame,
       isIndex: best.secondary !== undefined,
       isReversed: best.direction === "reversed",
       condition: compute,

@@ -208,7 +208,7 @@ function runtimeWith(kernels: Kernels, budget: Budget): Runtime {
   return new Runtime({
     environment,
     parameters: [],
-    reads: { get: unavailable, scan: unavailable },
+    reads: { get: unavailable, scan: unavailable, firstPages: unavailable },
     memoryBytesMax: 0,
   });
 }

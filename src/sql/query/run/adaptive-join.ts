@@ -9,12 +9,13 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { KeyRange } from "../../../keyspace/key-range.ts";
-import type { SqlRow } from "../../values/sql-row.ts";
 import { type Batch, type BatchCursor, batchesOf, fromGenerator, type Operator } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
 /** In the units of `Runtime.spend`. Most joins finish earlier. */
 const FIRST_COUNT_WORK = 5_000;
+/** The lookups of this many rows share a request, so they are not interrupted. */
+const FIRST_ROWS = 32;
 
 /** The left input of one execution, which both joins consume. */
 class LeftRows implements BatchCursor {
@@ -24,9 +25,10 @@ class LeftRows implements BatchCursor {
   readonly #runtime: Runtime;
   #rows: Batch = [];
   #at = 0;
+  #fed = 0;
   #work = 0;
   #countAt = FIRST_COUNT_WORK;
-  /** `Runtime.spent` when the last row was returned. */
+  /** `Runtime.spent` when the last rows were returned. */
   #spentAtLastRow: number | undefined;
 
   constructor(source: BatchCursor, table: KeyRange, runtime: Runtime) {
@@ -35,12 +37,11 @@ class LeftRows implements BatchCursor {
     this.#runtime = runtime;
   }
 
-  /** Feeds the lookup join one row at a time, and ends its input once the hash join is cheaper. */
+  /** Feeds the lookup join about as many rows as fit before the next count, and ends its input once the hash join is cheaper. */
   async next(): Promise<Batch | undefined> {
     this.#work += this.#runtime.spent - (this.#spentAtLastRow ?? this.#runtime.spent);
     if (this.#at === this.#rows.length) [this.#rows, this.#at] = [(await this.#source.next()) ?? [], 0];
-    const row: SqlRow | undefined = this.#rows[this.#at];
-    if (row === undefined) return undefined;
+    if (this.#rows.length === 0) return undefined;
     if (!this.isLookingUp) {
       const rest = this.#rows.slice(this.#at);
       this.#at = this.#rows.length;
@@ -50,9 +51,13 @@ class LeftRows implements BatchCursor {
       this.isLookingUp = false;
       return undefined;
     }
-    this.#at++;
+    const affordable = ((this.#countAt - this.#work) * this.#fed) / Math.max(1, this.#work);
+    const count = Math.max(FIRST_ROWS, Math.ceil(Math.min(affordable, 8 * this.#fed)));
+    const rows = this.#rows.slice(this.#at, this.#at + count);
+    this.#at += rows.length;
+    this.#fed += rows.length;
     this.#spentAtLastRow = this.#runtime.spent;
-    return [row];
+    return rows;
   }
 
   /** The source is closed when both joins are done. */

@@ -3,6 +3,7 @@ import { BATCH_BYTES } from "../../budget/budget.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { JoinKind, Variable } from "../bound/bound-tree.ts";
+import { outerRowsOf } from "./batched-reads.ts";
 import type { AsyncCompute } from "./compute.ts";
 import {
   type Batch,
@@ -16,6 +17,7 @@ import {
   type OperatorInfo,
 } from "./operator.ts";
 import { rowFormat } from "./row-file.ts";
+import type { Frame } from "./row-layout.ts";
 import { RowStore } from "./row-store.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 
@@ -155,9 +157,15 @@ export async function* allPairs(
   }
 }
 
-/** `fill` is set for a lateral join: it passes the left row to the right side, which is then re-executed. */
-export function nestedLoop(spec: JoinSpec, fill: ((row: SqlRow, runtime: Runtime) => void) | undefined): Operator {
-  const { left, right, variables, info } = spec;
+/** The right side of a lateral join is re-executed for each left row, which `fill` passes to it through `frame`. */
+export interface Lateral {
+  readonly frame: Frame;
+  readonly fill: (row: SqlRow, runtime: Runtime) => void;
+}
+
+export function nestedLoop(spec: JoinSpec, lateral: Lateral | undefined): Operator {
+  const { kind, left, right, variables, condition, info } = spec;
+  const fill = lateral?.fill;
 
   async function* run(output: Output, runtime: Runtime): AsyncGenerator<Batch, void> {
     if (fill !== undefined && right.keyed !== undefined) {
@@ -169,10 +177,16 @@ export function nestedLoop(spec: JoinSpec, fill: ((row: SqlRow, runtime: Runtime
       yield output.flush();
       return;
     }
-    if (fill !== undefined) {
+    if (lateral !== undefined) {
+      const outerRows = outerRowsOf(lateral.frame, runtime);
+      outerRows.fill = lateral.fill;
+      outerRows.needsOneRow = (kind === "semi" || kind === "anti") && condition === undefined;
       for await (const batch of batchesOf(left, runtime)) {
+        const position = { rows: batch, at: -1 };
+        outerRows.position = position;
         for (const row of batch) {
-          fill(row, runtime);
+          position.at++;
+          lateral.fill(row, runtime);
           yield* probe(spec, row, batchesOf(right, runtime), output, runtime, { isLateral: true });
         }
       }

@@ -20,7 +20,7 @@ import {
   type OperatorInfo,
   open,
 } from "./operator.ts";
-import type { Runtime } from "./runtime.ts";
+import type { BatchPosition, Runtime } from "./runtime.ts";
 
 /** A wide row costs more than the base charge per row. */
 const COLUMN_WORK = 500;
@@ -76,6 +76,21 @@ function mapped(
   return { next: pull, close: () => cursor.close() };
 }
 
+/** Runs `map`, which advances the position, so that subqueries can read ahead for the next rows of the batch. */
+async function withPosition(
+  batch: Batch,
+  { positions }: Runtime,
+  map: (position: BatchPosition) => Promise<number>,
+): Promise<number> {
+  const position = { rows: batch, at: -1 };
+  positions.push(position);
+  try {
+    return await map(position);
+  } finally {
+    positions.splice(positions.lastIndexOf(position), 1);
+  }
+}
+
 export function project(
   input: Operator,
   variables: readonly Variable[],
@@ -120,23 +135,26 @@ export function projectAsync(
     variables,
     info,
     open: (runtime) =>
-      mapped(input, runtime, async (batch, rows) => {
-        let bytes = 0;
-        runtime.isRowByRow ||= hasSideEffects; // operator/effects-row-by-row
-        for (const row of batch) {
-          const out: SqlValue[] = [];
-          for (const compute of computes) {
-            const next = compute(row, runtime);
-            const value = next instanceof Promise ? await next : next;
-            out.push(value);
-            bytes += sizeOf(value); // a subquery may have paused, so the current step has not counted its value
-            if (bytes >= BATCH_BYTES) runtime.budget.checkCapacity(bytes);
+      mapped(input, runtime, (batch, rows) =>
+        withPosition(batch, runtime, async (position) => {
+          let bytes = 0;
+          runtime.isRowByRow ||= hasSideEffects; // operator/effects-row-by-row
+          for (const row of batch) {
+            position.at++;
+            const out: SqlValue[] = [];
+            for (const compute of computes) {
+              const next = compute(row, runtime);
+              const value = next instanceof Promise ? await next : next;
+              out.push(value);
+              bytes += sizeOf(value); // a subquery may have paused, so the current step has not counted its value
+              if (bytes >= BATCH_BYTES) runtime.budget.checkCapacity(bytes);
+            }
+            rows.push(out);
+            if (hasSideEffects || bytes >= BATCH_BYTES || runtime.budget.isDue) break;
           }
-          rows.push(out);
-          if (hasSideEffects || bytes >= BATCH_BYTES || runtime.budget.isDue) break;
-        }
-        return rows.length;
-      }),
+          return rows.length;
+        }),
+      ),
   };
 }
 
@@ -174,18 +192,18 @@ export function filter(
     }
     return used;
   };
-  const keepAsync = async (batch: Batch, rows: SqlRow[], runtime: Runtime): Promise<number> => {
-    runtime.isRowByRow ||= hasSideEffects; // operator/effects-row-by-row
-    let used = 0;
-    for (const row of batch) {
-      used++;
-      if (runtime.budget.isDue) await runtime.spend(0);
-      const value = condition(row, runtime);
-      if ((value instanceof Promise ? await value : value) === true) rows.push(row);
-      if (hasSideEffects && rows.length > 0) break;
-    }
-    return used;
-  };
+  const keepAsync = (batch: Batch, rows: SqlRow[], runtime: Runtime): Promise<number> =>
+    withPosition(batch, runtime, async (position) => {
+      runtime.isRowByRow ||= hasSideEffects; // operator/effects-row-by-row
+      for (const row of batch) {
+        position.at++;
+        if (runtime.budget.isDue) await runtime.spend(0);
+        const value = condition(row, runtime);
+        if ((value instanceof Promise ? await value : value) === true) rows.push(row);
+        if (hasSideEffects && rows.length > 0) break;
+      }
+      return position.at + 1;
+    });
   return {
     variables: input.variables,
     info,

@@ -29,6 +29,12 @@ const KEY_WORK_MAX = 1_250_000_000;
 /** Operators that hold less than this do not spill, unless the memory limit itself is that small. */
 const spilledBytesMin = 256 * 1024;
 
+/** The row of a batch for which an operator is evaluating subqueries (`batched-reads.ts`). */
+export interface BatchPosition {
+  readonly rows: readonly SqlRow[];
+  at: number;
+}
+
 export interface Closer {
   close(): Promise<void> | undefined;
 }
@@ -40,6 +46,8 @@ export class Runtime {
   readonly parameters: readonly SqlValue[];
   /** Values of outer rows, indexed by the slot numbers assigned at compile time. */
   readonly slots: SqlValue[] = [];
+  /** Of the operators that are evaluating expressions with subqueries, outermost first. */
+  readonly positions: BatchPosition[] = [];
   /** Incremented when shared rows are recomputed, which invalidates results derived from them. */
   epoch = 0;
   /** After a side effect, operators pass on each row before they compute the next (operator/effects-row-by-row). */

@@ -4,12 +4,13 @@ import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
 import { rowOfEntry } from "../../catalog/table-entries.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
-import type { StoredRow } from "../../storage/statement-reads.ts";
+import type { StatementReads, StoredRow } from "../../storage/statement-reads.ts";
 import { RowReader, type StoredColumn } from "../../values/row-codec.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";
+import { BatchedKeys, BatchedRanges, type RangeSource } from "./batched-reads.ts";
 import type { Compute } from "./compute.ts";
 import {
   type Batch,
@@ -20,10 +21,11 @@ import {
   type Operator,
   type OperatorInfo,
 } from "./operator.ts";
+import type { Frame } from "./row-layout.ts";
 import { type Runtime, workUnitsMax } from "./runtime.ts";
 
 /** The cost of starting a range scan, in rows. */
-const rangeWork = 20;
+const rangeWork = 10;
 /** The base charge per row covers decoding a shorter row. */
 const LONG_ROW_BYTES = 256;
 
@@ -59,6 +61,8 @@ export interface ScanSpec {
   readonly variables: readonly Variable[];
   /** The ranges in key order. Empty if no rows can match. */
   readonly ranges: (runtime: Runtime) => MaybePromise<readonly KeyRange[]>;
+  /** The frame whose next outer rows `ranges` may be computed for (`batched-reads.ts`). */
+  readonly frame: Frame | undefined;
   /** The ranges belong to a secondary index, whose entries point to the rows. */
   readonly isIndex: boolean;
   readonly isReversed: boolean;
@@ -77,6 +81,7 @@ export function scan({
   parts,
   variables,
   ranges,
+  frame,
   isIndex,
   isReversed,
   condition,
@@ -100,37 +105,66 @@ export function scan({
     }
     return at;
   };
-  const rowsOf = async (entries: readonly StoredRow[], runtime: Runtime): Promise<readonly StoredRow[]> => {
+  const fetch: NonNullable<RangeSource["fetch"]> = async (entries, runtime) => {
     const keys = entries.map(([, value]) => rowOfEntry(table.rows, value));
     if (!needsRow) return keys.map((key) => [key, key]);
     const values = await runtime.execution.reads.get(keys);
     // an entry without its row would mean a corrupt index; the row is authoritative
-    return keys.flatMap((key, i): readonly StoredRow[] => {
-      const value = values[i];
-      return value === undefined ? [] : [[key, value]];
-    });
+    return keys.map((key, i) => values[i] && [key, values[i]]);
   };
+  const source: RangeSource = { frame, items: ranges, isReversed, fetch: isIndex ? fetch : undefined };
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    const all = await ranges(runtime);
+    const found = ranges(runtime);
+    const ordered = found instanceof Promise ? await found : found;
+    const all = isReversed ? ordered.toReversed() : ordered;
     const maxRows = limit?.(runtime);
     // with a filter, the scan may have to read more rows than the limit
-    const limited = maxRows === undefined || condition !== undefined ? {} : { limit: maxRows };
-    const options = { isReversed, ...limited, firstRows, program: program && (() => program(runtime)) };
-    for (const range of isReversed ? all.toReversed() : all) {
-      if (all.length > 1) await runtime.spend(rangeWork); // even if the range is empty
-      for await (const page of runtime.execution.reads.scan(range, options)) {
-        const pause = runtime.spend(page.length);
-        if (pause !== undefined) await pause;
-        const rows = isIndex ? await rowsOf(page, runtime) : page;
-        const batch: SqlRow[] = [];
-        try {
-          for (let at = 0; (at = decodeRows(rows, at, batch, runtime)) < rows.length; ) await runtime.spend(0);
-        } catch (error) {
-          yield* failAfter(batch, error, runtime);
+    const entriesMax = maxRows === undefined || condition !== undefined ? Number.POSITIVE_INFINITY : maxRows;
+    const batched =
+      runtime.hasEnd && entriesMax > 0 && (frame !== undefined || all.length > 1)
+        ? runtime.stateOf(source, () => new BatchedRanges(source, runtime, firstRows))
+        : undefined;
+    // The rows of several prefetched ranges form one batch, so that the parent can batch its reads too.
+    let batch: SqlRow[] = [];
+    try {
+      for (let i = 0; i < all.length; i++) {
+        const due = batched === undefined && all.length === 1 ? undefined : runtime.spend(rangeWork); // even if empty
+        if (due !== undefined) await due;
+        if (batch.length > 0 && (batch.length >= batchRows || batched?.has(all[i] as KeyRange) !== true)) {
+          yield batch;
+          batch = [];
         }
-        yield batch;
+        const pending = batched?.firstPage(all, i, entriesMax);
+        const { rows: first, rest } = (pending instanceof Promise ? await pending : pending) ?? {
+          rows: [],
+          rest: all[i],
+        };
+        const paused = runtime.spend(first.length);
+        if (paused !== undefined) await paused;
+        for (let at = 0; (at = decodeRows(first, at, batch, runtime)) < first.length; ) await runtime.spend(0);
+        if (rest === undefined || first.length >= entriesMax) continue;
+        if (batch.length > 0) yield batch;
+        batch = [];
+        if (first.length > 0) batched?.pageWasTooShort();
+        const options = {
+          isReversed,
+          limit: entriesMax - first.length,
+          firstRows,
+          program: program && (() => program(runtime)),
+        };
+        for await (const page of runtime.execution.reads.scan(rest, options)) {
+          const pause = runtime.spend(page.length);
+          if (pause !== undefined) await pause;
+          const rows = isIndex ? (await fetch(page, runtime)).filter((row) => row !== undefined) : page;
+          for (let at = 0; (at = decodeRows(rows, at, batch, runtime)) < rows.length; ) await runtime.spend(0);
+          yield batch;
+          batch = [];
+        }
       }
+    } catch (error) {
+      yield* failAfter(batch, error, runtime);
     }
+    if (batch.length > 0) yield batch;
   }
   return { variables, info, open: (runtime) => fromGenerator(run(runtime)) };
 }
@@ -140,18 +174,25 @@ export interface LookupSpec {
   readonly variables: readonly Variable[];
   readonly keys: (runtime: Runtime) => MaybePromise<readonly Uint8Array[]>;
   readonly condition: Compute | undefined;
+  /** As for a scan. */
+  readonly frame: Frame | undefined;
   /** `keys` never waits. */
   readonly isDirect: boolean;
   readonly info: OperatorInfo;
 }
 
 /** Point lookups by full key, with at most one promise for all of them. */
-export function lookup({ parts, variables, keys, condition, isDirect, info }: LookupSpec): Operator {
+export function lookup({ parts, variables, keys, frame, condition, isDirect, info }: LookupSpec): Operator {
   const decode = rowDecoder(parts);
+  const source = { frame, items: keys };
+  const readerOf = (runtime: Runtime): Pick<StatementReads, "get"> =>
+    frame === undefined || !runtime.hasEnd
+      ? runtime.execution.reads
+      : runtime.stateOf(source, () => new BatchedKeys(source, runtime));
   const read = (requested: readonly Uint8Array[], runtime: Runtime): MaybePromise<Batch | undefined> =>
     requested.length === 0
       ? undefined
-      : andThen(runtime.execution.reads.get(requested), (values) => decodeInSteps(requested, values, runtime));
+      : andThen(readerOf(runtime).get(requested), (values) => decodeInSteps(requested, values, runtime));
   const decodeInSteps = (
     requested: readonly Uint8Array[],
     values: readonly (Uint8Array | undefined)[],

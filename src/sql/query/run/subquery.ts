@@ -14,6 +14,7 @@ import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tr
 import { conjunctsOf, isVolatile, variableOf, variablesIn } from "../bound/expression.ts";
 import { idsOf } from "../bound/query-node.ts";
 import { arrayOfItems } from "./array-values.ts";
+import { outerRowsOf } from "./batched-reads.ts";
 import type { AsyncCompute, Compute } from "./compute.ts";
 import { KeySet } from "./key-set.ts";
 import { type Batch, batchesOf, batchRows, type Operator, open, positionsOf } from "./operator.ts";
@@ -45,7 +46,10 @@ interface Cached<T> {
 
 export function compileSubquery(e: Expression & SubqueryExpression, layout: RowLayout, compile: Compile): AsyncCompute {
   const frame = new Frame(layout);
-  const operator = layout.planInner(e.query, frame);
+  const operator = layout.planInner(
+    e.kind === "exists" ? { type: "project", input: e.query, outputs: [] } : e.query,
+    frame,
+  );
   const isTested = e.kind === "any" || e.kind === "all" || e.kind === "compare";
   const result = isTested ? testOf(e, operator, layout, compile) : plainResult(e, operator);
   const { reads } = frame;
@@ -90,6 +94,10 @@ export function compileSubquery(e: Expression & SubqueryExpression, layout: RowL
   const isCacheable = !frame.readsShared && !isVolatile(e) && reads.every(({ variable }) => variable.type.isComparable);
   return (row, runtime) => {
     fill(row, runtime);
+    const outerRows = outerRowsOf(frame, runtime);
+    outerRows.position = runtime.positions.findLast(({ rows, at }) => rows[at] === row);
+    outerRows.fill = fill;
+    outerRows.needsOneRow = e.kind === "exists";
     if (!isCacheable) return andThen(result.collect(runtime), (done) => once(done, row, runtime));
     const results = runtime.stateOf(owner, () => new Map<RowKey, Result>());
     const outer = reads.map(({ slot }) => runtime.slots[slot] as SqlValue);

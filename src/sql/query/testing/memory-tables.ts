@@ -3,7 +3,8 @@
  * Definitions are data, so that the same tables can be created in PostgreSQL (`createSql`).
  */
 import { compareBytes } from "../../../base/bytes.ts";
-import { containsKey, type KeyRange } from "../../../keyspace/key-range.ts";
+import { containsKey, type KeyRange, successor } from "../../../keyspace/key-range.ts";
+import type { RangeScans, RowPage } from "../../../txn/transaction-service.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { Column, Index, IndexPart, StoredExpression, Table, View } from "../../catalog/relation.ts";
 import { indexEntry, numberedRowKey, rowKey } from "../../catalog/table-entries.ts";
@@ -267,6 +268,19 @@ export class MemoryTables implements StatementReads {
       // Alternates between pages of both kinds, as when a program did not run.
       yield at % 9 === 0 || isReversed ? page : (runProgram(program?.(), page) ?? page);
     }
+  }
+
+  /** Pages of at most three rows. Every seventh range after the first gets none, as when its tablet has moved. */
+  async firstPages({ scans, reverse }: RangeScans): Promise<readonly (RowPage | undefined)[]> {
+    return scans.map(({ range, limit }, i) => {
+      if (i % 7 === 6) return undefined;
+      const all = this.#rows.slice(...this.#range(range));
+      const rows = (reverse ? all.toReversed() : all).slice(0, Math.min(3, limit));
+      this.counts.scanned += rows.length;
+      const last = rows.at(-1)?.[0];
+      if (last === undefined || rows.length === all.length) return { rows, rest: undefined };
+      return { rows, rest: reverse ? { from: range.from, to: last } : { from: successor(last), to: range.to } };
+    });
   }
 
   #range({ from, to }: KeyRange): readonly [number, number] {

@@ -1,0 +1,59 @@
+/** Bugs of requests with many ranges or locks, of the planner's rewrite rules, and of table statistics. */
+import type { Mutant } from "./mutant.ts";
+
+const batchedReads = "src/sql/session/batched-reads.test.ts";
+
+export const plannerMutants: readonly Mutant[] = [
+  {
+    name: "batched-ranges-not-validated",
+    engine: "unit",
+    invariant: "isolation/reads-validated",
+    test: batchedReads,
+    edits: [{ file: "src/txn/gateway/range-batch.ts", find: "this.#state.noteRead(covered);", replace: "" }],
+    why: "a serializable transaction commits although a row was inserted into one of its batched ranges",
+  },
+  {
+    name: "batched-ranges-without-own-writes",
+    engine: "unit",
+    invariant: "range-batch/prefix",
+    test: batchedReads,
+    edits: [
+      { file: "src/txn/gateway/range-batch.ts", find: "own.length === 0 ? rows", replace: "own.length < 2 ? rows" },
+    ],
+    why: "a correlated subquery misses a row that its transaction has written",
+  },
+  {
+    name: "only-first-range-in-timestamp-cache",
+    engine: "unit",
+    invariant: "tablet-leader/read-waits",
+    test: batchedReads,
+    edits: [
+      { file: "src/txn/tablet/leader-reads.ts", find: "[covered.reduce(spanning)]", replace: "covered.slice(0, 1)" },
+    ],
+    why: "a commit is placed below a read of many ranges",
+  },
+  {
+    name: "read-ahead-raises-errors",
+    engine: "unit",
+    invariant: "batched-reads/invisible",
+    test: batchedReads,
+    edits: [
+      {
+        file: "src/sql/query/run/batched-reads.ts",
+        find: "if (!isDeferrable(error, runtime)) throw error;",
+        replace: "throw error;",
+      },
+    ],
+    why: "a division by zero in a subquery fails the statement although CASE guards it",
+  },
+  {
+    name: "lost-grants-stay-locked",
+    engine: "unit",
+    invariant: "lock-order/no-later-locks",
+    test: batchedReads,
+    edits: [
+      { file: "src/txn/gateway/lock-sequence.ts", find: "lock.isInDoubt = true", replace: "lock.isInDoubt = false" },
+    ],
+    why: "after a lost response a statement waits for a lock while it holds later ones",
+  },
+];
