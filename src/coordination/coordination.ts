@@ -78,7 +78,8 @@ export class Coordination {
   readonly directory: ReplicatedDirectory;
   readonly #lessor: Lessor;
   readonly #autoCompaction: AutoCompaction;
-  readonly #oracle: TimestampOracle;
+  /** This node's oracle. It issues timestamps only while the node leads. */
+  readonly oracle: TimestampOracle;
   readonly #lane: BackgroundLane;
   readonly #readers: ReaderLane | undefined;
   readonly #stopListening: () => void;
@@ -134,8 +135,8 @@ export class Coordination {
     this.maintenance = new MaintenanceService(replicated, { version: ETCD_VERSION, kernels });
     this.#autoCompaction = new AutoCompaction(ports, replicated, options.autoCompaction ?? { type: "off" });
     this.alarms = new MemberAlarms(ports, replicated);
-    this.#oracle = new TimestampOracle({ handle, store, clock, proof: readLevel, attemptMs });
-    this.timestamps = new TimestampRequests({ handle, oracle: this.#oracle, clock, callTimeoutMs, attemptMs });
+    this.oracle = new TimestampOracle({ handle, store, clock, proof: readLevel, attemptMs });
+    this.timestamps = new TimestampRequests({ handle, oracle: this.oracle, clock, callTimeoutMs, attemptMs });
     this.directory = new ReplicatedDirectory(handle, store);
     this.#stopListening = store.listen({
       published: () => undefined,
@@ -154,7 +155,7 @@ export class Coordination {
     this.#stopFollowing();
     this.directory.close();
     this.timestamps.close();
-    this.#oracle.close();
+    this.oracle.close();
     this.#autoCompaction.close();
     this.alarms.close();
     this.#lessor.close();
@@ -167,7 +168,7 @@ export class Coordination {
         const call = decodeLeaderCall(bytes);
         switch (call.type) {
           case "timestamps":
-            return await this.#oracle.take(call.count, { ...caller, term: call.term });
+            return await this.oracle.take(call.count, { ...caller, term: call.term });
           case "learner-ready":
             return this.cluster.learnerReady(call.member) ? 1 : 0;
           default:

@@ -19,7 +19,7 @@ import { CoreDriver } from "./driver.ts";
 import { EntryBuilder } from "./entry-builder.ts";
 import { removedError } from "./group-errors.ts";
 import { type GroupOptions, type GroupSettings, settingsOf } from "./group-options.ts";
-import type { Caller, CallOptions, ChangeOptions, GroupHandle, GroupStatus } from "./handle.ts";
+import type { Caller, CallOptions, ChangeOptions, GroupHandle, GroupStatus, TermConfirmation } from "./handle.ts";
 import { Housekeeping } from "./housekeeping.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
 import { noteRepaired } from "./lost-entries.ts";
@@ -313,6 +313,13 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
 
   leadsWith({ from, isForeign }: Caller, term: number): boolean {
     return !isForeign && !this.#driver.closed && this.#driver.core.leadsWith?.(from, term) === true;
+  }
+
+  isConfirmedBy({ from, term }: TermConfirmation): boolean {
+    const { peers, group } = this.#driver.settings;
+    const incarnation = peers.incarnationOf(from);
+    if (incarnation === undefined || !this.#reads.isApplied) return false;
+    return this.leadsWith({ from, isForeign: peers.isForeign(group, from, incarnation) }, term);
   }
 
   // ---------------------------------------------------------------- members, calls, snapshots

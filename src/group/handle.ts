@@ -17,6 +17,12 @@ export interface Caller {
   readonly isForeign: boolean;
 }
 
+/** Another node's statement that it followed this node in `term` when it sent a message. */
+export interface TermConfirmation {
+  readonly from: NodeId;
+  readonly term: number;
+}
+
 export interface CallOptions {
   readonly signal?: AbortSignal;
   /** Default: the group's `callTimeoutMs`. */
@@ -103,6 +109,11 @@ export interface GroupHandle<Result, Query, QueryResult> extends ReplicatedGroup
    * and the two form a quorum. If absent, treated as false.
    */
   leadsWith?(caller: Caller, term: number): boolean;
+  /**
+   * As `leadsWith`, for a message that did not arrive through the group, and only if every committed entry is applied.
+   * A local read then includes every write that was acknowledged before the message was sent. If absent, false.
+   */
+  isConfirmedBy?(confirmation: TermConfirmation): boolean;
   /** True once this node leads *and* has applied an entry of its own term, and so every committed write. */
   readonly isReadyLeader: boolean;
 }

@@ -9,8 +9,7 @@
  * Leaves   the ticks to `driver.ts`; periodic work to `housekeeping.ts`.
  *
  * quiescence/only-delays-ticks. Quiescence changes no guarantee: it only delays the core's next tick. A quiescent
- *     leader confirms no read and renews no lease, because both need heartbeat rounds. A read wakes it and waits for
- *     such a round.
+ *     leader starts no heartbeat round and renews no lease. A read that needs a round wakes it.
  * quiescence/follower-caught-up. A follower becomes quiescent only if its leader requests it, it has applied the
  *     leader's whole log, and it is connected to the leader. So either the next entry or the loss of the connection
  *     wakes it.

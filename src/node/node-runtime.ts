@@ -172,6 +172,7 @@ export class NodeRuntime {
       nodeId: nodeId(config.id),
       incarnation: identity.incarnation,
       consensus: config.consensus,
+      leaseMs: config.timings.leaseMs,
       enrolment: {
         key: identity.key,
         configuredSecret: config.clusterSecret,

@@ -144,14 +144,14 @@ export class AlthingNode {
         },
       }),
     );
-    const { directory, timestamps } = coordination;
+    const { directory, timestamps, oracle } = coordination;
     let users: StoredUsers | undefined;
     let files: NodeFiles | undefined;
     let jobRuns: JobRuns | undefined;
     if (config.acceptor !== true) {
       users = scope.own(new StoredUsers({ directory, ports, clusterSecret: () => runtime.identity.key?.secret }));
       const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
-      const parts = { runtime, engines, directory, timestamps, meta: group, alarmed, ...tuning };
+      const parts = { runtime, engines, directory, timestamps, oracle, meta: group, alarmed, ...tuning };
       const opened = scope.own(await Keyspace.open(parts));
       keyspace = opened;
       for (const kind of opened.alarms) coordination.alarms.add(kind);

@@ -6,7 +6,7 @@ export interface Timer {
 export interface Clock {
   /** Milliseconds, with fractions, on a clock that never jumps. Protocols use only this clock. */
   monotonicMs(): number;
-  /** Milliseconds since 1970, for display. It may jump, so no protocol decision depends on it. */
+  /** Milliseconds since 1970, for display. It may jump, so no guarantee depends on it. */
   wallMs(): number;
   /** Calls back once, not before `delayMs` have passed. */
   timer(delayMs: number, callback: () => void): Timer;

@@ -7,6 +7,7 @@
 import { grpcCode } from "../coordination/grpc-code.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import { histogramSamples } from "../host/observers/sampled-metrics.ts";
+import type { ReadCounts } from "../node/tablets/keyspace.ts";
 import type { TaskStatus } from "../ports/task-registry.ts";
 import type { CallCounts, MethodCounts } from "../protocols/grpc/call-counts.ts";
 import { FIRST_BUCKET_MS, LATENCY_BUCKETS, services, type Traffic } from "../protocols/request-metrics.ts";
@@ -147,6 +148,23 @@ export function transactionMetrics(
       samples: Object.entries(outcomes).map(([outcome, value]) => ({ labels: { outcome }, value })),
     },
     one("althing_transactions_open", "gauge", "Transactions of this node that have not ended.", open),
+  ];
+}
+
+export function readMetrics({ fresh, proofs }: ReadCounts): readonly SampledMetric[] {
+  return [
+    {
+      name: "althing_fresh_reads_total",
+      type: "counter",
+      help: "Reads that this node sent with their timestamp request: served in that round trip, or declined.",
+      samples: Object.entries(fresh).map(([outcome, value]) => ({ labels: { outcome }, value })),
+    },
+    {
+      name: "althing_leadership_proofs_total",
+      type: "counter",
+      help: "Proofs of leadership for such reads, if the request was not its own proof: by lease, call or heartbeat round.",
+      samples: Object.entries(proofs).map(([kind, value]) => ({ labels: { kind }, value })),
+    },
   ];
 }
 

@@ -44,6 +44,7 @@ import { LazySqlServer } from "./lazy-sql-server.ts";
 import {
   type EtcdStats,
   etcdMetrics,
+  readMetrics,
   requestMetrics,
   sqlMetrics,
   taskMetrics,
@@ -190,6 +191,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
+    metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
   }
   return new Server({ node, files, sql }, server, scope.move());

@@ -3,6 +3,7 @@
  * tablet map and the connections between nodes; tests use tablets in one process.
  * Source  the stub of a remote procedure call, at most once: Birrell & Nelson 1984, section 3.
  */
+import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
 import type { LockingRequest, ReadRequest, TabletRequest, TabletResponse } from "./tablet-protocol.ts";
@@ -26,6 +27,13 @@ export interface TabletLocation {
   readonly range: KeyRange;
 }
 
+/** A new timestamp of the oracle, and the responses to reads at it. */
+export interface FreshRead {
+  readonly at: Timestamp;
+  /** One per request: `values` or `rows`, or undefined if the request has to be sent. */
+  readonly responses: readonly (TabletResponse | undefined)[];
+}
+
 export interface TabletLink {
   /** Always usable. An `wrong-tablet` response is delivered only after the map was refreshed, or after a delay. */
   readonly routing: Routing;
@@ -46,6 +54,12 @@ export interface TabletLink {
    * fast path.
    */
   readNow?(key: Uint8Array, request: ReadRequest): TabletResponse | undefined;
+  /**
+   * Takes a timestamp and reads at it, in one round trip. Each request is for one tablet; its `at` is ignored. Returns
+   * false, and does nothing, unless the oracle's node leads one of the tablets. Otherwise `done` is called once, never
+   * synchronously; with undefined if the caller has to get its timestamp from the oracle. Absent: no fast path.
+   */
+  readFresh?(requests: readonly ReadRequest[], done: (read: FreshRead | undefined) => void): boolean;
   /** Acquires a free lock synchronously from a leader in this process. Undefined: nothing was done, use `send`. */
   lockNow?(key: Uint8Array, request: LockingRequest): TabletResponse | undefined;
   /** Sends a message to the gateway of a process, perhaps this one. It is lost if that process cannot be reached. */

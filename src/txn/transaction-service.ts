@@ -39,6 +39,11 @@ export interface TransactionService {
    */
   readNow?(read: PlainRead): ReadResponse | undefined;
   /**
+   * As `readNow` for a few keys, on any node: it may wait for other nodes, but retries nothing. undefined: the read
+   * must run in a transaction. Fails with the errors of the timestamp oracle.
+   */
+  readOnce?(keys: readonly Uint8Array[], at?: Timestamp): Promise<ReadResponse | undefined>;
+  /**
    * Waits until a key has a version above its `after`, or a transaction is about to write one. Resolves with these
    * keys; with no keys after some seconds, or when the same watcher waits in another call; with undefined if the result
    * is unknown, and the caller should retry. An AlthingError means the same as undefined. Absent: watches are not

@@ -1,4 +1,6 @@
-/** Bugs of the host of a core (`src/group`): sessions, results, reads, checkpoints, snapshots, peers, the disk's word. */
+/**
+ * Bugs of the host of a core (`src/group`): sessions, results, reads, checkpoints, snapshots, peers, the disk's word.
+ */
 import type { Mutant } from "./mutant.ts";
 
 const sessions = "src/group/requests/sessions.ts";
@@ -314,8 +316,8 @@ export const groupMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/group/requests/reads.ts",
-        find: "if (closed || this.#state.applied < core.commit || !this.#state.isComplete) return false;",
-        replace: "if (closed || !this.#state.isComplete) return false;",
+        find: "return this.#state.applied >= this.#driver.core.commit && this.#state.isComplete;",
+        replace: "return this.#state.isComplete;",
       },
     ],
     why: "under a lease the state is shown before what is committed is applied",
@@ -342,8 +344,8 @@ export const groupMutants: readonly Mutant[] = [
     edits: [
       {
         file: peers,
-        find: "const isForeign = expected !== from.incarnation && (expected !== 0 || isReplacement(from.incarnation));",
-        replace: "const isForeign = expected < 0 && isReplacement(from.incarnation);",
+        find: "return expected !== incarnation && (expected !== 0 || isReplacement(incarnation));",
+        replace: "return expected < 0 && isReplacement(incarnation);",
       },
     ],
     why: "votes and acknowledgements of a new data directory under an old id count",

@@ -1,4 +1,7 @@
-/** Bugs of elections: what a vote binds, who may ask for one, what is enough (bug classes of votes, wiped disks, quorums). */
+/**
+ * Bugs of elections: what a vote binds, who may ask for one, what is enough (bug classes of votes, wiped disks,
+ * quorums).
+ */
 import type { Mutant } from "./mutant.ts";
 
 const election = "src/consensus/raft/election.ts";
@@ -224,7 +227,7 @@ export const raftElections: readonly Mutant[] = [
     edits: [
       {
         file: shared,
-        find: "return view.isLeader || ((view.knowsLeader || this.#leasesOn) && this.#hasRecentContact(nowMs));",
+        find: "return view.isLeader || nowMs < this.#promisedUntilMs || (view.knowsLeader && this.#hasRecentContact(nowMs));",
         replace: "return view.isLeader;",
       },
     ],
@@ -237,8 +240,8 @@ export const raftElections: readonly Mutant[] = [
     edits: [
       {
         file: shared,
-        find: "this.#contactMs = timing.leaseMs > 0 ? nowMs : Number.NEGATIVE_INFINITY;",
-        replace: "this.#contactMs = Math.min(nowMs, Number.NEGATIVE_INFINITY);",
+        find: "this.#promisedUntilMs = timing.leaseMs > 0 ? nowMs + timing.electionMs : Number.NEGATIVE_INFINITY;",
+        replace: "this.#promisedUntilMs = Math.min(nowMs, Number.NEGATIVE_INFINITY);",
       },
     ],
     why: "a voter that starts again elects a new leader while the old one may still hold a lease",
@@ -248,12 +251,8 @@ export const raftElections: readonly Mutant[] = [
     engine: "raft",
     invariant: "election/sticky-vote",
     edits: [
-      {
-        file: shared,
-        find: "view.isLeader || ((view.knowsLeader || this.#leasesOn) && this.#hasRecentContact(nowMs));",
-        replace: "view.isLeader || (view.knowsLeader && this.#hasRecentContact(nowMs));",
-      },
-      { file: shared, find: "return !this.#leasesOn;", replace: "return this.#timing.leaseMs >= 0;" },
+      { file: shared, find: "view.isLeader || nowMs < this.#promisedUntilMs || ", replace: "view.isLeader || " },
+      { file: shared, find: "nowMs + leasePromiseMs(timing) + early", replace: "nowMs + early" },
     ],
     why: "a lost connection is taken for the end of the lease that stands on it",
   },

@@ -1,6 +1,6 @@
 /**
- * Bugs that show only where a list outgrows what holds it, between two steps that usually follow each other at once, or after
- * something that seldom comes together. The test beside the code has to see them: a simulated run may need hours.
+ * Bugs that show only where a list outgrows what holds it, between two steps that usually follow each other at once, or
+ * after something that seldom comes together. The test beside the code has to see them: a simulated run may need hours.
  */
 import type { Mutant } from "./mutant.ts";
 
@@ -221,6 +221,7 @@ export const unitMutants: readonly Mutant[] = [
     invariant: "tablet-server/read-then-proof",
     test: "src/txn/tablet/tablet-server.test.ts",
     edits: [
+      { file: "src/txn/tablet/tablet-server.ts", find: "if (!group.mayReadNow()) return undefined;", replace: "" },
       {
         file: "src/txn/tablet/tablet-server.ts",
         find: "if (response === undefined || !this.#options.group.mayReadNow()) return undefined;",

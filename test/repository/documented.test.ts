@@ -12,7 +12,13 @@ import { createProgram } from "../../src/cli/program.ts";
 import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
-import { requestMetrics, sqlMetrics, taskMetrics, transactionMetrics } from "../../src/server/node-metrics.ts";
+import {
+  readMetrics,
+  requestMetrics,
+  sqlMetrics,
+  taskMetrics,
+  transactionMetrics,
+} from "../../src/server/node-metrics.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import {
   misnumberedDecisions,
@@ -55,6 +61,7 @@ describe("undocumentedMetrics()", () => {
   for (const { name, type } of [
     ...requestMetrics(new Traffic()),
     ...counted,
+    ...readMetrics({ fresh: { served: 0, declined: 0 }, proofs: { lease: 0, call: 0, round: 0 } }),
     ...taskMetrics([]),
     ...sqlMetrics(MemoryPool.unlimited(), { synchronous: 0, suspended: 0 }),
   ])

@@ -6,6 +6,7 @@ import { type Configuration, EMPTY_CONFIGURATION, type Member } from "./configur
 import {
   contactAfterPauseMs,
   type ElectionTiming,
+  earlyElectionDeadlineMs,
   earlyElectionTimeoutMs,
   electionTimeoutMs,
   firstTimeoutMs,
@@ -168,7 +169,6 @@ describe("election/sticky-vote: LeaderWatch", () => {
     expect(monitor.forbidsVote(0, leaderless)).toBe(false);
     monitor.recordContact(1000);
     expect(monitor.forbidsVote(1001, leaderless)).toBe(false);
-    expect(monitor.mayCampaignEarly).toBe(true);
   });
 
   test("with leases, votes stay blocked after a lost connection and after a restart", () => {
@@ -178,7 +178,18 @@ describe("election/sticky-vote: LeaderWatch", () => {
     monitor.recordContact(1000);
     expect(monitor.forbidsVote(1099, leaderless)).toBe(true);
     expect(monitor.forbidsVote(1100, leaderless)).toBe(false);
-    expect(monitor.mayCampaignEarly).toBe(false);
+  });
+
+  test("a short lease blocks votes and campaigns only for its length and a margin (election/lease-promise)", () => {
+    const short = { ...timing, leaseMs: 20 };
+    const monitor = new LeaderMonitor(short, 500);
+    monitor.recordContact(510);
+    expect(monitor.forbidsVote(599, leaderless)).toBe(true); // the lease before the restart may have been longer
+    monitor.recordContact(1000);
+    expect(monitor.forbidsVote(1024, leaderless)).toBe(true);
+    expect(monitor.forbidsVote(1025, leaderless)).toBe(false);
+    expect(monitor.forbidsVote(1099, follows)).toBe(true);
+    expect(earlyElectionDeadlineMs(short, { nowMs: 1000, deadlineMs: 1150, rank: 0 })).toBe(1027);
   });
 });
 

@@ -13,6 +13,9 @@
  *     it a pre-vote, and it steps down when no quorum has responded for an election timeout (check-quorum).
  * election/sticky-vote. A node that received a message from a leader within the last election timeout rejects vote and
  *     pre-vote requests ("sticky vote"). The exception is an election that the leader itself requested (a transfer).
+ * election/lease-promise. With leases on, a node neither votes nor campaigns for `leasePromiseMs` after a leader's
+ *     message, even if the connection to that leader breaks. After a restart it does not vote for an election timeout,
+ *     because it does not know what it has promised.
  * election/pause-is-not-silence. A process that was paused does not conclude that others have failed: their messages
  *     may be in its socket buffers.
  *
@@ -51,17 +54,25 @@ export function earlyElectionTimeoutMs(timing: ElectionTiming, rank: number): nu
   return 2 + rank * timing.heartbeatMs + timing.random() * 3;
 }
 
+/** A follower's clock may run this much faster than its leader's. */
+const DRIFT_MARGIN = 0.25;
+
+/** election/lease-promise: the lease, plus a margin for clock drift. 0 without leases. */
+export function leasePromiseMs({ leaseMs, electionMs }: ElectionTiming): number {
+  return Math.min(electionMs, leaseMs * (1 + DRIFT_MARGIN));
+}
+
 /**
- * When to campaign after the connection to the leader broke: soon, and no later than the election timeout that is
- * already running. A deadline in the past is ignored. Quiescent replicas have one, and would otherwise all campaign
- * simultaneously.
+ * When to campaign after the connection to the leader broke: soon after all promises to that leader have ended, and no
+ * later than the election timeout that is already running. A deadline in the past is ignored. Quiescent replicas have
+ * one, and would otherwise all campaign simultaneously.
  */
 export function earlyElectionDeadlineMs(
   timing: ElectionTiming,
   view: { readonly nowMs: number; readonly deadlineMs: number; readonly rank: number },
 ): number {
   const { nowMs, deadlineMs, rank } = view;
-  const earlyMs = nowMs + earlyElectionTimeoutMs(timing, rank);
+  const earlyMs = nowMs + leasePromiseMs(timing) + earlyElectionTimeoutMs(timing, rank);
   return deadlineMs > nowMs ? Math.min(deadlineMs, earlyMs) : earlyMs;
 }
 
@@ -177,34 +188,24 @@ export interface LeaderView {
 /** Tracks the last contact with a leader, and withholds votes while it may be alive (election/sticky-vote). */
 export class LeaderMonitor {
   readonly #timing: ElectionTiming;
-  #contactMs: number;
+  #contactMs = Number.NEGATIVE_INFINITY;
+  /** election/lease-promise */
+  #promisedUntilMs: number;
 
-  /**
-   * With leases on, a node that has just started behaves as if a leader had just contacted it: before the restart it
-   * may have confirmed a lease that has not expired yet.
-   */
   constructor(timing: ElectionTiming, nowMs: number) {
     this.#timing = timing;
-    this.#contactMs = timing.leaseMs > 0 ? nowMs : Number.NEGATIVE_INFINITY;
+    this.#promisedUntilMs = timing.leaseMs > 0 ? nowMs + timing.electionMs : Number.NEGATIVE_INFINITY;
   }
 
   /** Records contact with a leader of the current or a newer term. */
   recordContact(nowMs: number): void {
     this.#contactMs = nowMs;
+    this.#promisedUntilMs = Math.max(this.#promisedUntilMs, nowMs + leasePromiseMs(this.#timing));
   }
 
   /** election/sticky-vote: true if a vote or pre-vote request must be rejected, regardless of the candidate's log. */
   forbidsVote(nowMs: number, view: LeaderView): boolean {
-    return view.isLeader || ((view.knowsLeader || this.#leasesOn) && this.#hasRecentContact(nowMs));
-  }
-
-  /** True if a broken connection to the leader may start an election early. Not with leases, which outlive it. */
-  get mayCampaignEarly(): boolean {
-    return !this.#leasesOn;
-  }
-
-  get #leasesOn(): boolean {
-    return this.#timing.leaseMs > 0;
+    return view.isLeader || nowMs < this.#promisedUntilMs || (view.knowsLeader && this.#hasRecentContact(nowMs));
   }
 
   #hasRecentContact(nowMs: number): boolean {

@@ -455,7 +455,7 @@ export class Paxos implements ConsensusCore {
   #peerLost(peer: NodeId): void {
     const state = this.#state;
     if (state.type === "leader") return state.leadership.peerLost(peer);
-    if (state.type !== "follower" || state.leader !== peer || !this.#leaderMonitor.mayCampaignEarly) return;
+    if (state.type !== "follower" || state.leader !== peer) return;
     const { configuration } = this.#replica;
     const candidates = incomingVoters(configuration).filter((id) => mayLead(configuration, id));
     const rank = rankAfter(peer, this.#id, candidates);

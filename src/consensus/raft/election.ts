@@ -131,7 +131,7 @@ export class Election {
   peerLost(peer: NodeId): void {
     const replica = this.#replica;
     const { state, options } = replica;
-    if (state.type !== "follower" || state.leader !== peer || !replica.leaderMonitor.mayCampaignEarly) return;
+    if (state.type !== "follower" || state.leader !== peer) return;
     const { incoming, outgoing } = replica.voters;
     const rank = rankAfter(peer, replica.id, [...incoming, ...outgoing]);
     const deadlineMs = earlyElectionDeadlineMs(options, { nowMs: replica.nowMs, deadlineMs: state.deadlineMs, rank });

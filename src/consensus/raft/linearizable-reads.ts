@@ -18,9 +18,10 @@
  * not respond within `REQUEST_ALL_MS`, it goes to all. Regular heartbeats go to all, so the fastest followers are
  * continually reselected.
  *
- * A lease saves that round. Followers that acknowledged round 12 reject vote requests for an election timeout. So until
- * `leaseMs` after the leader *sent* round 12 no other node can have been elected, and the leader serves reads
- * immediately. Counting from the arrival of the responses would be wrong: the followers' timers started earlier.
+ * A lease saves that round. Followers that acknowledged round 12 reject vote requests for longer than `leaseMs`
+ * (election/lease-promise). So until `leaseMs` after the leader *sent* round 12 no other node can have been elected,
+ * and the leader serves reads immediately. Counting from the arrival of the responses would be wrong: the followers'
+ * timers started earlier.
  */
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/ids.ts";

@@ -98,14 +98,20 @@ export class TimestampOracle {
 
   /** The synchronous form of `take`; undefined if it would need a round of heartbeats or a reservation. */
   takeNow(count: number): number | undefined {
+    const first = this.takeUnproved(count);
+    return first !== undefined && this.#options.handle.mayReadNow() ? first : undefined; // oracle/leadership-proof
+  }
+
+  /** Leaves oracle/leadership-proof to the caller. Undefined: this node does not lead, or needs a reservation first. */
+  takeUnproved(count: number): number | undefined {
     const state = this.#state;
-    const { clock, handle } = this.#options;
+    const { clock } = this.#options;
     if (state.type !== "leading" || !this.#stillLeads(state)) return undefined;
     const wallUs = clock.wallMs() * 1_000;
     const first = state.window.take(count, wallUs);
     const missing = first === undefined ? count : 0;
     if (!state.isReserving) this.#reserve(state, wallUs, missing);
-    return first !== undefined && handle.mayReadNow() ? first : undefined; // oracle/leadership-proof
+    return first;
   }
 
   /** `state` is the state at the arrival of the request. */

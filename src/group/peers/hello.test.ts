@@ -22,7 +22,7 @@ const part = {
 
 describe("readHello()", () => {
   test("accepts a peer of the same cluster", () => {
-    const process = { id: 2, incarnation: 200, bootId: 7, helloVersion: HELLO_VERSION };
+    const process = { id: 2, incarnation: 200, bootId: 7, helloVersion: HELLO_VERSION, leaseMs: 0 };
     const membership = { ...part, isBulk: false, proof: new Uint8Array(32) };
     expect(readHello(encodeHello(two, toOne, part), one)).toEqual({ type: "hello", process, knownAs: 100, membership });
   });

@@ -15,6 +15,8 @@ export interface HandshakeIdentity {
   readonly nodeId: NodeId;
   readonly incarnation: Incarnation;
   readonly consensus: ConsensusEngine;
+  /** `timings.leaseMs` of this node. Default 0. */
+  readonly leaseMs?: number;
   /** The bootstrap members and quorums as text. Undefined once the log has a configuration, which replaces them. */
   readonly bootstrap?: () => string | undefined;
 }
@@ -27,6 +29,8 @@ export interface RemoteProcess {
   readonly bootId: number;
   /** The `HELLO_VERSION` of the process. */
   readonly helloVersion: number;
+  /** The longest lease that the process honours as a follower (lease-guard/shortest-lease). */
+  readonly leaseMs: number;
 }
 
 /** The part of a hello that describes the sender's cluster key. */
@@ -88,7 +92,10 @@ export function encodeHello(
 ): Uint8Array {
   const out = new ByteWriter(192).u8(HELLO).u32(MAGIC).u8(VERSION).u53(self.clusterId).varint(self.nodeId);
   out.u53(self.incarnation).varint(to.id).u53(to.bootId).u8(consensusEngines.indexOf(self.consensus));
-  out.text(self.bootstrap?.() ?? "").u53(to.knownAs);
+  out
+    .text(self.bootstrap?.() ?? "")
+    .u53(to.knownAs)
+    .varint(Math.floor(self.leaseMs ?? 0));
   const { identity, hasMembers, isBulk = false, nonce, cookie } = membership;
   out.u8(HELLO_VERSION).u8((identity === undefined ? 0 : 1) | (hasMembers ? 2 : 0) | (isBulk ? 4 : 0));
   out
@@ -138,6 +145,7 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   const engine = consensusEngines[input.u8()];
   const bootstrap = input.text();
   const knownAs = input.u53();
+  const leaseMs = input.varint();
   const helloVersion = input.u8();
   const membership = readMembership(input);
   if (from === 0 || directory === 0 || bootId === 0) return reject("a node without an id");
@@ -152,7 +160,7 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
     return reject(`node ${from} bootstraps ${theirs}, and node ${self.nodeId} bootstraps ${ours}`);
   }
   if (from === self.nodeId) return reject(`node id ${from} is taken: by this node itself`);
-  const process = { id: nodeId(from), incarnation: incarnation(directory), bootId, helloVersion };
+  const process = { id: nodeId(from), incarnation: incarnation(directory), bootId, helloVersion, leaseMs };
   return { type: "hello", process, knownAs, membership };
 }
 

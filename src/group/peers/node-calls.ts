@@ -37,6 +37,8 @@ export const CallService = {
   blobs: 4,
   jobRuns: 5,
   sessionCancels: 6,
+  freshReads: 20,
+  terms: 21,
 } as const;
 export type CallService = (typeof CallService)[keyof typeof CallService];
 

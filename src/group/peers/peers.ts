@@ -95,6 +95,8 @@ interface Peer {
   readonly references: PeerReferences;
   /** Boot id of the newest process seen (peers/newest-process-only); 0: none yet. */
   bootId: number;
+  /** Of the newest process. Infinity: none has connected yet. */
+  leaseMs: number;
   dialled: PeerLink | undefined;
   accepted: PeerLink | undefined;
   /** The address at which the peer last responded. */
@@ -273,6 +275,13 @@ export class Peers {
     return this.#linkTo(id)?.peer?.incarnation;
   }
 
+  /** The shortest `timings.leaseMs` among the other nodes that have connected. Infinity: there is none. */
+  get shortestLeaseMs(): number {
+    let shortest = Number.POSITIVE_INFINITY;
+    for (const { leaseMs } of this.#peers.values()) shortest = Math.min(shortest, leaseMs);
+    return shortest;
+  }
+
   /** The boot id of the newest process seen for a node (peers/newest-process-only). 0: none yet. */
   bootIdOf(id: NodeId): number {
     return this.#peers.get(id)?.bootId ?? 0;
@@ -427,9 +436,10 @@ export class Peers {
   }
 
   /** peers/newest-process-only: closes connections to older processes of the peer. */
-  #dropOlderProcess(peer: Peer, { bootId }: RemoteProcess): void {
+  #dropOlderProcess(peer: Peer, { bootId, leaseMs }: RemoteProcess): void {
     if (peer.bootId === bootId) return;
     peer.bootId = bootId;
+    peer.leaseMs = leaseMs;
     for (const link of [peer.dialled, peer.accepted]) {
       if (link !== undefined) this.#abandon(link, "the peer has started again");
     }
@@ -461,9 +471,13 @@ export class Peers {
     if (link.isBulk) return this.bulk.listener?.frame(from.id, frame);
     const listener = this.#groups.get(group);
     if (listener === undefined) return this.onUnknown?.(group, from.id);
-    const expected = this.#peers.get(from.id)?.references.directoryFor(group) ?? 0;
-    const isForeign = expected !== from.incarnation && (expected !== 0 || isReplacement(from.incarnation));
-    listener.frame(from.id, frame, isForeign);
+    listener.frame(from.id, frame, this.isForeign(group, from.id, from.incarnation));
+  }
+
+  /** peers/one-directory-per-id: true if the group's configuration names another data directory for the node. */
+  isForeign(group: GroupId, id: NodeId, incarnation: Incarnation): boolean {
+    const expected = this.#peers.get(id)?.references.directoryFor(group) ?? 0;
+    return expected !== incarnation && (expected !== 0 || isReplacement(incarnation));
   }
 
   /**
@@ -500,6 +514,7 @@ export class Peers {
         address: "",
         references: new PeerReferences(),
         bootId: 0,
+        leaseMs: Number.POSITIVE_INFINITY,
         dialled: undefined,
         accepted: undefined,
         reachedAt: undefined,

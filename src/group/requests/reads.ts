@@ -18,6 +18,7 @@ import type { CoreDriver } from "../driver.ts";
 import { closedError } from "../group-errors.ts";
 import type { CallOptions } from "../handle.ts";
 import type { ReadLevel } from "../outcome.ts";
+import { LeaseGuard } from "./lease-guard.ts";
 import { hasExpired, type Reader, ReadGate } from "./read-gate.ts";
 
 export interface ReadsPort {
@@ -36,6 +37,7 @@ export class Reads {
   readonly #state: ReadsPort;
   readonly #writes: OwnWrites;
   readonly #gate: ReadGate;
+  readonly #leaseGuard: LeaseGuard;
   /** Requests that the core has not granted yet, by their id in the core. `from` undefined: a local request. */
   readonly #requests = new Map<number, { readonly from: NodeId | undefined; readonly context: number }>();
   #nextRequest = 1;
@@ -47,6 +49,7 @@ export class Reads {
     this.#driver = driver;
     this.#state = state;
     this.#writes = writes;
+    this.#leaseGuard = new LeaseGuard(driver.ports.clock, driver.settings.timings.leaseMs, driver.settings.peers);
     this.#gate = new ReadGate(1 + driver.ports.random.below(0x1_0000_0000));
   }
 
@@ -89,9 +92,14 @@ export class Reads {
 
   /** True if the local state is linearizable right now, without contacting another node. */
   mayReadNow(): boolean {
-    const { core, ports, closed } = this.#driver;
-    if (closed || this.#state.applied < core.commit || !this.#state.isComplete) return false;
-    return core.leaseHolds(ports.clock.monotonicMs());
+    const { core, closed } = this.#driver;
+    if (closed || !this.isApplied) return false;
+    return core.leaseHolds(this.#leaseGuard.nowMs());
+  }
+
+  /** True if the local state has every entry that this node knows to be committed. */
+  get isApplied(): boolean {
+    return this.#state.applied >= this.#driver.core.commit && this.#state.isComplete;
   }
 
   #confirm(reader: Reader): void {

@@ -8,12 +8,13 @@
  *     is rejected, and that node uses what the other one declared.
  */
 import { AlthingError } from "../../base/errors.ts";
-import type { GroupId, NodeId } from "../../base/ids.ts";
+import { type GroupId, META_GROUP, type NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { type AlarmKind, RowAlarm } from "../../coordination/member-alarms.ts";
+import type { TimestampOracle } from "../../coordination/timestamps/timestamp-oracle.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import { type Database, openDatabase } from "../../database/database.ts";
 import { SnapshotHolds } from "../../database/held-snapshot.ts";
@@ -36,11 +37,14 @@ import type {
 import { defaultTxnLimits } from "../../txn/txn-limits.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { AdminService } from "./admin-service.ts";
+import { FreshReadClient } from "./fresh-read-client.ts";
+import { FRESH_READ_BYTES, FreshReadServer } from "./fresh-read-server.ts";
 import { type FullNodes, RowDiskSpace, rejectingWrites } from "./full-disk.ts";
 import { newProcess } from "./gateway-process.ts";
 import { GcController } from "./gc-controller.ts";
 import { GcWorker } from "./gc-worker.ts";
 import type { KeyspaceAdmin } from "./keyspace-admin.ts";
+import { LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
 import { eligibleNodes } from "./node-records.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "./placement.ts";
 import { PlacementController } from "./placement-controller.ts";
@@ -53,9 +57,7 @@ import { TabletRouter } from "./tablet-router.ts";
 import { TabletService } from "./tablet-service.ts";
 
 /** The meta group, whose members are the cluster's nodes. */
-export interface MetaGroup {
-  readonly members: readonly Member[];
-  readonly isReadyLeader: boolean;
+export interface MetaGroup extends ProvableGroup {
   /** `missing`: the voters that do not respond, if there is no majority without them. */
   status(): { readonly missing: readonly NodeId[] };
   onChange(listener: () => void): () => void;
@@ -68,6 +70,8 @@ export interface KeyspaceTuning {
   readonly commitForm?: CoordinatorOptions["form"];
   /** Maximum number of rows in one page of a scan. */
   readonly pageRowsMax?: number;
+  /** A batch of fresh reads serves no further request once its responses have this size. */
+  readonly freshReadBytes?: number;
   /** For the laboratory: wraps the link from this node's transactions to the tablets, to observe its messages. */
   readonly watchedLink?: (link: TabletLink) => TabletLink;
 }
@@ -77,9 +81,16 @@ export interface KeyspaceOptions extends KeyspaceTuning {
   readonly engines: EngineOpener;
   readonly directory: Directory;
   readonly timestamps: Timestamps;
+  readonly oracle: Pick<TimestampOracle, "takeUnproved">;
   readonly meta: MetaGroup;
   /** The members that have raised one of `RowAlarm`, as far as this node knows. */
   readonly alarmed: (alarm: number) => readonly number[];
+}
+
+/** For metrics. */
+export interface ReadCounts {
+  readonly fresh: Readonly<FreshReadClient["counts"]>;
+  readonly proofs: Readonly<LeadershipProofs["counts"]>;
 }
 
 const BOOTSTRAP_RETRY_MS = 100;
@@ -91,6 +102,7 @@ export class Keyspace {
   readonly database: Database;
   /** Calls and streams between nodes that belong to no group. */
   readonly calls: PeerCalls;
+  readonly readCounts: ReadCounts;
   readonly #options: KeyspaceOptions;
   readonly #engine: TabletEngine;
   readonly #replicas: TabletReplicas<TabletService>;
@@ -120,7 +132,7 @@ export class Keyspace {
   }
 
   private constructor(options: KeyspaceOptions) {
-    const { runtime, engines, directory, timestamps, meta } = options;
+    const { runtime, engines, directory, timestamps, oracle, meta } = options;
     const { ports, config, host, nodeId, peers } = runtime;
     const { clock, observer } = ports;
     const scope = new Scope();
@@ -150,7 +162,16 @@ export class Keyspace {
     scope.own(calls);
     this.calls = calls;
     const process = newProcess(nodeId, ports.random);
+    const replicaOf = (tablet: GroupId): TabletService | undefined => this.#replicas.get(tablet);
+    const groupOf = (id: GroupId): ProvableGroup | undefined =>
+      id === META_GROUP ? meta : replicaOf(id)?.replica.group;
+    const proofs = new LeadershipProofs({ nodeId, clock, calls, groupOf, hasLeases: config.timings.leaseMs > 0 });
+    const { freshReadBytes: bytesMax = FRESH_READ_BYTES } = options;
+    const server = new FreshReadServer({ calls, oracle, meta, proofs, replicaOf, bytesMax });
+    const freshReads = scope.own(new FreshReadClient({ nodeId, clock, calls, meta, server, replicaOf }));
+    this.readCounts = { fresh: freshReads.counts, proofs: proofs.counts };
     const router = new TabletRouter({
+      freshReads,
       nodeId,
       clock,
       calls,
@@ -167,7 +188,6 @@ export class Keyspace {
     const link = options.watchedLink?.(router) ?? router;
     const recoveries = new RecoveryDriver({ link, clock, observer });
     scope.own(recoveries);
-    const replicaOf = (tablet: GroupId): TabletService | undefined => this.#replicas.get(tablet);
     serveTabletCalls(calls, { nodeId, replicaOf, all: () => this.#replicas.services });
     const tabletCalls = new TabletCallClient({ calls, clock, leaderOf: (tablet) => replicaOf(tablet)?.leader });
     const { keyBytesMax, valueBytesMax, transactionBytesMax, transactionRowsMax } = config.limits;
@@ -245,6 +265,7 @@ export class Keyspace {
         return this.#fullNodes.full().length > 0 ? rejectingWrites(begun, this.#fullNodes) : begun;
       },
       readNow: (read) => gateway.readNow(read),
+      readOnce: (keys, at) => (this.#map.isBootstrapped ? gateway.readOnce(keys, at) : Promise.resolve(undefined)),
       isFull: () => this.#fullNodes.full().length > 0,
       watch: async (call, signal) => (this.#map.isBootstrapped ? await gateway.watch(call, signal) : undefined),
     };

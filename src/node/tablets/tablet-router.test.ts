@@ -37,6 +37,7 @@ class Cluster {
           queueMicrotask(() => done(VALUES));
           return () => undefined;
         },
+        termUnder: () => 0,
         readNow: () => undefined,
         lockNow: () => undefined,
         leader: undefined,
@@ -61,6 +62,7 @@ class Cluster {
         calls,
         map: () => map,
         local: here,
+        freshReads: { oracleNode: undefined, read: () => undefined },
         deliver: () => undefined,
       });
     });

@@ -14,11 +14,13 @@
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type GroupId, groupId, type NodeId, nodeId } from "../../base/ids.ts";
+import type { TermConfirmation } from "../../group/handle.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { DeadlockMessage } from "../../txn/deadlock.ts";
-import type { Routing, TabletLink } from "../../txn/tablet-link.ts";
+import { firstKeyOf } from "../../txn/gateway/first-reads.ts";
+import type { FreshRead, Routing, TabletLink } from "../../txn/tablet-link.ts";
 import type { LockingRequest, ReadRequest, TabletRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
 import {
   decodeDeadlockMessage,
@@ -28,13 +30,16 @@ import {
   encodeRequest,
   encodeResponse,
 } from "../../txn/tablet-wire.ts";
+import type { FreshReadClient } from "./fresh-read-client.ts";
 import { nodeOfProcess } from "./gateway-process.ts";
 
 /** The part of a tablet's replica on this node that serves requests. */
 export interface LocalTablet {
   /** The leader, as far as this replica knows. */
   readonly leader: NodeId | undefined;
-  handle(request: TabletRequest, timeoutMs: number, done: (response: TabletResponse) => void): () => void;
+  /** This replica's term if it follows `leader`, otherwise 0 (tablet-server/follower-confirms). */
+  termUnder(leader: NodeId): number;
+  handle(request: TabletRequest, timeoutMs: number, done: Done, confirmation?: TermConfirmation): () => void;
   readNow(request: ReadRequest): TabletResponse | undefined;
   lockNow(request: LockingRequest): TabletResponse | undefined;
 }
@@ -45,6 +50,7 @@ export interface TabletRouterOptions {
   readonly calls: NodeCalls;
   readonly map: () => TabletMap;
   readonly local: (tablet: GroupId) => LocalTablet | undefined;
+  readonly freshReads: Pick<FreshReadClient, "oracleNode" | "read">;
   /** Receives the deadlock messages for gateways of this node. */
   readonly deliver: (process: number, message: DeadlockMessage) => void;
 }
@@ -70,7 +76,7 @@ export class TabletRouter implements TabletLink {
   constructor(options: TabletRouterOptions) {
     this.#options = options;
     const { calls } = options;
-    calls.handle(CallService.tablets, (bytes) => this.#handleRemote(bytes));
+    calls.handle(CallService.tablets, (bytes, from) => this.#handleRemote(bytes, from));
     calls.handle(CallService.deadlocks, async (bytes) => {
       const input = new ByteReader(bytes);
       const process = input.u53();
@@ -102,6 +108,19 @@ export class TabletRouter implements TabletLink {
 
   readNow(key: Uint8Array, request: ReadRequest): TabletResponse | undefined {
     return this.#localAt(key)?.readNow(request);
+  }
+
+  readFresh(requests: readonly ReadRequest[], done: (read: FreshRead | undefined) => void): boolean {
+    const { map, local, freshReads } = this.#options;
+    const [known, node] = [map(), freshReads.oracleNode];
+    if (node === undefined || !known.isBootstrapped) return false;
+    const tablets = requests.map((request) => {
+      const { tablet } = known.at(firstKeyOf(request)).descriptor;
+      return (local(tablet)?.leader ?? this.#leaders.get(tablet)) === node ? tablet : undefined;
+    });
+    if (tablets.every((tablet) => tablet === undefined)) return false;
+    freshReads.read({ requests, tablets, done });
+    return true;
   }
 
   lockNow(key: Uint8Array, request: LockingRequest): TabletResponse | undefined {
@@ -142,7 +161,8 @@ export class TabletRouter implements TabletLink {
 
   async #sendRemote(routed: RoutedRequest, target: NodeId): Promise<void> {
     const { tablet, request, timeoutMs } = routed;
-    const out = new ByteWriter(256).u8(0).varint(tablet).varint(Math.ceil(timeoutMs));
+    const term = this.#options.local(tablet)?.termUnder(target) ?? 0;
+    const out = new ByteWriter(256).u8(0).varint(tablet).varint(Math.ceil(timeoutMs)).varint(term);
     out.raw(encodeRequest(request));
     let bytes: Uint8Array;
     try {
@@ -171,26 +191,28 @@ export class TabletRouter implements TabletLink {
     this.#sendTo(routed, next);
   }
 
-  #handleRemote(bytes: Uint8Array): Promise<Uint8Array> {
-    const { tablet, timeoutMs, request } = decodeRoutedRequest(bytes);
+  #handleRemote(bytes: Uint8Array, from: NodeId): Promise<Uint8Array> {
+    const { tablet, timeoutMs, term, request } = decodeRoutedRequest(bytes);
     const replica = this.#options.local(tablet);
     if (replica === undefined || replica.leader !== this.#options.nodeId) {
       const hint = replica?.leader ?? 0;
       return Promise.resolve(new ByteWriter(8).u8(NOT_LEADER).varint(hint).finish());
     }
     return new Promise((resolve) => {
-      replica.handle(request, timeoutMs, (response) => resolve(encodeResponse(response, SERVED)));
+      replica.handle(request, timeoutMs, (response) => resolve(encodeResponse(response, SERVED)), { from, term });
     });
   }
 }
 
 /** A request as another node sent it. Throws `BytesError`. */
-export function decodeRoutedRequest(bytes: Uint8Array): Pick<RoutedRequest, "tablet" | "timeoutMs" | "request"> {
+export function decodeRoutedRequest(
+  bytes: Uint8Array,
+): Pick<RoutedRequest, "tablet" | "timeoutMs" | "request"> & { readonly term: number } {
   const input = new ByteReader(bytes);
   if (input.u8() !== 0) throw new BytesError("a request of another version");
   const tablet = groupId(input.varint());
   const timeoutMs = input.varint();
-  return { tablet, timeoutMs, request: decodeRequest(input.raw(input.remaining)) };
+  return { tablet, timeoutMs, term: input.varint(), request: decodeRequest(input.raw(input.remaining)) };
 }
 
 interface RoutedRequest {

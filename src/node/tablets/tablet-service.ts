@@ -9,6 +9,7 @@ import type { NodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
+import type { TermConfirmation } from "../../group/handle.ts";
 import type { ExportedRange, ExportRequest } from "../../keyspace/exported-range.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Timer } from "../../ports/clock.ts";
@@ -27,6 +28,7 @@ import type {
 } from "../../txn/tablet-protocol.ts";
 import type { TxnLimits } from "../../txn/txn-limits.ts";
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
+import { termUnder } from "./leadership-proofs.ts";
 import { LockDrain } from "./lock-drain.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 import { TabletController, type TabletControllerLimits } from "./tablet-controller.ts";
@@ -71,7 +73,21 @@ export class TabletService {
   }
 
   readNow(request: ReadRequest): TabletResponse | undefined {
-    return this.server.readNow(request);
+    const response = this.server.readNow(request);
+    // A split cannot spread the load of a tablet with one replica.
+    if (response !== undefined && this.replica.group.members.length > 1) this.#served(request);
+    return response;
+  }
+
+  /** As `TabletServer.readInTerm`. */
+  readInTerm(request: ReadRequest, term: number): TabletResponse | undefined {
+    const response = this.server.readInTerm(request, term);
+    if (response !== undefined) this.#served(request);
+    return response;
+  }
+
+  termUnder(leader: NodeId): number {
+    return termUnder(this.replica.group, leader);
   }
 
   lockNow(request: LockingRequest): TabletResponse | undefined {
@@ -80,11 +96,20 @@ export class TabletService {
     return response;
   }
 
-  handle(request: TabletRequest, timeoutMs: number, done: (response: TabletResponse) => void): () => void {
+  handle(
+    request: TabletRequest,
+    timeoutMs: number,
+    done: (response: TabletResponse) => void,
+    confirmation?: TermConfirmation,
+  ): () => void {
+    this.#served(request);
+    if (request.type === "compute") return this.#compute(request, timeoutMs, done, confirmation);
+    return this.server.handle(request, timeoutMs, done, confirmation);
+  }
+
+  #served(request: TabletRequest): void {
     this.#count(request);
     this.#controller.requestArrived();
-    if (request.type === "compute") return this.#compute(request, timeoutMs, done);
-    return this.server.handle(request, timeoutMs, done);
   }
 
   #count(request: TabletRequest): void {
@@ -92,7 +117,12 @@ export class TabletService {
   }
 
   /** The leader settles the range and responds `done`. Then the row program runs, if this node has a thread for it. */
-  #compute(request: ComputeRequest, timeoutMs: number, done: (response: TabletResponse) => void): () => void {
+  #compute(
+    request: ComputeRequest,
+    timeoutMs: number,
+    done: (response: TabletResponse) => void,
+    confirmation: TermConfirmation | undefined,
+  ): () => void {
     let timer: Timer | undefined;
     let isNeeded = true;
     const end = (response: TabletResponse | undefined): void => {
@@ -100,13 +130,14 @@ export class TabletService {
       if (isNeeded && response !== undefined) done(response);
       isNeeded = false;
     };
-    const cancel = this.server.handle(request, timeoutMs, (settled) => {
+    const onSettled = (settled: TabletResponse): void => {
       const readers = this.#shared.readers();
       if (settled.type !== "done" || readers === undefined) return end(settled);
       timer = this.#shared.ports.clock.timer(timeoutMs / 2, () => end(settled));
       const exportRange = (part: ExportRequest): ExportedRange | undefined => this.replica.store.exportRange(part);
       void computeInThread(readers, request, exportRange, () => isNeeded).then(end);
-    });
+    };
+    const cancel = this.server.handle(request, timeoutMs, onSettled, confirmation);
     return () => {
       end(undefined);
       cancel();

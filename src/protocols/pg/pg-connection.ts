@@ -301,8 +301,10 @@ export class PgConnection {
       case "parse":
         return this.#parse(message, session);
       case "bind": {
-        const response = this.#respondNow(message, session);
-        return response === undefined ? this.#bind(message, session) : this.#sendNow(response, message.resultFormats);
+        const direct = this.#executeDirect(message, session);
+        return direct instanceof Promise
+          ? direct.then((result) => this.#respond(message, session, result))
+          : this.#respond(message, session, direct);
       }
       case "describe":
         this.#describe(message, session);
@@ -370,10 +372,10 @@ export class PgConnection {
 
   /**
    * Fast path for Bind, optional Describe, Execute and Sync, as drivers send them for a prepared statement. Returns the
-   * whole response synchronously if all these messages and all rows are available. undefined: nothing has happened, and
-   * each message is handled separately. Errors are also reported that way.
+   * whole result if all these messages have arrived. undefined: nothing has happened, and each message is handled
+   * separately. The query's errors are also reported that way.
    */
-  #respondNow(message: Message<"bind">, session: SqlSession): DirectResult | undefined {
+  #executeDirect(message: Message<"bind">, session: SqlSession): ReturnType<SqlSession["executeDirect"]> {
     if (message.portal !== "" || session.transaction !== "none") return undefined;
     const stream = this.#stream;
     const second = stream.peek();
@@ -382,19 +384,27 @@ export class PgConnection {
     const others = isDescribed ? 3 : 2;
     if (execute?.type !== "execute" || execute.portal !== "" || execute.rowsMax > 0) return undefined;
     if (stream.peek(others - 1)?.type !== "sync") return undefined;
-    let response: DirectResult | undefined;
     try {
-      response = session.executeDirect(message.statement, (known, environment) =>
+      return session.executeDirect(message.statement, (known, environment) =>
         parametersOf(message, known, environment),
       );
     } catch {
       return undefined;
     }
-    if (response === undefined) return undefined;
-    stream.skip(others - 1); // Sync is handled separately, even if a value cannot be encoded (pg-wire/skip-until-sync)
+  }
+
+  #respond(
+    message: Message<"bind">,
+    session: SqlSession,
+    response: DirectResult | undefined,
+  ): Promise<void> | undefined {
+    if (response === undefined) return this.#bind(message, session);
+    const stream = this.#stream;
+    const isDescribed = stream.peek()?.type === "describe";
+    stream.skip(isDescribed ? 2 : 1); // Sync is handled separately, even if a value cannot be encoded (pg-wire/skip-until-sync)
     stream.writer.plain("2");
     if (isDescribed) stream.writer.rowDescription(response.columns, message.resultFormats);
-    return response;
+    return this.#sendNow(response, message.resultFormats);
   }
 
   /** Returns a promise if the client must read some rows before more can be written. */

@@ -156,8 +156,9 @@ describe("the size of values", async () => {
     await session.bind("", "p", [1]);
     await server.until(Promise.resolve(session.execute("", 0, true)).then((result) => client.textOf(result)));
     await server.until(session.sync());
-    const rowCount = (length: number): number | undefined => session.executeDirect("p", () => [length])?.rows.length;
-    expect([rowCount(1), rowCount(5_000_000)]).toEqual([3, undefined]);
+    const rowCount = async (length: number): Promise<number | undefined> =>
+      (await session.executeDirect("p", () => [length]))?.rows.length;
+    expect([await rowCount(1), await rowCount(5_000_000)]).toEqual([3, undefined]);
   });
 
   test("two sub-queries that fail in one expression leave no unhandled rejection", async () => {

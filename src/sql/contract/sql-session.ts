@@ -80,11 +80,15 @@ export interface SqlSession {
   queryCached(text: string): MaybePromise<SqlResult | AsyncIterable<SqlResult>> | undefined;
 
   /**
-   * Synchronous fast path for `bind`, `execute` and `sync` of a prepared query. It applies if the query reads rows by
-   * key, this node leads their tablets, and no transaction is open. Otherwise it returns undefined without any effect,
-   * and the regular calls report any error. `parametersOf` may throw.
+   * Fast path for `bind`, `execute` and `sync` of a prepared query. It applies if the query reads rows by key and no
+   * transaction is open. Otherwise it returns undefined without any effect, and the regular calls report any error.
+   * `parametersOf` may throw. The result is a promise if the read needs another node. That promise fails if the
+   * statement was cancelled or timed out, or the cluster is unavailable.
    */
-  executeDirect(statement: string, parametersOf: ParameterReader): DirectResult | undefined;
+  executeDirect(
+    statement: string,
+    parametersOf: ParameterReader,
+  ): DirectResult | undefined | Promise<DirectResult | undefined>;
 
   /**
    * Prepares one statement, or none (`""`). Parameter types that are 0 or missing are inferred. Fails with 42P05 if the
@@ -97,7 +101,9 @@ export interface SqlSession {
     parameterTypes: readonly number[],
     usesCachedCatalog?: boolean,
   ): Promise<StatementDescription>;
-  /** A synchronous `prepare("", text, parameterTypes, true)`. undefined: no plan is cached, and nothing has happened. */
+  /**
+   * A synchronous `prepare("", text, parameterTypes, true)`. undefined: no plan is cached, and nothing has happened.
+   */
   prepareCached(text: string, parameterTypes: readonly number[]): StatementDescription | undefined;
   /** Fails with 26000 if the statement does not exist. */
   describeStatement(name: string): StatementDescription;

@@ -300,13 +300,13 @@ test("a prepared read by key does not use a plan that another node has outdated 
   const read = () =>
     session.executeDirect("row", ({ parameterTypes }, environment) =>
       parameterTypes.map((type) => type.parse("1", -1, environment)),
-    )?.rows;
+    );
   await server.until(session.prepare("row", "select n from t where id = $1", []));
   expect(read()).toBeUndefined(); // it has not been planned yet
   await server.until(session.bind("", "row", [1]));
   await server.until(session.execute("", 0, true));
   await server.until(session.sync());
-  expect(read()).toEqual([[5]]);
+  expect(read()).toMatchObject({ rows: [[5]] });
   await b.run("alter table t rename column n to m");
   expect(read()).toBeUndefined();
 });

@@ -1,15 +1,17 @@
 /**
- * The fast path for prepared queries that read rows by key from this node. They run in one synchronous step, without a
- * transaction, portal or promise. Most statements of most applications are such point reads, and the regular
- * per-statement overhead is several times the cost of the read.
+ * The fast path for prepared queries that read rows by key. They run without a transaction or portal: in one
+ * synchronous step if this node can serve the read alone, and otherwise with one round trip. Most statements of most
+ * applications are such point reads, and the regular per-statement overhead is several times the cost of the read.
  * Leaves  everything else to `statement-runner.ts`, which starts over.
  *
  * direct-read/one-snapshot. The rows and the catalog version come from one snapshot. If the plan is for another
  *     version, its rows are discarded.
  */
-import type { TransactionService } from "../../txn/transaction-service.ts";
+import { isCoreError } from "../../base/errors.ts";
+import type { ReadResponse, TransactionService } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { CatalogHeaderRow } from "../execution/checked-statement.ts";
+import type { MaybePromise } from "../maybe-promise.ts";
 import type { QueryPlan } from "../query/query-plan.ts";
 import type { StatementReads, StoredValues } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -24,10 +26,22 @@ function bailOut(): never {
   throw notApplicable;
 }
 
+/** A batch ends early when the budget is due, so it may not be the whole result. */
+function wholeResult(batch: readonly SqlRow[] | undefined, { budget }: SqlEnvironment): readonly SqlRow[] | undefined {
+  return budget.isDue ? undefined : (batch ?? []);
+}
+
+/** The oracle has been retried for a whole call timeout, so its error is final. */
+function leaveToRegularPath(error: unknown): undefined {
+  if (isCoreError(error)) throw error;
+}
+
 export class DirectReads implements StatementReads {
   readonly #service: TransactionService;
   readonly #header: CatalogHeaderRow;
   #version = 0;
+  /** The running query has sent its read to another node, or waits for a proof of leadership. */
+  #isWaiting = false;
 
   constructor(service: TransactionService, header: CatalogHeaderRow) {
     this.#service = service;
@@ -36,19 +50,20 @@ export class DirectReads implements StatementReads {
 
   /**
    * Returns undefined if the fast path does not apply. Throws the query's own errors, such as division by zero; the
-   * regular path then fails too and reports the error.
+   * regular path then fails too and reports the error. A promise fails only if there is no timestamp.
    */
   rows(
     plan: QueryPlan,
     catalog: CatalogVersion,
     environment: SqlEnvironment,
     parameters: readonly SqlValue[],
-  ): readonly SqlRow[] | undefined {
+  ): MaybePromise<readonly SqlRow[] | undefined> {
     this.#version = catalog.version;
+    this.#isWaiting = false;
     try {
       const rows = plan.run({ environment, parameters, reads: this, memoryBytesMax: 0, check: bailOut }).next();
-      // A batch ends early when the budget is due, so it may not be the whole result.
-      return rows instanceof Promise || environment.budget.isDue ? undefined : (rows ?? []);
+      if (!(rows instanceof Promise)) return wholeResult(rows, environment);
+      return this.#isWaiting ? rows.then((batch) => wholeResult(batch, environment), leaveToRegularPath) : undefined;
     } catch (error) {
       if (error === notApplicable) return undefined;
       throw error;
@@ -56,8 +71,16 @@ export class DirectReads implements StatementReads {
   }
 
   /** direct-read/one-snapshot */
-  get(keys: readonly Uint8Array[]): StoredValues {
-    const result = this.#service.readNow?.({ type: "read", keys: [...keys, this.#header.key] });
+  get(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
+    const service = this.#service;
+    const all = [...keys, this.#header.key];
+    const result = service.readNow?.({ type: "read", keys: all });
+    if (result !== undefined || service.readOnce === undefined) return this.#valuesOf(keys, result);
+    this.#isWaiting = true;
+    return service.readOnce(all).then((later) => this.#valuesOf(keys, later));
+  }
+
+  #valuesOf(keys: readonly Uint8Array[], result: ReadResponse | undefined): StoredValues {
     if (result?.type !== "values") throw notApplicable;
     const header = result.values[keys.length];
     if (header === undefined || this.#header.versionIn(header) !== this.#version) throw notApplicable;

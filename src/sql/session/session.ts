@@ -92,8 +92,8 @@ export class Session implements SqlSession, SessionContext {
   #block: TransactionBlock | undefined;
   /** The transaction of an advisory lock that the running call waits for. */
   #otherTransaction: SqlTransaction | undefined;
-  /** Aborts the wait for another process: the parser of large statements, or the schema mirror. */
-  #waiting: AbortController | undefined;
+  /** Aborts the wait for another process: the parser of large statements, the schema mirror, or another node. */
+  #waiting: { abort(): void } | undefined;
   #knownTimeouts: Timeouts | undefined;
   #isCancelled = false;
   #isTimedOut = false;
@@ -275,11 +275,32 @@ export class Session implements SqlSession, SessionContext {
   // Calls
 
   /** Applies only if no statement is running and no idle timer needs a reset, so the session state does not change. */
-  executeDirect(name: string, parametersOf: ParameterReader): DirectResult | undefined {
+  executeDirect(name: string, parametersOf: ParameterReader): MaybePromise<DirectResult | undefined> {
     if (this.#block !== undefined || this.#isClosed || this.#idleTimer !== undefined) return undefined;
     const prepared = this.prepared.get(name);
     this.#beginBudget();
-    return prepared === undefined ? undefined : this.runner.executeDirect(prepared, parametersOf);
+    const result = prepared === undefined ? undefined : this.runner.executeDirect(prepared, parametersOf);
+    return result instanceof Promise ? this.#awaitDirect(result) : result;
+  }
+
+  /** A direct read has no transaction to cancel, so a cancel request, the timeout and `close` abandon it. */
+  async #awaitDirect(result: Promise<DirectResult | undefined>): Promise<DirectResult | undefined> {
+    this.#isRunning = true;
+    this.#isCancelled = false;
+    const { timer } = this.#enter();
+    try {
+      const direct = await new Promise<DirectResult | undefined>((resolve, reject) => {
+        this.#waiting = { abort: () => resolve(undefined) };
+        result.then(resolve, reject);
+      });
+      this.check();
+      return direct;
+    } finally {
+      timer?.cancel();
+      this.#waiting = undefined;
+      this.#isTimedOut = false;
+      this.#isRunning = false;
+    }
   }
 
   query(text: string): AsyncIterable<SqlResult> {

@@ -257,7 +257,10 @@ export class StatementRunner implements StatementServices {
   }
 
   /** Implements `SqlSession.executeDirect`, outside a transaction. */
-  executeDirect({ statement, parameterTypes, description }: Prepared, read: ParameterReader): DirectResult | undefined {
+  executeDirect(
+    { statement, parameterTypes, description }: Prepared,
+    read: ParameterReader,
+  ): MaybePromise<DirectResult | undefined> {
     const { services, database, settings } = this.session;
     const catalog = services.store.newest(database.oid);
     if (statement === undefined || catalog === undefined) return undefined;
@@ -269,7 +272,7 @@ export class StatementRunner implements StatementServices {
     const parameters = read(description, environment);
     if (parameters.length !== description.parameterTypes.length) return undefined;
     const rows = this.#direct.rows(plan, catalog, environment, parameters);
-    return rows === undefined ? undefined : { columns: plan.columns, rows, environment };
+    return andThen(rows, (all) => (all === undefined ? undefined : { columns: plan.columns, rows: all, environment }));
   }
 
   *#plan(

@@ -8,8 +8,8 @@
  *     done.
  * gateway-txn/own-timestamp. A timestamp is used only for the request that it was taken for. The first call's timestamp
  *     is part of the transaction's id and is its snapshot. If the first call is the commit, a second timestamp comes
- *     with it: so a transaction that only writes calls the oracle once. A locked read needs no snapshot, so its id may
- *     have an older timestamp.
+ *     with it: so a transaction that only writes calls the oracle once. A locked read, and a step that brings its own
+ *     timestamp, need no snapshot, so the id may have an older timestamp.
  * gateway-txn/sent-once. Each request of the state machine is sent once. Only the state machine retries requests.
  * gateway-txn/effects-first. Synchronous responses are delivered after all effects of the same step, like asynchronous
  *     ones.
@@ -18,7 +18,8 @@ import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { SendEffect } from "../retried-request.ts";
-import type { TabletResponse, TransactionId } from "../tablet-protocol.ts";
+import type { Routing } from "../tablet-link.ts";
+import type { ReadRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import type {
   PlainTransaction,
   PlainWrite,
@@ -28,12 +29,14 @@ import type {
   TransactionOutcome,
   TransactionStep,
 } from "../transaction-service.ts";
+import { firstReads, type PrefetchedReads } from "./first-reads.ts";
 import type { LocalAccess } from "./statement-now.ts";
 import type { Transaction, TransactionEffect, TransactionEvent, TransactionOptions } from "./transaction.ts";
 import type { Savepoint } from "./transaction-state.ts";
 
 /** The gateway services that a transaction uses. */
 export interface GatewayContext extends LocalAccess {
+  readonly routing: Routing;
   nowMs(): number;
   /** Takes consecutive timestamps, and passes `request` and the result to `timestampTaken` or `timestampFailed`. */
   takeTimestamps(transaction: GatewayTransaction, count: number, request: number): void;
@@ -88,6 +91,8 @@ export class GatewayTransaction implements PlainTransaction {
   /** gateway-txn/own-timestamp: unused timestamps that were taken for the current call. */
   #snapshot: Timestamp | undefined;
   #commitAt: Timestamp | undefined;
+  /** Responses that came with the last timestamp of the current call. */
+  #prefetched: PrefetchedReads | undefined;
   /** Sequence number of the last oracle request. Responses to earlier ones are stale (gateway-txn/own-timestamp). */
   #oracleRequest = 0;
   /** When to retry the oracle request. */
@@ -209,10 +214,16 @@ export class GatewayTransaction implements PlainTransaction {
 
   /** gateway-txn/own-timestamp */
   #begin(call: Call): void {
-    const needsNone = call.type === "step" && call.step.type === "locked-read";
+    const needsNone = call.type === "step" && (call.step.type === "locked-read" || this.#continuesRead(call.step));
     const recent = needsNone ? this.#gateway.recentTimestamp() : undefined;
     if (recent === undefined) this.#callOracle(call.type === "commit" ? 2 : 1);
     else this.#startFirst(call, recent);
+  }
+
+  /** True if the step reads at the timestamp of an earlier read outside the transaction. */
+  #continuesRead(step: TransactionStep): boolean {
+    const at = "at" in step ? step.at : undefined;
+    return at !== undefined && this.#options.level === "read-committed" && this.#gateway.hasSeen(at);
   }
 
   #startFirst(call: Call, start: Timestamp): void {
@@ -285,9 +296,21 @@ export class GatewayTransaction implements PlainTransaction {
     this.#runEffects(machine.step({ type: "statement", id, statement, nowMs: this.#gateway.nowMs() }));
   }
 
+  /** The reads that the current call will probably send as soon as it has its timestamp. */
+  firstReads(): readonly ReadRequest[] {
+    const [call, machine] = [this.#call, this.#machine];
+    if (call?.type !== "step" || this.#isBuffering) return [];
+    const { routing } = this.#gateway;
+    return firstReads(
+      call.step,
+      machine?.reader ?? { id: undefined, buffer: undefined, routing, options: this.#options },
+    );
+  }
+
   /** Handles the oracle's response: the first of the requested timestamps. */
-  timestampTaken(request: number, first: Timestamp): void {
+  timestampTaken(request: number, first: Timestamp, prefetched?: PrefetchedReads): void {
     if (request !== this.#oracleRequest) return;
+    this.#prefetched = prefetched;
     const call = this.#call;
     const machine = this.#machine;
     if (machine !== undefined) {
@@ -334,7 +357,7 @@ export class GatewayTransaction implements PlainTransaction {
     for (const effect of effects) {
       switch (effect.type) {
         case "send": {
-          const response = this.#gateway.respondNow(effect);
+          const response = this.#prefetched?.responseTo(effect.request) ?? this.#gateway.respondNow(effect);
           if (response === undefined) this.#send(effect);
           else (responses ??= []).push([effect.id, response]);
           break;
@@ -416,6 +439,7 @@ export class GatewayTransaction implements PlainTransaction {
     assert(call?.type === "step", "gateway-txn/call-ends-once: a result is a step's");
     this.#call = undefined;
     this.#snapshot = undefined;
+    this.#prefetched = undefined;
     call.resolve(result);
     this.#runNext();
   }

@@ -20,8 +20,8 @@ import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage } from "../deadlock.ts";
 import type { SendEffect } from "../retried-request.ts";
-import type { Routing, TabletLink } from "../tablet-link.ts";
-import type { TransactionId } from "../tablet-protocol.ts";
+import type { FreshRead, Routing, TabletLink } from "../tablet-link.ts";
+import type { ReadRequest, TransactionId } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
 import type {
   IsolationLevel,
@@ -33,10 +33,12 @@ import type {
   TransactionOutcome,
   TransactionService,
 } from "../transaction-service.ts";
+import { PrefetchedReads } from "./first-reads.ts";
 import { type GatewayContext, GatewayTransaction } from "./gateway-transaction.ts";
 import { watchKeys } from "./key-watch-call.ts";
 import { pagesNow } from "./range-batch.ts";
 import { readNow } from "./read-now.ts";
+import { readOnce } from "./read-once.ts";
 import { defaultTransactionOptions, Transaction, type TransactionOptions } from "./transaction.ts";
 
 /** The gateway's interface to the timestamp oracle. On a node: `coordination/timestamps/timestamps.ts`. */
@@ -77,6 +79,7 @@ const WATCH_CALLS_MAX = 10_000;
 const RECENT_MS = 50;
 /** Counters start at 1, because probes use 0 (commit/probe-before-retry). */
 const COUNTER_MAX = 2 ** 24 - 1;
+const NO_READS: readonly ReadRequest[] = [];
 const ignore = (): void => undefined;
 
 export class Gateway implements TransactionService {
@@ -123,6 +126,7 @@ export class Gateway implements TransactionService {
     this.#routing = { at: (key) => link.routing.at(key), below: (end) => link.routing.below(end) };
     this.#gateway = {
       nowMs: () => clock.monotonicMs(),
+      routing: this.#routing,
       takeTimestamps: (transaction, count, request) => this.#takeTimestamps(transaction, count, request),
       recentTimestamp: () => (clock.monotonicMs() - this.#respondedMs < RECENT_MS ? this.#newest : undefined),
       register: (transaction, start, options) => this.#register(transaction, start, options),
@@ -175,6 +179,16 @@ export class Gateway implements TransactionService {
       this.#rowsNow += (page?.rows.length ?? 0) + 1;
     return response;
   }
+
+  readOnce(keys: readonly Uint8Array[], at?: Timestamp): Promise<ReadResponse | undefined> {
+    if (this.#closing !== undefined || keys.length > KEYS_NOW_MAX) return Promise.resolve(undefined);
+    return readOnce(this.#options, keys, at, this.#received);
+  }
+
+  readonly #received = (at: Timestamp): void => {
+    if (at > this.#newest) this.#newest = at;
+    this.#respondedMs = this.#options.clock.monotonicMs();
+  };
 
   async watch(call: KeyWatchCall, signal?: AbortSignal): Promise<readonly Uint8Array[] | undefined> {
     if (this.#closing !== undefined || signal?.aborted === true || this.#watches.size >= WATCH_CALLS_MAX)
@@ -262,24 +276,28 @@ export class Gateway implements TransactionService {
     }
     const unregistered = transaction.hasId ? 0 : 1;
     this.#unregistered += unregistered;
-    this.#options.timestamps.take(count).then(
-      (first) => {
-        this.#unregistered -= unregistered;
-        if (first > this.#newest) this.#newest = first;
-        this.#respondedMs = this.#options.clock.monotonicMs();
-        // A transaction without an id has sent nothing, even if it waits for the timestamp of its commit.
-        const isLate = this.#isClosed || (this.#closing !== undefined && !transaction.isCommitting);
-        if (isLate) transaction.end(closed());
-        else transaction.timestampTaken(request, first);
-        this.#checkIdle();
-      },
-      (error: unknown) => {
-        if (!(error instanceof AlthingError)) throw error;
-        this.#unregistered -= unregistered;
-        transaction.timestampFailed(request, error);
-        this.#checkIdle();
-      },
-    );
+    const taken = (first: Timestamp, prefetched?: PrefetchedReads): void => {
+      this.#unregistered -= unregistered;
+      this.#received(first);
+      // A transaction without an id has sent nothing, even if it waits for the timestamp of its commit.
+      const isLate = this.#isClosed || (this.#closing !== undefined && !transaction.isCommitting);
+      if (isLate) transaction.end(closed());
+      else transaction.timestampTaken(request, first, prefetched);
+      this.#checkIdle();
+    };
+    const failed = (error: unknown): void => {
+      if (!(error instanceof AlthingError)) throw error;
+      this.#unregistered -= unregistered;
+      transaction.timestampFailed(request, error);
+      this.#checkIdle();
+    };
+    const { link, timestamps } = this.#options;
+    const reads = link.readFresh === undefined ? NO_READS : transaction.firstReads();
+    const wasRead = (read: FreshRead | undefined): void => {
+      if (read === undefined) timestamps.take(count).then(taken, failed);
+      else taken(read.at, new PrefetchedReads(reads, read));
+    };
+    if (reads.length === 0 || link.readFresh?.(reads, wasRead) !== true) wasRead(undefined);
   }
 
   #register(transaction: GatewayTransaction, start: Timestamp, options: TransactionOptions): Transaction {

@@ -48,6 +48,7 @@ import {
   type CoordinatorOptions,
   defaultCoordinatorOptions,
 } from "./coordinator.ts";
+import type { Reader } from "./first-reads.ts";
 import { statementError } from "./statement-check.ts";
 import { type LocalAccess, statementNow } from "./statement-now.ts";
 import { type StatementEffect, StatementRun } from "./statement-run.ts";
@@ -129,6 +130,10 @@ export class Transaction implements OwnLocks {
     const phase = this.#phase;
     if (phase.type === "running") return phase.run.stage;
     return phase.type === "committing" ? phase.coordinator.phase : phase.type;
+  }
+
+  get reader(): Reader {
+    return this.#state;
   }
 
   /** Returns the writes that a commit would apply now, in key order. */

@@ -4,6 +4,7 @@
  *         requests that wait for something that may never come.
  * Source  Birrell & Nelson 1984, section 3 (the server's half of a call, at most once).
  */
+import type { TermConfirmation } from "../../group/handle.ts";
 import type { TabletRequest, TabletResponse } from "../tablet-protocol.ts";
 
 export interface PendingRequest {
@@ -14,6 +15,8 @@ export interface PendingRequest {
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   readonly done: (response: TabletResponse) => void;
+  /** Set if the request came from a follower of this node. */
+  confirmation: TermConfirmation | undefined;
   isCancelled: boolean;
 }
 
@@ -46,7 +49,15 @@ export class PendingRequests {
   ): PendingRequest {
     const waitMs = request.type === "lock" ? request.waitMs : 0;
     const deadlineMs = nowMs + timeoutMs + waitMs;
-    const call: PendingRequest = { id: ++this.#ids, request, timeoutMs, deadlineMs, done, isCancelled: false };
+    const call: PendingRequest = {
+      id: ++this.#ids,
+      request,
+      timeoutMs,
+      deadlineMs,
+      done,
+      confirmation: undefined,
+      isCancelled: false,
+    };
     this.#open.set(call.id, call);
     return call;
   }

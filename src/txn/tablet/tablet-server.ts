@@ -16,6 +16,12 @@
  * tablet-server/quiescent. An idle tablet has no timer, and nothing here keeps its group from becoming quiescent.
  * tablet-server/read-then-proof. For a synchronous read, leadership is proved afterwards: with a lease that holds
  *     *after* the read, or because this replica is the only voter. Its timestamp was taken before.
+ * tablet-server/follower-confirms. A follower's request carries its term. If that is the leader's term and the two are
+ *     a quorum, the request is its own proof: one of the two would have voted for a later leader. Such a leader is
+ *     elected after the request was sent, so its low-water mark is above the request's timestamp.
+ * tablet-server/proved-timestamp. A proof that began after a timestamp was issued holds for all reads at or below that
+ *     timestamp in the same term, because every later leader writes only above it. So a snapshot needs one proof per
+ *     tablet. A validation of locks is about the present, and always needs a new proof.
  *
  * What tablet-server/proof-then-read prevents: n1 leads, and is suspended for a minute. n2 is elected, and commits
  * a=new. n1 wakes up with a read of a in its queue, and still believes that it leads. The round of heartbeats, which
@@ -25,8 +31,8 @@
 import type { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId, Term } from "../../base/ids.ts";
 import { ROW_UNITS } from "../../base/slices.ts";
-import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
-import type { CallOptions, GroupHandle } from "../../group/handle.ts";
+import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import type { CallOptions, GroupHandle, TermConfirmation } from "../../group/handle.ts";
 import type { Outcome, RejectReason } from "../../group/outcome.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -130,6 +136,8 @@ export class TabletServer {
   #fence: number | undefined;
   /** The term in which this replica leads and is ready. */
   #term: Term | undefined;
+  /** tablet-server/proved-timestamp */
+  #proved: { readonly term: number; readonly at: Timestamp } | undefined;
   #lastRequestMs = 0;
   #reportedMs = 0;
   #tick: { readonly timer: Timer; readonly atMs: number } | undefined;
@@ -167,9 +175,15 @@ export class TabletServer {
   }
 
   /** As `TabletLink.send`. After a call of the returned function, `done` is not called. */
-  handle(request: TabletRequest, timeoutMs: number, done: (response: TabletResponse) => void): () => void {
+  handle(
+    request: TabletRequest,
+    timeoutMs: number,
+    done: (response: TabletResponse) => void,
+    confirmation?: TermConfirmation,
+  ): () => void {
     const nowMs = this.#options.clock.monotonicMs();
     const call = this.#calls.open(request, timeoutMs, done, nowMs);
+    call.confirmation = confirmation;
     this.#lastRequestMs = nowMs;
     this.#accept(call, nowMs);
     return () => this.#cancel(call);
@@ -212,11 +226,34 @@ export class TabletServer {
 
   /** tablet-server/read-then-proof */
   readNow(request: ReadRequest): TabletResponse | undefined {
-    if (this.#behindLarge !== undefined) return undefined;
-    const response = this.#lifecycle.leader?.readNow(request);
+    const { group } = this.#options;
+    if (this.#isProvedAt(request.at)) return this.readInTerm(request, group.term);
+    if (!group.mayReadNow()) return undefined; // a read that is discarded would still raise the timestamp cache
+    const response = this.readInTerm(request, group.term);
     if (response === undefined || !this.#options.group.mayReadNow()) return undefined;
-    this.#lastRequestMs = this.#options.clock.monotonicMs();
     return response;
+  }
+
+  /** A synchronous read for a caller that proves the leadership in `term` itself. Undefined: it has to wait. */
+  readInTerm(request: ReadRequest, term: number): TabletResponse | undefined {
+    const { leader } = this.#lifecycle;
+    if (this.#behindLarge !== undefined || leader?.term !== term) return undefined;
+    this.#lastRequestMs = this.#options.clock.monotonicMs();
+    return leader.readNow(request);
+  }
+
+  /** tablet-server/proved-timestamp: a proof of leadership in `term` has succeeded, and began after `at` was issued. */
+  recordProof(term: number, at: Timestamp): void {
+    if (term === this.#options.group.term && !this.#isProvedAt(at)) this.#proved = { term, at };
+  }
+
+  #isProvedAt(at: Timestamp): boolean {
+    return this.#proved !== undefined && at <= this.#proved.at && this.#proved.term === this.#options.group.term;
+  }
+
+  /** tablet-server/follower-confirms */
+  #isConfirmed(confirmation: TermConfirmation | undefined): boolean {
+    return confirmation !== undefined && this.#options.group.isConfirmedBy?.(confirmation) === true;
   }
 
   /** Grants a free lock synchronously. Locks need no proof of leadership, because the commit checks them. */
@@ -232,8 +269,8 @@ export class TabletServer {
   }
 
   /** tablet-server/read-then-proof, in the event-loop iteration in which the values were read. */
-  #withProof(response: TabletResponse): TabletResponse {
-    return response.type === "locked-values" && this.#options.group.mayReadNow()
+  #withProof(response: TabletResponse, confirmation?: TermConfirmation): TabletResponse {
+    return response.type === "locked-values" && (this.#isConfirmed(confirmation) || this.#options.group.mayReadNow())
       ? { ...response, isProved: true }
       : response;
   }
@@ -309,15 +346,22 @@ export class TabletServer {
   /** tablet-server/proof-then-read: all reads of one event-loop iteration share one heartbeat round of the group. */
   #prove(leader: TabletLeader, call: PendingRequest): void {
     const { group, clock } = this.#options;
-    const { id, request, timeoutMs } = call;
+    const { id, request, timeoutMs, confirmation } = call;
+    const at = "at" in request && request.type !== "validate" ? request.at : undefined;
     const proved = (error: AlthingError | undefined): void => {
       if (this.#calls.get(id) === undefined) return; // cancelled
       if (error !== undefined) this.#calls.respond(call, { type: "unavailable", why: error.message });
       // If another node leads by now, the proof was about that node.
       else if (!this.#lifecycle.isCurrent(leader)) this.#calls.respond(call, STOPPED);
-      else this.#step(leader, { type: "request", id, request, nowMs: clock.monotonicMs() });
+      else {
+        if (at !== undefined) this.recordProof(leader.term, at);
+        this.#step(leader, { type: "request", id, request, nowMs: clock.monotonicMs() });
+      }
     };
-    group.whenReadable("linearizable", proved, { timeoutMs });
+    if (this.#isConfirmed(confirmation)) proved(undefined);
+    // Not synchronously: the pages of a local scan would follow each other without yielding to the event loop.
+    else if (at !== undefined && this.#isProvedAt(at)) clock.afterIteration(() => proved(undefined));
+    else group.whenReadable("lease", proved, { timeoutMs });
   }
 
   /** No leader in memory: the call waits for one if this replica leads. */
@@ -390,7 +434,7 @@ export class TabletServer {
         const call = this.#calls.get(effect.id);
         if (call === undefined) return;
         this.#stopWaiting(call.id);
-        return this.#calls.respond(call, this.#withProof(effect.response));
+        return this.#calls.respond(call, this.#withProof(effect.response, call.confirmation));
       }
       case "propose":
         this.#stopWaiting(effect.id);

@@ -33,6 +33,8 @@ export interface DatabaseNode {
   readonly database: Database;
   /** Values that the node may answer at once. Absent: clients read in transactions only. */
   readNow?(keys: readonly string[]): readonly unknown[] | undefined;
+  /** Values that the node reads without a transaction. Undefined: it has given up. */
+  readOnce?(keys: readonly string[]): Promise<readonly unknown[] | undefined>;
   readonly sql?: SqlServer;
   close(): Promise<void>;
 }
@@ -230,7 +232,7 @@ const registerOps: Kind<RegisterOp> = {
     checkRwRegister(transactions, { level, sources: { linearizableKeys: level === "strict-serializable" } }),
 };
 
-/** Asks the nodes one after the other whether they can answer at once. */
+/** Asks the nodes one after the other whether they can read without a transaction. */
 async function readNow(
   client: Client,
   prefix: string,
@@ -238,7 +240,10 @@ async function readNow(
 ): Promise<readonly unknown[] | undefined> {
   const keys = plan.map(({ key }) => `${prefix}${key}`);
   for (let node = 1; node <= client.nodes; node++) {
-    const call = await client.call(node, (at) => Promise.resolve(at.readNow?.(keys)), { timeoutMs: CALL_MS });
+    const read = async (at: DatabaseNode): Promise<readonly unknown[] | undefined> =>
+      at.readNow?.(keys) ??
+      (at.readOnce !== undefined && client.random.chance(0.5) ? await at.readOnce(keys) : undefined);
+    const call = await client.call(node, read, { timeoutMs: CALL_MS });
     if (call.type === "response" && call.value !== undefined) return call.value;
   }
   return undefined;

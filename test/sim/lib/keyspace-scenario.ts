@@ -37,7 +37,7 @@ import type { SqlServer } from "../../../src/sql/contract/sql-session.ts";
 import { LocalSqlServer } from "../../../src/sql/session/sql-server.ts";
 import type { EngineOpener } from "../../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../../src/storage/engine/memory-engine.ts";
-import type { IsolationLevel } from "../../../src/txn/transaction-service.ts";
+import type { IsolationLevel, ReadResponse } from "../../../src/txn/transaction-service.ts";
 import { type Load, type LoadName, loadNames, makeLoad } from "./keyspace-loads.ts";
 
 export interface KeyspaceNode {
@@ -45,6 +45,7 @@ export interface KeyspaceNode {
   readonly keyspace: Keyspace;
   readonly database: Database;
   readNow?(keys: readonly string[]): readonly unknown[] | undefined;
+  readOnce?(keys: readonly string[]): Promise<readonly unknown[] | undefined>;
   readonly sql: SqlServer;
   readonly stopped: Promise<unknown>;
   close(): Promise<void>;
@@ -52,7 +53,8 @@ export interface KeyspaceNode {
 
 /** The operations of the operator during the run. */
 export const operations = ["split", "move", "drain", "merge"] as const;
-export type Operation = (typeof operations)[number];
+/** `gather`: a node transfers the leadership of its tablets to the oracle's node. */
+export type Operation = (typeof operations)[number] | "gather";
 
 export interface KeyspaceRunOptions {
   readonly consensus: ConsensusEngine;
@@ -76,6 +78,10 @@ export interface KeyspaceRunOptions {
   readonly awakeGroupsMax?: number;
   /** Leaders have leases, and clients read what a node can answer at once. */
   readonly readsNow?: boolean;
+  /** Default: 400 with `readsNow`, otherwise no leases. */
+  readonly leaseMs?: number;
+  /** Clients read without a transaction where they can. */
+  readonly readsOnce?: boolean;
   readonly network?: Scenario<KeyspaceNode>["network"];
   /** Other engines, for example slow ones. */
   readonly engines?: (ports: Ports, node: number) => EngineOpener;
@@ -93,7 +99,8 @@ export interface Tally {
   moves: number;
   drains: number;
   merges: number;
-  /** Reads that were answered at once. */
+  gathers: number;
+  /** Reads without a transaction. */
   readsNow: number;
   /** The time from the end of the faults until the checks above held. */
   tidyMs: number;
@@ -169,6 +176,7 @@ export function keyspaceScenario(
     moves: 0,
     drains: 0,
     merges: 0,
+    gathers: 0,
     readsNow: 0,
     tidyMs: 0,
   };
@@ -247,9 +255,9 @@ async function operate(client: Client, todo: readonly Operation[], tally: Tally)
   while (!client.stopping) {
     await client.sleep(client.random.between(100, 1_500));
     const doing = client.random.pick(todo);
-    await client.call(client.anyNode(), async ({ keyspace }) => {
+    await client.call(client.anyNode(), async (at) => {
       try {
-        if (await operateOnce(client, doing, keyspace)) tally[`${doing}s`]++;
+        if (await operateOnce(client, doing, at)) tally[`${doing}s`]++;
       } catch (error) {
         if (!(error instanceof AlthingError)) throw error; // rejected or given up: the operator may try again
       }
@@ -258,7 +266,12 @@ async function operate(client: Client, todo: readonly Operation[], tally: Tally)
   // A node that is drained at the end stays drained: its tablets move elsewhere, or stay where they are.
 }
 
-async function operateOnce({ random, nodes }: Client, doing: Operation, { admin }: Keyspace): Promise<boolean> {
+async function operateOnce(
+  { random, nodes }: Client,
+  doing: Operation,
+  { node, keyspace }: KeyspaceNode,
+): Promise<boolean> {
+  const { admin } = keyspace;
   const tablets = await admin.tablets();
   if (tablets.length === 0) return false;
   const { tablet } = random.pick(tablets);
@@ -289,6 +302,13 @@ async function operateOnce({ random, nodes }: Client, doing: Operation, { admin 
     case "merge":
       await admin.merge(tablet);
       return true;
+    case "gather": {
+      const { leader, nodeId: self } = node.group;
+      const led = [...keyspace.replicas].filter(({ group }) => group.isLeader);
+      if (leader === undefined || leader === self) return false;
+      await Promise.all(led.map(({ group }) => group.transferLeader(leader)));
+      return led.length > 0;
+    }
     case "drain": {
       const views = admin.nodes();
       const drained = views.filter((view) => view.drained);
@@ -435,7 +455,7 @@ function untidy(tablets: readonly Declared[], views: readonly ReplicaView[]): st
 async function startNode(
   ports: Ports,
   config: NodeConfig,
-  { tuning = {}, engines = memoryEngineOpener, readsNow = false }: KeyspaceRunOptions,
+  { tuning = {}, engines = memoryEngineOpener, readsNow = false, readsOnce = false }: KeyspaceRunOptions,
   answered: () => void,
 ): Promise<KeyspaceNode> {
   const controller = { splitBytes: 12 * 1024, splitRequestsPerSecond: 400, mergeBytes: 0, ...tuning.controller };
@@ -464,16 +484,17 @@ async function startNode(
     await node.close();
   };
   const running = { node, keyspace, database: keyspace.database, sql, stopped: node.failed, close };
-  return readsNow ? { ...running, readNow: (keys) => readNow(keyspace, keys, answered) } : running;
+  const { service } = keyspace;
+  const keysOf = (names: readonly string[]): readonly Uint8Array[] =>
+    names.map((name) => encodeKey("get", name, service.limits.keyBytesMax));
+  const readNow: KeyspaceNode["readNow"] = (names) =>
+    valuesOf(service.readNow?.({ type: "read", keys: keysOf(names) }), answered);
+  const readOnce: KeyspaceNode["readOnce"] = async (names) =>
+    valuesOf(await service.readOnce?.(keysOf(names)), answered);
+  return { ...running, ...(readsNow ? { readNow } : {}), ...(readsOnce ? { readOnce } : {}) };
 }
 
-function readNow(
-  { service }: Keyspace,
-  names: readonly string[],
-  answered: () => void,
-): readonly unknown[] | undefined {
-  const keys = names.map((name) => encodeKey("get", name, service.limits.keyBytesMax));
-  const answer = service.readNow?.({ type: "read", keys });
+function valuesOf(answer: ReadResponse | undefined, answered: () => void): readonly unknown[] | undefined {
   if (answer?.type !== "values") return undefined;
   answered();
   return answer.values.map((bytes) => (bytes === undefined ? undefined : decodeValue("get", jsonValues, bytes)));
@@ -496,7 +517,11 @@ export function configOf(id: number, nodes: number, options: KeyspaceRunOptions)
       address: address(i + 1),
       clientUrls: [],
     })),
-    timings: { ...nodeDefaults.timings, electionMs: ELECTION_MS, leaseMs: readsNow ? LEASE_MS : 0 },
+    timings: {
+      ...nodeDefaults.timings,
+      electionMs: ELECTION_MS,
+      leaseMs: options.leaseMs ?? (readsNow ? LEASE_MS : 0),
+    },
     walSegmentBytes: 64 * 1024,
     limits: {
       ...defaultLimits,
