@@ -44,6 +44,7 @@ import { newProcess } from "./gateway-process.ts";
 import { GcController } from "./gc-controller.ts";
 import { GcWorker } from "./gc-worker.ts";
 import type { KeyspaceAdmin } from "./keyspace-admin.ts";
+import { LeaderPlacement } from "./leader-placement.ts";
 import { LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
 import { eligibleNodes } from "./node-records.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "./placement.ts";
@@ -192,6 +193,7 @@ export class Keyspace {
     const tabletCalls = new TabletCallClient({ calls, clock, leaderOf: (tablet) => replicaOf(tablet)?.leader });
     const { keyBytesMax, valueBytesMax, transactionBytesMax, transactionRowsMax } = config.limits;
     const limits = { ...defaultTxnLimits, keyBytesMax, valueBytesMax, transactionBytesMax, transactionRowsMax };
+    const controller = { ...defaultTabletControllerLimits, ...options.controller };
     const shared = {
       ports,
       directory,
@@ -203,7 +205,8 @@ export class Keyspace {
       calls: tabletCalls,
       readers: () => engine.readers,
       txn: limits,
-      limits: { ...defaultTabletControllerLimits, ...options.controller },
+      placement: new LeaderPlacement({ nodeId, clock, meta, workMax: controller.oracleWorkPerSecond }),
+      limits: controller,
     };
     this.#replicas = new TabletReplicas({
       ports,

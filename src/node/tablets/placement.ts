@@ -4,7 +4,8 @@
  * Source  Garage's layout (deuxfleurs, *Optimal data placement*, 2022): a table that all nodes agree on, and that
  *         changes by moving as little as possible.
  *
- * - The hash of a tablet's id selects a slot, and the slot lists the nodes. The first one is the preferred leader.
+ * - The hash of a tablet's id selects a slot, and the slot lists the nodes. The first one is the preferred leader,
+ *   except for tablets that SQL uses (`leader-placement.ts`).
  * - A tablet that an operator has placed stays where it is, as long as its nodes may hold tablets.
  *
  * Example: four nodes and 1,024 slots with three nodes each.

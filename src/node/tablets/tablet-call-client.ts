@@ -47,6 +47,23 @@ export class TabletCallClient {
     return undefined;
   }
 
+  /** Asks the oracle's node whether it accepts the tablet's leadership. False if it does not respond. */
+  async admit(
+    node: NodeId,
+    call: Extract<TabletCall, { readonly type: "admit" }>,
+    timeoutMs: number,
+  ): Promise<boolean> {
+    try {
+      const response = await this.#options.calls.call(node, CallService.tabletCalls, encodeTabletCall(call), {
+        timeoutMs,
+      });
+      return response[0] === SERVED && response[1] === 1;
+    } catch (error) {
+      if (!(error instanceof AlthingError) || error.code === "CLOSED") throw error;
+      return false;
+    }
+  }
+
   /** The tablets led by the node in which transactions wait or have prepared. Empty if the node does not respond. */
   async busyTablets(node: NodeId, timeoutMs: number): Promise<readonly GroupId[]> {
     try {

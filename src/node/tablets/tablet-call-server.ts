@@ -52,6 +52,7 @@ async function bodyOf(call: TabletCall, service: TabletService, self: NodeId): P
     const report = machine.query(call);
     return report.type === "content" ? report.bytes : undefined;
   }
+  if (call.type === "admit") return Uint8Array.of(service.admitLeadership(call.work) ? 1 : 0);
   if (service.leader !== self) return undefined;
   switch (call.type) {
     case "propose": {

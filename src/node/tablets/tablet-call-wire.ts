@@ -21,6 +21,8 @@ import type { TabletLeaderInfo } from "./keyspace-admin.ts";
 export type TabletCall =
   /** The content of a sealed tablet. Any replica can serve this call. */
   | (Extract<TabletQuery, { readonly type: "content" }> & { readonly tablet: GroupId })
+  /** For the oracle's node. One byte, 1: it accepts the tablet's leadership (`LeaderPlacement.admit`). */
+  | { readonly type: "admit"; readonly tablet: GroupId; readonly work: number }
   // Only the leader serves the other calls.
   | { readonly type: "propose"; readonly tablet: GroupId; readonly command: FreeCommand }
   /** The progress of a merge. */
@@ -45,7 +47,17 @@ export const SERVED = 0;
 export const NOT_SERVED = 1;
 
 const VERSION = 1;
-const callTags = ["info", "transactions", "settle", "middle", "merge", "content", "propose", "close-locks"] as const;
+const callTags = [
+  "info",
+  "transactions",
+  "settle",
+  "middle",
+  "merge",
+  "content",
+  "propose",
+  "close-locks",
+  "admit",
+] as const;
 const states = ["waiting", "prepared", "staging", "committed", "aborted"] as const;
 const roles = ["voter", "learner"] as const;
 
@@ -78,6 +90,9 @@ export function encodeTabletCall(call: TabletCall): Uint8Array {
       break;
     case "propose":
       out.raw(encodeCommand(call.command));
+      break;
+    case "admit":
+      out.varint(call.work);
       break;
     case "transactions":
       out.varint(call.limit);
@@ -112,6 +127,8 @@ export function decodeTabletCall(bytes: Uint8Array): TabletCall {
       }
       return { type, tablet, command };
     }
+    case "admit":
+      return { type, tablet, work: input.varint() };
     case "transactions":
       return { type, tablet, limit: input.varint() };
     case "settle":

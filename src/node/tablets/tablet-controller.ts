@@ -39,6 +39,7 @@ import type { TabletChange, TabletDescriptor } from "../../keyspace/tablet-descr
 import { completeSplit, declareMerge, declareSplit } from "../../keyspace/tablet-map.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
+import type { LeaderPlacement } from "./leader-placement.ts";
 import { LockDrain } from "./lock-drain.ts";
 import { MergeDriver, type MergeDriverOptions } from "./merge-driver.ts";
 import { nodesFor, slotTable } from "./placement.ts";
@@ -53,6 +54,8 @@ export interface TabletControllerLimits {
   readonly splitRequestsPerSecond: number;
   /** Two neighbours that are smaller than this together are merged. */
   readonly mergeBytes: number;
+  /** The oracle's node leads SQL's tablets up to this load (`leader-placement.ts`). 0: it never does on purpose. */
+  readonly oracleWorkPerSecond: number;
   /** How long overwritten versions can still be read. A transaction that takes longer must be retried. */
   readonly historyMs: number;
 }
@@ -61,6 +64,7 @@ export const defaultTabletControllerLimits: TabletControllerLimits = {
   splitBytes: 256 * 1024 * 1024,
   splitRequestsPerSecond: 20_000,
   mergeBytes: 1024 * 1024,
+  oracleWorkPerSecond: 60_000,
   historyMs: 600_000,
 };
 
@@ -69,6 +73,7 @@ export interface TabletControllerOptions extends Omit<MergeDriverOptions, "clock
   /** The cluster's nodes with their data directories and addresses: the members of the meta group. */
   readonly nodes: () => readonly Member[];
   readonly load: TabletLoad;
+  readonly placement: LeaderPlacement;
   readonly limits: TabletControllerLimits;
 }
 
@@ -77,6 +82,8 @@ const STEP_MS = 50;
 const CHECK_MS = 2_000;
 /** A new leader keeps its role for this time before it is moved to the preferred node. */
 const LEADER_STAYS_MS = 10_000;
+/** After the oracle's node has declined the leadership, it is not asked again for this time. */
+const DECLINED_MS = 30_000;
 /** tablet-control/drain-locks */
 const MOVE_WAITS_MS = 600_000;
 const OVERSIZE = 16;
@@ -94,6 +101,9 @@ export class TabletController {
   /** The preferred leader at the last check, reset by activity. The tablet is not woken only to move its leadership. */
   #lastPreferred: NodeId | undefined;
   #leadsSinceMs: number | undefined;
+  /** The leadership has not moved since this replica was opened, so a first move to the oracle need not wait. */
+  #isFirstLeader = true;
+  #declinedMs = Number.NEGATIVE_INFINITY;
   /** tablet-control/drain-locks */
   readonly #beforeTransfer: LockDrain;
   readonly #beforeSplit: LockDrain;
@@ -127,6 +137,7 @@ export class TabletController {
   scheduleReconcile(): void {
     const { group } = this.#options.replica;
     if (!group.isReadyLeader) {
+      if (group.leader !== undefined && !group.isLeader) this.#isFirstLeader = false;
       this.#leadsSinceMs = undefined;
       this.#beforeTransfer.forget();
       this.#forgetSplit();
@@ -249,20 +260,28 @@ export class TabletController {
     return new Set([group.nodeId, ...peers.filter(isUpToDate).map(({ peer }) => peer)]);
   }
 
-  async #moveLeadership({ replicas }: TabletDescriptor): Promise<boolean> {
-    const { replica, ports } = this.#options;
-    const [preferred] = replicas;
+  async #moveLeadership(descriptor: TabletDescriptor): Promise<boolean> {
+    const { replica, ports, placement, load, calls } = this.#options;
+    const isDeclined = ports.clock.monotonicMs() - this.#declinedMs < DECLINED_MS;
+    const preferred = placement.preferredLeader(descriptor, load.isUsedBySql && !isDeclined);
     const sinceMs = this.#leadsSinceMs ?? ports.clock.monotonicMs();
     const hasChanged = preferred !== this.#lastPreferred;
     this.#lastPreferred = preferred;
     if (preferred === replica.group.nodeId) this.#beforeTransfer.forget();
     if (!hasChanged || preferred === undefined || preferred === replica.group.nodeId) return false;
-    if (ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;
+    const mustWait = !(this.#isFirstLeader && load.isUsedBySql && preferred === placement.oracleNode);
+    if (mustWait && ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;
+    const admit = { type: "admit", tablet: replica.tablet, work: load.work.last } as const;
+    if (preferred !== descriptor.replicas[0] && !(await calls.admit(preferred, admit, CHECK_MS))) {
+      this.#declinedMs = ports.clock.monotonicMs();
+      return false;
+    }
     const verdict = this.#beforeTransfer.step(); // tablet-control/drain-locks
     if (verdict === "draining") this.#lastPreferred = undefined;
     if (verdict !== "proceed") return verdict === "draining";
     // If the other node does not take over, the transfer is retried later.
     this.#leadsSinceMs = ports.clock.monotonicMs();
+    this.#isFirstLeader = false;
     await this.#transferLeader(preferred);
     return false;
   }

@@ -5,32 +5,35 @@
 import { compareBytes } from "../../base/bytes.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { RateMeter } from "./rate-meter.ts";
 
-const WINDOW_MS = 1_000;
 const SAMPLES = 64;
 /** Every 17th request is sampled: a prime, so that a repeated cycle of keys is not always sampled at the same key. */
 const STRIDE = 17;
-/** A tablet counts as busy after this many busy windows in a row, so a short peak moves nothing. */
-const WINDOWS = 5;
+/** The first byte of all keys of `sql/storage/row-keys.ts`. */
+const SQL_PREFIX = 0x60;
+/** A tablet counts as used by SQL for this long after a request for one of its keys. */
+const SQL_USE_MS = 600_000;
 
 export class TabletLoad {
+  /** In the units of `workOf` (`leader-placement.ts`). */
+  readonly work: RateMeter;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #keys: Uint8Array[] = [];
-  #requests = 0;
+  readonly #requests: RateMeter;
   #untilSample = 1;
   #samples = 0;
-  #sinceMs: number;
-  /** Requests per second in the last windows, the newest last. */
-  #rates: readonly number[] = [];
+  #sqlUseMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
-    this.#sinceMs = clock.monotonicMs();
+    this.#requests = new RateMeter(clock);
+    this.work = new RateMeter(clock);
   }
 
   /** Counts a request. Returns true if `sample` should get its key: a few keys are enough. */
   count(): boolean {
-    this.#requests++;
+    this.#requests.add(1);
     if (--this.#untilSample > 0) return false;
     this.#untilSample = STRIDE;
     return true;
@@ -38,19 +41,27 @@ export class TabletLoad {
 
   sample(key: Uint8Array): void {
     this.#keys[this.#samples++ % SAMPLES] = key;
-    this.#closeWindow();
+    this.#requests.closeWindow();
+    this.work.closeWindow();
+    if (key[0] === SQL_PREFIX) this.noteSqlUse();
+  }
+
+  noteSqlUse(): void {
+    this.#sqlUseMs = this.#clock.monotonicMs();
+  }
+
+  get isUsedBySql(): boolean {
+    return this.#clock.monotonicMs() - this.#sqlUseMs < SQL_USE_MS;
   }
 
   /** The sustained load over some seconds: the minimum of the last windows. */
   get requestsPerSecond(): number {
-    this.#closeWindow();
-    return this.#rates.length < WINDOWS ? 0 : Math.min(...this.#rates);
+    return this.#requests.sustained;
   }
 
   /** The load of the last complete second, for operators. */
   get requestsLastSecond(): number {
-    this.#closeWindow();
-    return Math.round(this.#rates.at(-1) ?? 0);
+    return this.#requests.last;
   }
 
   /** The median key of recent requests. Undefined: they are all for one key, or there are too few. */
@@ -61,14 +72,5 @@ export class TabletLoad {
     if (sorted.length < SAMPLES / 2 || middle === undefined || first === undefined) return undefined;
     if (compareBytes(middle, first) === 0 || compareBytes(middle, range.from) === 0) return undefined;
     return middle.slice();
-  }
-
-  #closeWindow(): void {
-    const nowMs = this.#clock.monotonicMs();
-    const forMs = nowMs - this.#sinceMs;
-    if (forMs < WINDOW_MS) return;
-    this.#rates = [...this.#rates, (this.#requests * 1_000) / forMs].slice(-WINDOWS);
-    this.#requests = 0;
-    this.#sinceMs = nowMs;
   }
 }

@@ -28,6 +28,7 @@ import type {
 } from "../../txn/tablet-protocol.ts";
 import type { TxnLimits } from "../../txn/txn-limits.ts";
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
+import { type LeaderPlacement, workOf } from "./leader-placement.ts";
 import { termUnder } from "./leadership-proofs.ts";
 import { LockDrain } from "./lock-drain.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
@@ -46,6 +47,7 @@ export interface SharedTabletServices {
   readonly link: TabletLink;
   readonly recoveries: RecoveryDriver;
   readonly calls: TabletCallClient;
+  readonly placement: LeaderPlacement;
   readonly readers: () => ReaderLane | undefined;
   readonly txn: TxnLimits;
   readonly limits: TabletControllerLimits;
@@ -113,7 +115,23 @@ export class TabletService {
   }
 
   #count(request: TabletRequest): void {
-    if (this.load.count()) this.load.sample(keyOf(request));
+    const [{ load }, { placement }, work] = [this, this.#shared, workOf(request)];
+    load.work.add(work);
+    placement.work.add(work);
+    if (request.type === "try-locks") {
+      for (const { key } of request.locks) if (load.count()) this.#sample(key);
+    } else if (load.count()) this.#sample(keyOf(request));
+  }
+
+  #sample(key: Uint8Array): void {
+    this.load.sample(key);
+    this.#shared.placement.work.closeWindow();
+  }
+
+  /** As `LeaderPlacement.admit`. */
+  admitLeadership(work: number): boolean {
+    this.load.noteSqlUse(); // this replica has not seen the requests, and would move the leadership back
+    return this.#shared.placement.admit(this.replica.tablet, work);
   }
 
   /** The leader settles the range and responds `done`. Then the row program runs, if this node has a thread for it. */

@@ -44,7 +44,7 @@ export function deposedLeader(consensus: ConsensusEngine): KeyspaceRunOptions {
     loads: ["counter"],
     clients: 1,
     operations: story,
-    tuning: { controller: { splitBytes: 2 ** 20 } },
+    tuning: { controller: { splitBytes: 2 ** 20, oracleWorkPerSecond: 0 } }, // the story places the leaders
     network: { datagram: undefined },
     faults: [
       { type: "pause", atMs: PAUSE_AT_MS, node: OLD, forMs: PAUSE_MS },
@@ -121,7 +121,7 @@ export function writesWithoutBlocks(consensus: ConsensusEngine): KeyspaceRunOpti
       };
       await Promise.all([write(client, beganMs + endMs), moves()]);
     },
-    tuning: { controller: { splitBytes: 2 ** 20 } },
+    tuning: { controller: { splitBytes: 2 ** 20, oracleWorkPerSecond: 0 } },
     network: { datagram: undefined },
     faults: [
       { type: "partition", shape: "isolate", atMs: cutAtMs, cuts: OLD_ALONE, forMs: 3_000 },
