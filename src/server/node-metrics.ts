@@ -170,7 +170,7 @@ export function readMetrics({ fresh, proofs }: ReadCounts): readonly SampledMetr
 
 export function sqlMetrics(
   { heldBytes, sessionBytes, bytesMax, rejections }: MemoryPool,
-  counts: StatementCounts,
+  { fromTemplate, ...counts }: StatementCounts,
 ): readonly SampledMetric[] {
   return [
     one("althing_sql_memory_bytes", "gauge", "Memory that SQL statements and cursors hold on this node.", heldBytes),
@@ -180,8 +180,9 @@ export function sqlMetrics(
       name: "althing_sql_statements_total",
       type: "counter",
       help: "Queries and DML statements, by whether they ran without waiting (synchronous) or not (suspended).",
-      samples: Object.entries({ ...counts }).map(([execution, value]) => ({ labels: { execution }, value })),
+      samples: Object.entries(counts).map(([execution, value]) => ({ labels: { execution }, value })),
     },
+    one("althing_sql_template_hits_total", "counter", "Statements with literals that reused a plan.", fromTemplate),
     {
       name: "althing_sql_budget_rejections_total",
       type: "counter",

@@ -215,7 +215,7 @@ function dataServices(
   const { observer } = ports;
   const parser = scope.own(new ChildStatementParser());
   const budget = sqlBudget(options.node, () => node.group.members.length);
-  const sqlCounts = { synchronous: 0, suspended: 0 };
+  const sqlCounts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
   const sql: SqlServer = scope.own(
     new LazySqlServer({
       beforeLoad: options.beforeSql,

@@ -11,9 +11,42 @@ const besideWriters = "src/sql/schema-change/online-change.test.ts";
 const notifications = "src/sql/services/notifications.test.ts";
 const connection = "src/protocols/pg/pg-connection.test.ts";
 const deleted = "src/txn/tablet/deleted-ranges.test.ts";
+const short = "src/sql/session/short-statements.test.ts";
 const programs = "src/sql/query/programs/row-program.test.ts";
 
 export const sqlMutants: readonly Mutant[] = [
+  {
+    name: "plan-of-another-search-path",
+    engine: "unit",
+    invariant: "statement-plan/same-context",
+    test: short,
+    edits: [
+      {
+        file: "src/sql/execution/statement-plans.ts",
+        find: "!isSameList(known.path, settings.path)",
+        replace: "false",
+      },
+    ],
+    why: "a session reads the table of another session's schema",
+  },
+  {
+    name: "template-ignores-fixed-literals",
+    engine: "unit",
+    invariant: "statement-template/same-meaning",
+    test: short,
+    edits: [
+      { file: "src/sql/syntax/statement-template.ts", find: "literals[literal]?.value === value", replace: "true" },
+    ],
+    why: "a statement runs with the literals of an earlier one",
+  },
+  {
+    name: "template-hides-partial-index",
+    engine: "unit",
+    invariant: "template-plan/same-access-path",
+    test: short,
+    edits: [{ file: "src/sql/session/template-plans.ts", find: "where !== undefined", replace: "false" }],
+    why: "a statement with literals scans a table instead of its partial index",
+  },
   {
     name: "deleted-range-survives-write",
     engine: "unit",

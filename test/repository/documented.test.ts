@@ -63,7 +63,7 @@ describe("undocumentedMetrics()", () => {
     ...counted,
     ...readMetrics({ fresh: { served: 0, declined: 0 }, proofs: { lease: 0, call: 0, round: 0 } }),
     ...taskMetrics([]),
-    ...sqlMetrics(MemoryPool.unlimited(), { synchronous: 0, suspended: 0 }),
+    ...sqlMetrics(MemoryPool.unlimited(), { synchronous: 0, suspended: 0, fromTemplate: 0 }),
   ])
     catalogue.set(name, type);
 

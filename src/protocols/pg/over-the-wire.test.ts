@@ -77,7 +77,7 @@ async function play(client: TextClient, name: string, usesFlush = false): Promis
 // Those in `catalog/` need the schema mirror, which this port has not: `test/e2e/sql/sql-clients.test.ts` plays them.
 describe.each(["Query", "Flush"])("with %s", (message) => {
   test.each(files.filter((name) => !name.startsWith("catalog")))("%s", async (name) => {
-    await using port = new TestPort();
+    await using port = new TestPort({}, {}, message === "Query" ? "short" : undefined);
     await using client = await connect(port);
     await play(client, name, message === "Flush");
   });
@@ -191,28 +191,32 @@ whenInstalled(postgresBinDirectory !== undefined, "random queries (PostgreSQL, D
     await play(client, name);
   });
 
-  test.each(seeds)("random programs, seed %i", async (seed) => {
+  const runs = seeds.flatMap((seed) => (["short", "general"] as const).map((path) => [seed, path] as const));
+
+  test.each(runs)("random programs, seed %i, %s path", async (seed, path) => {
     const { url } = await sharedPostgres();
     await using owner = await TextClient.open({ connectionString: url });
-    await owner.query(`create database program_${seed} template template0`);
-    await using port = new TestPort();
+    await owner.query(`create database program_${seed}_${path} template template0`);
+    const counts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
+    await using port = new TestPort({}, { counts }, path);
     await using ours = await connect(port);
-    const theirs = await TextClient.open({ connectionString: new URL(`program_${seed}`, url).href });
+    const theirs = await TextClient.open({ connectionString: new URL(`program_${seed}_${path}`, url).href });
     const program = new RandomProgram(seed, ours, theirs);
     try {
       await program.play(STEPS_EACH);
+      expect(counts.fromTemplate > 0).toBe(path === "short");
     } catch (error) {
       throw new Error(`seed ${seed}:\n${program.script.join("\n")}`, { cause: error });
     } finally {
       await theirs.end();
-      await owner.query(`drop database program_${seed}`);
+      await owner.query(`drop database program_${seed}_${path}`);
     }
   });
 
   test.each(seeds)("random queries, seed %i", async (seed) => {
     const random = new Prng(seed);
     const tables = randomTables(random);
-    await using port = new TestPort();
+    await using port = new TestPort({}, {}, seed % 2 === 0 ? "general" : "short");
     await using ours = await connect(port);
     await using theirs = await TextClient.open({ connectionString: (await sharedPostgres()).url });
     await ours.query(createSql(tables));

@@ -40,7 +40,7 @@ import type { PgLoad } from "./pg-load.ts";
 import { ScramExchange } from "./scram-exchange.ts";
 import { formatOf } from "./server-messages.ts";
 import { readStartup, type Startup, settingsOf } from "./startup.ts";
-import { runOptimistically, unnamedCall } from "./unnamed-call.ts";
+import { readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
 
 export interface PgConnectionOptions {
   readonly sql: SqlServer;
@@ -348,7 +348,9 @@ export class PgConnection {
     if (bind !== undefined) {
       const read = (description: StatementDescription) => parametersOf(bind, description, session.environment);
       const result = yield* runOptimistically({ parse, bind }, { session, stream }, read);
-      if (result !== undefined) return yield* awaited(this.#send(result, bind.resultFormats, true));
+      const formats = bind.resultFormats;
+      if (result !== undefined)
+        return yield* awaited("type" in result ? this.#send(result, formats, true) : this.#sendNow(result, formats));
     }
     yield* awaited(this.#parse(parse, session));
   }
@@ -384,13 +386,7 @@ export class PgConnection {
     const others = isDescribed ? 3 : 2;
     if (execute?.type !== "execute" || execute.portal !== "" || execute.rowsMax > 0) return undefined;
     if (stream.peek(others - 1)?.type !== "sync") return undefined;
-    try {
-      return session.executeDirect(message.statement, (known, environment) =>
-        parametersOf(message, known, environment),
-      );
-    } catch {
-      return undefined;
-    }
+    return readDirect(session, (known, environment) => parametersOf(message, known, environment), message.statement);
   }
 
   #respond(

@@ -5,7 +5,13 @@
  * rows. So if all these messages have arrived, Parse optimistically assumes that the node's catalog is current, and no
  * response is sent until Execute has confirmed the types.
  */
-import type { SqlResult, SqlSession, StatementDescription } from "../../sql/contract/sql-session.ts";
+import type {
+  DirectResult,
+  ParameterReader,
+  SqlResult,
+  SqlSession,
+  StatementDescription,
+} from "../../sql/contract/sql-session.ts";
 import { awaited, type Coroutine } from "../../sql/maybe-promise.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
@@ -34,7 +40,7 @@ export function* runOptimistically(
   { parse, bind }: { readonly parse: Message<"parse">; readonly bind: Message<"bind"> },
   { session, stream }: { readonly session: SqlSession; readonly stream: ClientStream },
   read: (description: StatementDescription) => readonly SqlValue[],
-): Coroutine<SqlResult | undefined> {
+): Coroutine<SqlResult | DirectResult | undefined> {
   let bound: StatementDescription | undefined;
   const respond = ({ columns }: StatementDescription): void => {
     stream.skip(3);
@@ -47,7 +53,13 @@ export function* runOptimistically(
     const description =
       session.prepareCached(parse.text, parse.parameterTypes) ??
       (yield* awaited(session.prepare("", parse.text, parse.parameterTypes, true)));
-    yield* awaited(session.bind("", "", read(description)));
+    const parameters = read(description);
+    const direct = yield* awaited(readDirect(session, () => parameters));
+    if (direct !== undefined) {
+      respond(description);
+      return direct;
+    }
+    yield* awaited(session.bind("", "", parameters));
     bound = description;
     const result = yield* awaited(session.execute("", 0, true));
     respond(description);
@@ -60,5 +72,18 @@ export function* runOptimistically(
     }
     respond(bound);
     throw error;
+  }
+}
+
+/** An error of the query is reported by the regular calls, which run it again. */
+export function readDirect(
+  session: SqlSession,
+  read: ParameterReader,
+  statement = "",
+): ReturnType<SqlSession["executeDirect"]> {
+  try {
+    return session.executeDirect(statement, read);
+  } catch {
+    return undefined;
   }
 }

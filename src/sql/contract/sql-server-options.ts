@@ -52,19 +52,10 @@ export interface SqlServerOptions {
   /** How many raw rows a scan reads before it pushes filters and aggregates down. At least 1. Default 640. */
   readonly plainRows?: number;
   readonly batchSizes?: BatchSizes;
-  /** Limits the cache of parse trees. For tests. */
-  readonly statementCache?: StatementCacheLimits;
   /** Incremented by the sessions, for metrics. */
   readonly counts?: StatementCounts;
   /** Cancels a session of another node. */
   readonly cancelRemote?: (processId: number, key: number) => void;
-}
-
-export interface StatementCacheLimits {
-  /** Longer statements are not cached. 0: no statement is. */
-  readonly textMax: number;
-  /** The total length of the cached texts. Each retains its tree and its plan: a few hundred times its length. */
-  readonly totalTextMax: number;
 }
 
 /** Executions of queries and DML. */
@@ -73,4 +64,6 @@ export interface StatementCounts {
   synchronous: number;
   /** It waited for another node, a lock, the disk or the event loop, or it failed. */
   suspended: number;
+  /** It was neither parsed nor planned, because it differs from an earlier statement only in its literals. */
+  fromTemplate: number;
 }

@@ -207,8 +207,9 @@ export function rowCompletion(
       const value = defaults.value(position, execution);
       if (!(value instanceof Promise)) row[position] = value;
       else {
-        computing ??= [];
-        computing.push(value.then((computed) => void (row[position] = computed)));
+        const set = value.then((computed) => void (row[position] = computed));
+        set.catch(() => undefined); // a later column may throw before it is awaited
+        (computing ??= []).push(set);
       }
     };
     for (let i = 0; i < positions.length; i++) {

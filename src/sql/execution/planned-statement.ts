@@ -71,7 +71,7 @@ export function hasSameColumns(
   a: readonly ResultColumn[] | undefined,
   b: readonly ResultColumn[] | undefined,
 ): boolean {
-  if (a === undefined || b === undefined) return a === b;
+  if (a === b || a === undefined || b === undefined) return a === b;
   return a.length === b.length && a.every(({ name, type }, i) => name === b[i]?.name && type.oid === b[i].type.oid);
 }
 

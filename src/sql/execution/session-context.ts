@@ -32,7 +32,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { RowNumbers } from "./row-numbers.ts";
-import type { StatementCache } from "./statement-cache.ts";
+import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
 
 /** The components shared by all sessions of a node. */
 export interface SharedServices extends SqlServerOptions {
@@ -112,6 +112,8 @@ export interface RunOptions {
   readonly described?: StatementDescription;
   /** How many rows of a query the client requests now: 0 for DECLARE. Default: all. */
   readonly rowsRequested?: number | undefined;
+  /** Set if the statement is the template of the client's statement. */
+  readonly match?: TemplateMatch | undefined;
 }
 
 /** The parameters that a statement passes to its nested query. */

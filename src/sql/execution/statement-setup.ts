@@ -247,8 +247,8 @@ export class StatementSetup {
   /** Returns a check that throws 57014 after a cancel request or the statement timeout. */
   watch(): () => void {
     const session = this.#session;
-    const limitMs = session.settings.number("statement_timeout");
-    const untilMs = session.services.clock.monotonicMs() + limitMs;
+    const limitMs = session.settings.timeouts.statementMs;
+    const untilMs = limitMs === 0 ? 0 : session.services.clock.monotonicMs() + limitMs;
     return () => {
       session.check();
       if (limitMs > 0 && session.services.clock.monotonicMs() > untilMs) {

@@ -56,6 +56,12 @@ export class CatalogQueries {
     return this.#session.abortable((signal) => this.#mirror.describe({ ...request, signal }));
   }
 
+  isCatalogQuery({ node }: ParsedStatement, catalog: CatalogVersion): boolean {
+    const { user, settings } = this.#session;
+    const sessionValues = { user, setting: (name: string) => knownSetting(this.#session, name) };
+    return mirrorQueryText(node, catalog, settings.path, sessionValues) !== undefined;
+  }
+
   /**
    * Builds the request from the current catalog, because applications query it to see whether another client has
    * already created their tables. Returns undefined for a statement on user tables.

@@ -33,26 +33,18 @@ import { reportedSettings, SessionSettings } from "../state/settings.ts";
 import { endsFailure, type TransactionBlock } from "../state/transaction-block.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { storageError } from "../storage/storage-errors.ts";
-import { openStatements, type ParsedText, parsedText } from "../syntax/packed-statements.ts";
-import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { PreparedStatements, portalBytes, refreshParameters, storePrepared } from "../utility/prepared-statements.ts";
 import { describe, resultColumnsOf, runUtility } from "../utility/utility.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { LARGE_TEXT, SimpleQueries } from "./simple-queries.ts";
-import { StatementRunner } from "./statement-runner.ts";
+import { parseText } from "./parse-text.ts";
+import { SimpleQueries } from "./simple-queries.ts";
+import { type DirectStatement, StatementRunner } from "./statement-runner.ts";
 
 /** The unnamed portal is charged only if its parameters are larger. Each of them counts as at least 64 bytes. */
 const FREE_PARAMETER_BYTES = 64 * 1024;
-
-/** The timeouts of some settings in milliseconds. 0: none. */
-interface Timeouts {
-  readonly of: SessionSettings;
-  readonly statementMs: number;
-  readonly idleMs: number;
-  readonly idleInTransactionMs: number;
-}
 
 /** The state of a guarded call: its timeout, and the planning step count at its start. */
 interface Watch {
@@ -94,7 +86,6 @@ export class Session implements SqlSession, SessionContext {
   #otherTransaction: SqlTransaction | undefined;
   /** Aborts the wait for another process: the parser of large statements, the schema mirror, or another node. */
   #waiting: { abort(): void } | undefined;
-  #knownTimeouts: Timeouts | undefined;
   #isCancelled = false;
   #isTimedOut = false;
   /** True from the start of a call until the client has the whole result. Only then can it be cancelled. */
@@ -123,7 +114,7 @@ export class Session implements SqlSession, SessionContext {
       start: () => this.#start(),
       nextStatement: () => this.#beginBudget(),
       end: () => this.#endQuery(),
-      parse: (text) => this.#parse(text, true),
+      executeDirect: (statement, read) => this.#executeDirect(statement, read),
       hasIdleTimeout: () => this.idleLimitMs > 0,
       dropUnnamedPortal: () => this.#dropUnnamedPortal(),
       commitImplicit: () => this.#endImplicit(),
@@ -143,7 +134,8 @@ export class Session implements SqlSession, SessionContext {
   }
 
   get idleLimitMs(): number {
-    return this.transaction === "none" ? this.#timeouts.idleMs : this.#timeouts.idleInTransactionMs;
+    const { idleMs, idleInTransactionMs } = this.settings.timeouts;
+    return this.transaction === "none" ? idleMs : idleInTransactionMs;
   }
 
   get settings(): SessionSettings {
@@ -274,12 +266,16 @@ export class Session implements SqlSession, SessionContext {
 
   // Calls
 
-  /** Applies only if no statement is running and no idle timer needs a reset, so the session state does not change. */
   executeDirect(name: string, parametersOf: ParameterReader): MaybePromise<DirectResult | undefined> {
-    if (this.#block !== undefined || this.#isClosed || this.#idleTimer !== undefined) return undefined;
     const prepared = this.prepared.get(name);
+    return prepared && this.#executeDirect(prepared, parametersOf);
+  }
+
+  /** Applies only if no statement is running and no idle timer needs a reset, so the session state does not change. */
+  #executeDirect(statement: DirectStatement, parametersOf: ParameterReader): MaybePromise<DirectResult | undefined> {
+    if (this.#block !== undefined || this.#isClosed || this.#idleTimer !== undefined) return undefined;
     this.#beginBudget();
-    const result = prepared === undefined ? undefined : this.runner.executeDirect(prepared, parametersOf);
+    const result = this.runner.executeDirect(statement, parametersOf);
     return result instanceof Promise ? this.#awaitDirect(result) : result;
   }
 
@@ -317,21 +313,6 @@ export class Session implements SqlSession, SessionContext {
     this.#ended();
   }
 
-  /**
-   * Parses large SQL strings off the main thread, so that the node keeps sending heartbeats. `isShared` is false for a
-   * named statement, whose plan must not be replaced by those of other sessions (`statement-plans.ts`).
-   */
-  async #parse(text: string, isShared: boolean): Promise<ParsedText> {
-    const { parser, statements } = this.services;
-    if (parser !== undefined && text.length >= LARGE_TEXT)
-      return openStatements(await this.abortable((signal) => parser.parse(text, signal)), text);
-    const cached = isShared ? statements.get(text) : undefined;
-    if (cached !== undefined) return parsedText([cached]);
-    const parsed = parsedText(parseStatements(text));
-    if (isShared && parsed.count === 1) statements.add(parsed.at(0));
-    return parsed;
-  }
-
   async abortable<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     this.check();
     const waiting = new AbortController();
@@ -351,7 +332,7 @@ export class Session implements SqlSession, SessionContext {
   ): Promise<StatementDescription> {
     return await this.#call(async () => {
       if (name === "") this.prepared.delete(""); // if Parse fails, Bind must not find the previous statement
-      const statements = await this.#parse(text, name === "");
+      const statements = await parseText(this, text, name === "");
       const { count } = statements;
       if (count > 1) throw new SqlError("42601", "cannot insert multiple commands into a prepared statement");
       const statement = count === 0 ? undefined : statements.at(0);
@@ -539,19 +520,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   #beginBudget(): void {
-    this.budget.begin(this.#timeouts.statementMs);
-  }
-
-  /** Every client message needs them, so the settings are looked up only when they may have changed. */
-  get #timeouts(): Timeouts {
-    const { settings } = this;
-    if (this.#knownTimeouts?.of === settings) return this.#knownTimeouts;
-    return (this.#knownTimeouts = {
-      of: settings,
-      statementMs: settings.number("statement_timeout"),
-      idleMs: settings.number("idle_session_timeout"),
-      idleInTransactionMs: settings.number("idle_in_transaction_session_timeout"),
-    });
+    this.budget.begin(this.settings.timeouts.statementMs);
   }
 
   /** Called when the client has its response. Starts the idle timer, so that a lost client cannot keep locks. */
@@ -559,7 +528,8 @@ export class Session implements SqlSession, SessionContext {
     this.#isRunning = false;
     if (this.#isClosed) return;
     if (this.#block === undefined && this.portals.size === 0) this.budget.release();
-    const limitMs = this.#block === undefined ? this.#timeouts.idleMs : this.#timeouts.idleInTransactionMs;
+    const { idleMs, idleInTransactionMs } = this.settings.timeouts;
+    const limitMs = this.#block === undefined ? idleMs : idleInTransactionMs;
     this.#idleTimer?.cancel();
     this.#idleTimer = limitMs === 0 ? undefined : this.services.clock.timer(limitMs, () => void this.close());
   }
@@ -607,7 +577,7 @@ export class Session implements SqlSession, SessionContext {
 
   #enter(): Watch {
     this.#checkOpen();
-    const limitMs = this.#timeouts.statementMs;
+    const limitMs = this.settings.timeouts.statementMs;
     const timer = limitMs === 0 ? undefined : this.services.clock.timer(limitMs, () => this.#timeOut());
     return { timer, steps: stepsSpent() };
   }

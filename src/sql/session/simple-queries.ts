@@ -3,19 +3,21 @@
  * Leaves  timeouts, cancellation and the transaction block to `session.ts`.
  * Source  section 55.2.2 of PostgreSQL's documentation; exec_simple_query() in src/backend/tcop/postgres.c.
  */
+import { isCoreError } from "../../base/errors.ts";
 import { holdTree } from "../budget/session-memory.ts";
-import type { SqlResult } from "../contract/sql-session.ts";
+import type { DirectResult, ParameterReader, SqlResult } from "../contract/sql-session.ts";
 import type { SessionContext } from "../execution/session-context.ts";
+import type { TemplateMatch } from "../execution/statement-cache.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
-import { completeResult, endingWith, Portal, type RowGuard, type StatementRun } from "../state/portal.ts";
-import type { ParsedText } from "../syntax/packed-statements.ts";
+import { SqlError } from "../sql-error.ts";
+import { CompleteRows, completeResult, endingWith, Portal, type RowGuard, type StatementRun } from "../state/portal.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import { LARGE_TEXT, parseText } from "./parse-text.ts";
+import type { DirectStatement } from "./statement-runner.ts";
+import { parametersOf } from "./template-plans.ts";
 
 /** A simple query yields after this many statements, because reads and rolled-back changes may never wait. */
 const PAUSE_STATEMENTS = 32;
-
-/** The number of characters that can be parsed in a few milliseconds. */
-export const LARGE_TEXT: number = 16 * 1024;
 
 const NONE: readonly never[] = [];
 
@@ -27,7 +29,8 @@ export interface SessionCalls {
   nextStatement(): void;
   /** Ends the call, and rolls back an implicit transaction that is still open. */
   end(): void;
-  parse(text: string): Promise<ParsedText>;
+  /** As `SqlSession.executeDirect`. */
+  executeDirect(statement: DirectStatement, read: ParameterReader): MaybePromise<DirectResult | undefined>;
   hasIdleTimeout(): boolean;
   dropUnnamedPortal(): void;
   commitImplicit(): MaybePromise<void>;
@@ -53,7 +56,7 @@ export class SimpleQueries {
     this.#start();
     let heldBytes = 0;
     try {
-      const statements = await session.guarded(() => this.#calls.parse(text));
+      const statements = await session.guarded(() => parseText(session, text, true));
       const { count } = statements;
       this.isInScript = count > 1;
       if (count === 0) {
@@ -82,15 +85,26 @@ export class SimpleQueries {
     const { block, services } = this.#session;
     // The commit of earlier statements may fail after the rows, and such a result has to be streamed.
     if (block !== undefined && (block.isFailed || !block.isExplicit)) return undefined;
-    const statement = services.statements.get(text);
-    return statement === undefined ? undefined : runCoroutine(this.#runCached(statement));
+    const found = services.statements.find(text);
+    if (found === undefined) return undefined;
+    return runCoroutine(
+      "template" in found ? this.#runCached(found.template.statement, found) : this.#runCached(found),
+    );
   }
 
-  *#runCached(statement: ParsedStatement): Coroutine<SqlResult | AsyncIterable<SqlResult>> {
+  *#runCached(statement: ParsedStatement, match?: TemplateMatch): Coroutine<SqlResult | AsyncIterable<SqlResult>> {
+    const read = this.#readDirect(statement, match);
+    const direct = read instanceof Promise ? yield* awaited(read) : read;
+    if (direct !== undefined) {
+      const { prepared, services } = this.#session;
+      prepared.delete("");
+      if (match !== undefined && services.counts !== undefined) services.counts.fromTemplate++;
+      return new CompleteRows(direct.columns, direct.rows, "SELECT");
+    }
     this.#start();
     let isStreaming = false;
     try {
-      const started = this.#session.guarded(() => this.#runStatement(statement, 0));
+      const started = this.#session.guarded(() => this.#runStatement(statement, 0, match));
       const run = started instanceof Promise ? yield* awaited(started) : started;
       // The session is not idle until a slow client has read its rows.
       const result = run.type === "rows" && this.#calls.hasIdleTimeout() ? undefined : completeResult(run);
@@ -103,6 +117,21 @@ export class SimpleQueries {
     }
   }
 
+  /** undefined: the statement is not a read by key outside a transaction, or the regular path has to report an error. */
+  #readDirect(statement: ParsedStatement, match: TemplateMatch | undefined): MaybePromise<DirectResult | undefined> {
+    const { block, portals } = this.#session;
+    if (block !== undefined || portals.size > 0) return undefined;
+    try {
+      return this.#calls.executeDirect(
+        { statement, parameterTypes: match?.template.parameterTypes ?? NONE },
+        ({ parameterTypes }, environment) => (match && parametersOf(match, parameterTypes, environment)) ?? NONE,
+      );
+    } catch (error) {
+      if (error instanceof SqlError || error instanceof RangeError || isCoreError(error)) return undefined;
+      throw error;
+    }
+  }
+
   async *#stream(run: StatementRun): AsyncGenerator<SqlResult> {
     try {
       yield* this.#deliver(run, true);
@@ -111,9 +140,9 @@ export class SimpleQueries {
     }
   }
 
-  #runStatement(statement: ParsedStatement, index: number): MaybePromise<StatementRun> {
+  #runStatement(statement: ParsedStatement, index: number, match?: TemplateMatch): MaybePromise<StatementRun> {
     this.#calls.dropUnnamedPortal();
-    const options = { index, parameters: NONE, parameterTypes: NONE, mayCommit: !this.isInScript };
+    const options = { index, parameters: NONE, parameterTypes: NONE, mayCommit: !this.isInScript, match };
     return this.#session.runner.run(statement, options);
   }
 

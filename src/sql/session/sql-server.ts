@@ -39,7 +39,7 @@ export class LocalSqlServer implements SqlServer {
   #counter = 0;
   #ready: Promise<void> | undefined;
 
-  constructor(options: SqlServerOptions) {
+  constructor(options: SqlServerOptions, statements: StatementCache = new StatementCache()) {
     const { transactions, clock, random } = options;
     const sessions = (): Iterable<Session> => this.#sessions.values();
     const store = new CatalogStore(transactions);
@@ -51,7 +51,7 @@ export class LocalSqlServer implements SqlServer {
       ...options,
       store,
       plans: new PlanCache(),
-      statements: new StatementCache(options.statementCache),
+      statements,
       sequences: new SequenceValues(transactions),
       rowNumbers: new RowNumbers(clock, options.random),
       logLanes: new LogLanes(options.node, random),

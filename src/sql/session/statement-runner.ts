@@ -51,6 +51,10 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows, collected } from "./buffered-rows.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { executeDdl } from "./execute-ddl.ts";
+import { TemplatePlans } from "./template-plans.ts";
+
+/** A simple query has no description. */
+export type DirectStatement = Pick<Prepared, "statement" | "parameterTypes"> & Partial<Prepared>;
 
 interface ChangeResult {
   readonly rows: readonly SqlRow[];
@@ -62,6 +66,7 @@ export class StatementRunner implements StatementServices {
   readonly constraints: ConstraintChecks;
   readonly session: SessionContext;
   readonly #plans: StatementPlans;
+  readonly #templates: TemplatePlans;
   readonly #direct: DirectReads;
   readonly #catalogQueries: CatalogQueries;
   readonly #described = new DescribedPlan();
@@ -72,6 +77,7 @@ export class StatementRunner implements StatementServices {
     this.#plans = new StatementPlans(session);
     this.constraints = new ConstraintChecks(this.setup);
     this.#catalogQueries = new CatalogQueries(session, this.setup);
+    this.#templates = new TemplatePlans(session, this.setup, this.#catalogQueries);
     this.#direct = new DirectReads(session.services.transactions, this.setup.header);
   }
 
@@ -218,19 +224,26 @@ export class StatementRunner implements StatementServices {
   }
 
   *#runOnce(
-    statement: ParsedStatement,
+    given: ParsedStatement,
     options: RunOptions,
     block: TransactionBlock,
     isSingleStatement: boolean,
   ): Coroutine<StatementRun> {
-    const { index, parameters, parameterTypes, described } = options;
+    const { index, parameterTypes, described, match } = options;
     const catalog = this.setup.knownCatalog(block) ?? (yield* awaited(this.setup.catalog(block)));
-    let planned = this.#plans.get(statement, catalog, parameterTypes, described);
+    // Each attempt converts the literals again, because a newer catalog may give them other types.
+    const bound = match && this.#templates.bind(match, block, catalog);
+    const statement =
+      match === undefined || bound !== undefined ? given : this.session.services.statements.parse(match);
+    const { parameters } = bound ?? options;
+    let planned = bound?.planned ?? this.#plans.get(statement, catalog, parameterTypes, described);
     if (planned === undefined) {
       const { plans, pause } = this.session.services;
       const isLarge = !plans.mayCache(statement.text); // as in `describe`
       if (isLarge) yield* awaited(pause?.());
-      const catalogQuery = yield* awaited(this.#catalogQueries.request(statement, block, catalog));
+      const catalogQuery = this.#catalogQueries.isCatalogQuery(statement, catalog)
+        ? yield* awaited(this.#catalogQueries.request(statement, block, catalog))
+        : undefined;
       if (catalogQuery !== undefined) return yield* awaited(this.#catalogQueries.run(catalogQuery, parameters, block));
       if (isLarge) yield* awaited(pause?.());
       planned = yield* this.#plan(statement, options, block, catalog);
@@ -258,20 +271,23 @@ export class StatementRunner implements StatementServices {
 
   /** Implements `SqlSession.executeDirect`, outside a transaction. */
   executeDirect(
-    { statement, parameterTypes, description }: Prepared,
+    { statement, parameterTypes, description: described }: DirectStatement,
     read: ParameterReader,
   ): MaybePromise<DirectResult | undefined> {
     const { services, database, settings } = this.session;
     const catalog = services.store.newest(database.oid);
     if (statement === undefined || catalog === undefined) return undefined;
-    const planned = this.#plans.get(statement, catalog, parameterTypes, description);
+    const planned = this.#plans.get(statement, catalog, parameterTypes, described);
     if (planned?.type !== "query" || !planned.plan.isDirect) return undefined;
     const { plan } = planned;
+    const description = described ?? plan;
     if (!hasSameColumns(description.columns, plan.columns) || !settings.allowsDirectReads) return undefined;
     const environment = this.setup.environment(undefined, catalog);
     const parameters = read(description, environment);
     if (parameters.length !== description.parameterTypes.length) return undefined;
     const rows = this.#direct.rows(plan, catalog, environment, parameters);
+    if (services.counts !== undefined && rows !== undefined)
+      services.counts[rows instanceof Promise ? "suspended" : "synchronous"]++;
     return andThen(rows, (all) => (all === undefined ? undefined : { columns: plan.columns, rows: all, environment }));
   }
 

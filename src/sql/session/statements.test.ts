@@ -11,18 +11,26 @@ import { MemoryServer, withBatchesOf } from "./testing/memory-server.ts";
 const folder = join(import.meta.dirname, "../../../test/sql/statements");
 
 describe("statements", () => {
+  const counts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
   it.each(readdirSync(folder))("%s", async (name) => {
-    const session = await new MemoryServer().connect();
-    expect(await runLogicTest(name, readFileSync(join(folder, name), "utf8"), (sql) => session.rows(sql))).toBe("");
+    const server = new MemoryServer();
+    const session = await server.connect(server.newServer(2, { counts }, "short"));
+    const script = readFileSync(join(folder, name), "utf8");
+    expect(await runLogicTest(name, script, (sql) => session.rows(sql))).toBe("");
+  });
+
+  it("have taken the short path", () => {
+    expect(counts.synchronous).toBeGreaterThan(50);
+    expect(counts.fromTemplate).toBeGreaterThan(300);
   });
 
   const isLong = process.env["ALTHING_LONG"] === "1";
   // This script has thousands of rows.
   const scripts = readdirSync(folder).filter((name) => isLong || name !== "deferrable-keys.slt");
-  describe.each(isLong ? [1, 2, 3, 7] : [2])("in batches of %i", (size) => {
+  describe.each(isLong ? [1, 2, 3, 7] : [2])("on the general path, in batches of %i", (size) => {
     it.each(scripts)("%s", async (name) => {
       const server = new MemoryServer();
-      const session = await server.connect(server.newServer(2, withBatchesOf(size)));
+      const session = await server.connect(server.newServer(2, withBatchesOf(size), "general"));
       expect(await runLogicTest(name, readFileSync(join(folder, name), "utf8"), (sql) => session.rows(sql))).toBe("");
     });
   });

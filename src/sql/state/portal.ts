@@ -216,7 +216,7 @@ export function completeResult(run: StatementRun): SqlResult | undefined {
   return run.type === "rows" && run.all !== undefined ? new CompleteRows(run.columns, run.all, run.tag) : undefined;
 }
 
-class CompleteRows implements RowsResult {
+export class CompleteRows implements RowsResult {
   readonly type = "rows";
   readonly columns: readonly ResultColumn[];
   readonly all: readonly SqlRow[];

@@ -186,12 +186,20 @@ const CACHE_MAX = 100;
 const SETTINGS_MAX = 1_000;
 const SETTINGS_LENGTH_MAX = 4 * 1024 * 1024;
 
+/** In milliseconds. 0: none. */
+export interface Timeouts {
+  readonly statementMs: number;
+  readonly idleMs: number;
+  readonly idleInTransactionMs: number;
+}
+
 export class SessionSettings {
   readonly #state: SettingsState;
   /** Computed lazily. */
   #values: ValueSettings | undefined;
   #path: readonly string[] | undefined;
   #allowsDirectReads: boolean | undefined;
+  #timeouts: Timeouts | undefined;
   /** Caches lookups by the name as given, because every statement reads the same settings. */
   readonly #cache = new Map<string, string>();
   readonly #numbers = new Map<string, number>();
@@ -381,6 +389,15 @@ export class SessionSettings {
     let value = this.#numbers.get(name);
     if (value === undefined) this.#numbers.set(name, (value = Number(this.get(name))));
     return value;
+  }
+
+  /** Every message of a client needs them. */
+  get timeouts(): Timeouts {
+    return (this.#timeouts ??= {
+      statementMs: this.number("statement_timeout"),
+      idleMs: this.number("idle_session_timeout"),
+      idleInTransactionMs: this.number("idle_in_transaction_session_timeout"),
+    });
   }
 
   /** True if a statement without BEGIN has its own snapshot and never needs to read at it again. */

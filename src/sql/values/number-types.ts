@@ -107,6 +107,8 @@ export const int4Type: SqlType = defineType({
 });
 
 export function parseBigint(text: string): bigint {
+  const plain = plainInteger(text);
+  if (plain !== undefined) return BigInt(plain);
   const digits = integer.exec(text)?.[1];
   if (digits === undefined) throw new SqlError("22P02", `invalid input syntax for type bigint: "${text}"`);
   // A megabyte of digits must not become a bigint

@@ -7,6 +7,7 @@ import { nodeKernels } from "../../../host/node-kernels.ts";
 import { NodeRandom } from "../../../host/node-random.ts";
 import type { ObservedEvent } from "../../../ports/observer.ts";
 import type { SqlServerOptions } from "../../../sql/contract/sql-server-options.ts";
+import type { ExecutionPath } from "../../../sql/session/testing/execution-paths.ts";
 import { MemoryServer } from "../../../sql/session/testing/memory-server.ts";
 import type { PgConnectionOptions } from "../pg-connection.ts";
 import { PgServer } from "../pg-server.ts";
@@ -79,10 +80,10 @@ export class TestPort {
   #isOpen = true;
   readonly #time: Promise<void>;
 
-  constructor(options: Partial<PgConnectionOptions> = {}, sql: Partial<SqlServerOptions> = {}) {
+  constructor(options: Partial<PgConnectionOptions> = {}, sql: Partial<SqlServerOptions> = {}, path?: ExecutionPath) {
     const observer = { observe: (event: ObservedEvent) => void this.events.push(event) };
     this.pg = new PgServer({
-      sql: this.memory.newServer(1, { observer, ...sql }),
+      sql: this.memory.newServer(1, { observer, ...sql }, path),
       users: undefined,
       kernels: nodeKernels,
       random: new NodeRandom(),

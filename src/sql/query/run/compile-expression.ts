@@ -469,9 +469,9 @@ function withArguments(
   apply: (values: readonly SqlValue[], runtime: Runtime) => MaybePromise<SqlValue>,
 ): AsyncCompute {
   const args = e.args.map((arg) => compileAsync(arg, layout));
-  return async (row, runtime) => {
-    const values: SqlValue[] = [];
-    for (const arg of args) values.push(await arg(row, runtime));
-    return apply(values, runtime);
-  };
+  return (row, runtime) =>
+    andThen(
+      mapInOrder(args, (arg) => arg(row, runtime)),
+      (values) => apply(values, runtime),
+    );
 }

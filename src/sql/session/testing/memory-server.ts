@@ -9,6 +9,7 @@ import { type BatchSizes, defaultBatchSizes } from "../../storage/batch-sizes.ts
 import type { SqlNotice } from "../../values/sql-row.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { LocalSqlServer } from "../sql-server.ts";
+import { type ExecutionPath, statementCacheOf, transactionsOf } from "./execution-paths.ts";
 
 /** Options for a node on which every batch and page has this size. */
 export function withBatchesOf(size: number): Partial<SqlServerOptions> {
@@ -27,20 +28,23 @@ export class MemoryServer {
     this.server = this.newServer(1);
   }
 
-  /** Creates the server of another node. */
-  newServer(node: number, options: Partial<SqlServerOptions> = {}): LocalSqlServer {
+  /** Creates the server of another node. Without `path`, each statement takes the path that it takes in production. */
+  newServer(node: number, options: Partial<SqlServerOptions> = {}, path?: ExecutionPath): LocalSqlServer {
     const { random, kernels, timeZones } = testEnvironment();
-    return new LocalSqlServer({
-      transactions: this.cluster.newGateway(),
-      clock: this.cluster.link.clock,
-      random,
-      kernels,
-      timeZones,
-      node,
-      observer: noopObserver,
-      firstDatabase: { name: "althing", owner: "althing" },
-      ...options,
-    });
+    return new LocalSqlServer(
+      {
+        transactions: transactionsOf(path, this.cluster.newGateway()),
+        clock: this.cluster.link.clock,
+        random,
+        kernels,
+        timeZones,
+        node,
+        observer: noopObserver,
+        firstDatabase: { name: "althing", owner: "althing" },
+        ...options,
+      },
+      path === undefined ? undefined : statementCacheOf(path),
+    );
   }
 
   async connect(server: LocalSqlServer = this.server): Promise<TestSession> {
