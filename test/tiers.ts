@@ -59,7 +59,7 @@ const slow: readonly string[] = [
   "src/sql/query/differential.test.ts",
   "src/sql/query/run/spilling.test.ts",
   "src/sql/schema-change/online-change.test.ts",
-  "src/sql/session/complex-statements.test.ts",
+  "src/sql/session/{complex-statements,leased-scripts}.test.ts",
   "src/storage/blobs/{blob-crash,compactor}.test.ts",
   "src/storage/wal/wal-corruption.test.ts",
   "src/txn/tablet/tablet-machine.test.ts",

@@ -119,6 +119,7 @@ class MemoryTransaction implements PlainTransaction {
         const rows = (step.reverse ? found.reverse() : found).slice(0, step.limit);
         return { type: "rows", rows, at: timestamp(at) };
       }
+      case "lease":
       case "locked-read":
         return { type: "declined" };
       case "scan-ranges":

@@ -12,6 +12,7 @@ import type { TaskStatus } from "../ports/task-registry.ts";
 import type { CallCounts, MethodCounts } from "../protocols/grpc/call-counts.ts";
 import { FIRST_BUCKET_MS, LATENCY_BUCKETS, services, type Traffic } from "../protocols/request-metrics.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
+import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
 import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { TransactionOutcome } from "../txn/transaction-service.ts";
 
@@ -188,6 +189,17 @@ export function sqlMetrics(
       type: "counter",
       help: "SQL statements that have failed at a limit: statement-memory, node-memory or step-time.",
       samples: Object.entries(rejections).map(([limit, value]) => ({ labels: { limit }, value })),
+    },
+  ];
+}
+
+export function catalogLeaseMetrics(counts: CatalogLeaseCounts): readonly SampledMetric[] {
+  return [
+    {
+      name: "althing_sql_catalog_leases_total",
+      type: "counter",
+      help: "Catalog leases that this node has acquired, returned or lost, and those of any node that its DDL has expired.",
+      samples: Object.entries(counts).map(([event, value]) => ({ labels: { event }, value })),
     },
   ];
 }

@@ -36,12 +36,14 @@ import { explainedStatus, type KnownProblems, removedNodeStatus } from "../proto
 import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
+import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
 import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import {
+  catalogLeaseMetrics,
   type EtcdStats,
   etcdMetrics,
   readMetrics,
@@ -189,10 +191,11 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => requestMetrics(traffic));
   metrics.addSource(() => taskMetrics(node.tasks.list()));
   if (data !== undefined) {
-    const { keyspace, sqlMemory, sqlCounts } = data;
+    const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
+    metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
   }
   return new Server({ node, files, sql }, server, scope.move());
 }
@@ -201,6 +204,7 @@ interface MetricSources {
   readonly keyspace: Keyspace;
   readonly sqlMemory: MemoryPool;
   readonly sqlCounts: StatementCounts;
+  readonly catalogLeaseCounts: CatalogLeaseCounts;
 }
 
 /** Undefined on an acceptor, which stores no data. */
@@ -216,6 +220,7 @@ function dataServices(
   const parser = scope.own(new ChildStatementParser());
   const budget = sqlBudget(options.node, () => node.group.members.length);
   const sqlCounts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
+  const catalogLeaseCounts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
   const sql: SqlServer = scope.own(
     new LazySqlServer({
       beforeLoad: options.beforeSql,
@@ -239,6 +244,7 @@ function dataServices(
       parser,
       ...budget,
       counts: sqlCounts,
+      catalogLeaseCounts,
       pause: () => node.store.lane.pause("a query of SQL"),
     }),
   );
@@ -258,6 +264,7 @@ function dataServices(
     sql,
     sqlMemory: budget.pool,
     sqlCounts,
+    catalogLeaseCounts,
   };
 }
 

@@ -173,13 +173,16 @@ export type TabletRequest =
   | {
       readonly type: "locked-read";
       readonly transaction: TransactionId;
-      readonly guard: Guard;
-      readonly shared: Uint8Array;
+      /** Both are undefined if the gateway has a lease for them. */
+      readonly guard: Guard | undefined;
+      readonly shared: Uint8Array | undefined;
       /** The request succeeds only if all these keys exist. */
       readonly keys: readonly Uint8Array[];
       readonly strength: LockStrength;
       /** The request succeeds only if this leader granted this lock and the transaction still holds it. */
       readonly witness: Pick<GrantedLock, "key" | "grant"> | undefined;
+      /** The leader tries to prove its leadership before it responds, even if that takes a round of heartbeats. */
+      readonly needsProof: boolean;
       readonly epoch?: LockEpoch;
     }
   /** Releases locks after a rollback to a savepoint, or at the end of a transaction that does not commit. */
@@ -291,10 +294,10 @@ export type TabletResponse =
   | ({ readonly type: "locked" } & LockGrant)
   /** One grant for each of the first locks of `try-locks`. There may be none. */
   | { readonly type: "grants"; readonly grants: readonly LockGrant[] }
-  /** `rows`: one per key, undefined if its lock is not free. `isProved`: leadership was confirmed locally. */
+  /** `rows`: one per key, undefined if its lock is not free. `isProved`: leadership was confirmed. */
   | {
       readonly type: "locked-values";
-      readonly shared: LockGrant;
+      readonly shared: LockGrant | undefined;
       readonly rows: readonly (LockGrant | undefined)[];
       readonly isProved: boolean;
     }

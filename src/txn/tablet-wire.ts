@@ -142,7 +142,10 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
       break;
     case "locked-read":
       encodeTransactionId(out, request.transaction);
-      out.bytes(request.guard.key).bytes(request.guard.value).bytes(request.shared).u8(rankOf(request.strength));
+      putOptional(out, request.guard?.key);
+      if (request.guard !== undefined) out.bytes(request.guard.value);
+      putOptional(out, request.shared);
+      out.u8(rankOf(request.strength)).u8(request.needsProof ? 1 : 0);
       putKeys(out.varint(request.epoch ?? 0), request.keys);
       putOptional(out, request.witness?.key);
       if (request.witness !== undefined) out.u53(request.witness.grant);
@@ -244,14 +247,16 @@ function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
     }
     case "locked-read": {
       const transaction = decodeTransactionId(input);
-      const guard = { key: input.bytes(), value: input.bytes() };
-      const shared = input.bytes();
+      const guarded = readOptional(input);
+      const guard = guarded && { key: guarded, value: input.bytes() };
+      const shared = readOptional(input);
       const strength = readStrength(input);
+      const needsProof = readFlag(input);
       const epoch = readEpoch(input);
       const keys = readKeys(input);
       const key = readOptional(input);
       const witness = key && { key, grant: input.u53() };
-      return { type, transaction, guard, shared, keys, strength, witness, ...epoch };
+      return { type, transaction, guard, shared, keys, strength, witness, needsProof, ...epoch };
     }
     case "unlock":
       return { type, transaction: decodeTransactionId(input), keys: readKeys(input), ...readPartialUnlock(input) };
@@ -341,7 +346,8 @@ export function encodeResponse(response: TabletResponse, prefix?: number): Uint8
       putGrant(out, response);
       break;
     case "locked-values":
-      putGrant(out.u8(response.isProved ? 1 : 0), response.shared);
+      out.u8(response.isProved ? 1 : 0).u8(response.shared === undefined ? 0 : 1);
+      if (response.shared !== undefined) putGrant(out, response.shared);
       out.varint(response.rows.length);
       for (const row of response.rows) {
         out.u8(row === undefined ? 0 : 1);
@@ -419,7 +425,7 @@ function readResponse(input: ByteReader, type: TabletResponse["type"]): TabletRe
       return { type, ...readGrant(input) };
     case "locked-values": {
       const isProved = readFlag(input);
-      const shared = readGrant(input);
+      const shared = readFlag(input) ? readGrant(input) : undefined;
       const rows: (LockGrant | undefined)[] = [];
       for (let left = readCount(input, 1); left > 0; left--) rows.push(readFlag(input) ? readGrant(input) : undefined);
       return { type, shared, rows, isProved };
@@ -562,7 +568,7 @@ function requestBytes(request: TabletRequest): number {
   if ("anchor" in request) size += request.anchor.length;
   if (request.type === "watch") for (const { key } of request.keys) size += key.length + 10;
   else if ("keys" in request) for (const key of request.keys) size += key.length + 2;
-  if (request.type === "locked-read") size += 64 + request.guard.value.length;
+  if (request.type === "locked-read") size += 64 + (request.guard?.value.length ?? 0);
   if (request.type === "scan-ranges") size += 48 * request.scans.length;
   if (request.type === "try-locks") size += 24 * request.locks.length;
   if (!("work" in request)) return size;

@@ -17,7 +17,15 @@
  */
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
-import type { Guard, LockStrength, RangeScan, TransactionId, WatchedKey, Write } from "./tablet-protocol.ts";
+import type {
+  Guard,
+  LockStrength,
+  RangeScan,
+  RowLockStrength,
+  TransactionId,
+  WatchedKey,
+  Write,
+} from "./tablet-protocol.ts";
 import type { TxnLimits } from "./txn-limits.ts";
 
 export interface TransactionService {
@@ -52,6 +60,29 @@ export interface TransactionService {
   watch?(call: KeyWatchCall, signal?: AbortSignal): Promise<readonly Uint8Array[] | undefined>;
   /** True while new rows are rejected because a disk is full. Absent: this service cannot determine it. */
   isFull?(): boolean;
+  /**
+   * Takes `count` consecutive timestamps from the oracle, at most 1,000,000, and resolves with the first. Fails with
+   * AlthingError. Absent in clients of a remote gateway.
+   */
+  takeTimestamps?(count: number): Promise<Timestamp>;
+}
+
+/**
+ * A promise that the caller holds up to a timestamp: no other transaction changes certain keys, or takes a lock on them
+ * that conflicts with `key-share`. While it lasts, a transaction needs no request to read or lock them (ADR 94).
+ */
+export interface Lease {
+  /** False once `transferLocks` may have been called for it. */
+  readonly isOpen: boolean;
+  /** Whether the transaction may commit at this timestamp. `lapsed`: not now, but the lease may be extended. */
+  check(at: Timestamp): "valid" | "lapsed" | "lost";
+}
+
+/** The transaction relies on the lease, in place of a `key-share` lock of one key and a validated read of another. */
+export interface LeaseUse {
+  readonly lease: Lease;
+  readonly lock?: Uint8Array | undefined;
+  readonly read?: Uint8Array | undefined;
 }
 
 /** `at`: the timestamp of an earlier read of the same statement. Default: a new one. */
@@ -142,6 +173,12 @@ export interface PlainTransaction {
    * stronger than `key-share` count only if it locks their keys again (lock-order/spare-locks).
    */
   abandonLocks?(position: number): void;
+  /**
+   * At any time, once per lease: replaces what the transaction has under its lease by ordinary locks and reads.
+   * Resolves with false if a lock was not granted, or the transaction began to commit or ended first. Absent: the
+   * transaction must not be given a lease.
+   */
+  transferLocks?(): Promise<boolean>;
 }
 
 export interface PlainWrite {
@@ -164,6 +201,8 @@ export type TransactionStep =
    * Only in the process of the gateway.
    */
   | { readonly type: "undo-writes"; readonly written: number }
+  /** The result is `locked`, or `declined`: then the caller locks or reads as usual. Only in the gateway's process. */
+  | ({ readonly type: "lease" } & LeaseUse)
   | { readonly type: "savepoint"; readonly number: number }
   /** Releases this savepoint and all later ones. Changes made since are kept. */
   | { readonly type: "release"; readonly number: number }
@@ -300,9 +339,16 @@ export type Statement = ByteLimit &
         readonly type: "locked-read";
         /** Each key once. */
         readonly keys: readonly Uint8Array[];
+        /** The precondition. The tablet of the rows checks it, if it has the key. */
         readonly guard: Guard;
+        /**
+         * Covers the guard and `shared`, so the rows may be in any one tablet. If the result has `at`, the caller must
+         * check the lease at that timestamp before the client sees the values.
+         */
+        readonly lease?: Lease | undefined;
         /** `shared` is one more key, locked `key-share`. Undefined: only the transaction's own writes are read. */
-        readonly lock: { readonly shared: Uint8Array; readonly strength: "no-key-update" | "update" } | undefined;
+        readonly lock: { readonly shared: Uint8Array; readonly strength: RowLockStrength } | undefined;
+        /** 0: the result is `declined` if a row is locked by another transaction. */
         readonly waitMs: number;
         /** True if the client sees the values, or data derived from them, before the commit. */
         readonly isClientVisible: boolean;

@@ -44,9 +44,9 @@ export const nodeMutants: readonly Mutant[] = [
     invariant: "locked-read/witness-validated",
     edits: [
       {
-        file: "src/txn/gateway/statement-run.ts",
-        find: "statement.isClientVisible ? this.#prove(result) : undefined",
-        replace: "statement.isClientVisible ? undefined : undefined",
+        file: "src/txn/gateway/locked-read.ts",
+        find: "needsProof: statement.isClientVisible && isUnproved",
+        replace: "needsProof: false",
       },
     ],
     why: "RETURNING shows a value that a deposed leader has given",
@@ -55,7 +55,7 @@ export const nodeMutants: readonly Mutant[] = [
     name: "snapshot-after-an-unproved-read",
     engine: "node",
     invariant: "locked-read/witness-validated",
-    edits: [{ file: "src/txn/gateway/statement-run.ts", find: "this.#prove(undefined) ?? ", replace: "" }],
+    edits: [{ file: "src/txn/gateway/statement-run.ts", find: "this.#prove() ?? ", replace: "" }],
     why: "a query shows own writes that were made from the rows of a deposed leader",
   },
   {

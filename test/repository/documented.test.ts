@@ -13,6 +13,7 @@ import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
 import {
+  catalogLeaseMetrics,
   readMetrics,
   requestMetrics,
   sqlMetrics,
@@ -64,6 +65,7 @@ describe("undocumentedMetrics()", () => {
     ...readMetrics({ fresh: { served: 0, declined: 0 }, proofs: { lease: 0, call: 0, round: 0 } }),
     ...taskMetrics([]),
     ...sqlMetrics(MemoryPool.unlimited(), { synchronous: 0, suspended: 0, fromTemplate: 0 }),
+    ...catalogLeaseMetrics({ acquired: 0, returned: 0, lost: 0, expired: 0 }),
   ])
     catalogue.set(name, type);
 

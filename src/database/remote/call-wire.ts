@@ -103,7 +103,7 @@ const steps = [
 ] as const satisfies readonly (TransactionStep["type"] | "read-at")[];
 /** SQL statements run in the same process as their gateway, and need no encoding. */
 type LocalStep =
-  | Extract<TransactionStep, { readonly type: "lock-rows" | "locked-read" | "compute" | "scan-ranges" }>
+  | Extract<TransactionStep, { readonly type: "lease" | "lock-rows" | "locked-read" | "compute" | "scan-ranges" }>
   | RunStep;
 type LocalResult = Extract<StepResult, { readonly type: "row-locks" | "computed" | "declined" | "ingested" | "pages" }>;
 type RunStep = Extract<TransactionStep, { readonly type: "ingest" | "undo-writes" }>;
@@ -249,6 +249,7 @@ function putStep(out: ByteWriter, step: TransactionStep): void {
 
 const isLocal = (step: TransactionStep): step is LocalStep =>
   isRunStep(step) ||
+  step.type === "lease" ||
   step.type === "lock-rows" ||
   step.type === "locked-read" ||
   step.type === "compute" ||

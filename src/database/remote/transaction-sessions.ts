@@ -160,7 +160,10 @@ async function runLimited(
   step: TransactionStep,
 ): Promise<StepResult> {
   const bytesMax = step.type === "scan" ? PAGE_BYTES : READ_BYTES_MAX;
-  const result = await plain.run(writes, "number" in step || isRunStep(step) ? step : { ...step, bytesMax });
+  const result = await plain.run(
+    writes,
+    "number" in step || step.type === "lease" || isRunStep(step) ? step : { ...step, bytesMax },
+  );
   const fits = result.type === "values" ? bytesOf(result.values) <= READ_BYTES_MAX : !isOverLimit(result);
   if (fits) return result;
   if (step.type === "read") return { type: "rejected", why: TOO_MANY_BYTES };

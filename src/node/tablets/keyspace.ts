@@ -270,6 +270,7 @@ export class Keyspace {
       readNow: (read) => gateway.readNow(read),
       readOnce: (keys, at) => (this.#map.isBootstrapped ? gateway.readOnce(keys, at) : Promise.resolve(undefined)),
       isFull: () => this.#fullNodes.full().length > 0,
+      takeTimestamps: (count) => gateway.takeTimestamps(count),
       watch: async (call, signal) => (this.#map.isBootstrapped ? await gateway.watch(call, signal) : undefined),
     };
   }

@@ -204,7 +204,7 @@ function keyOf(request: TabletRequest): Uint8Array {
     case "overtake":
       return request.key;
     case "locked-read":
-      return request.keys[0] ?? request.shared;
+      return request.keys[0] ?? request.shared ?? EMPTY_BYTES;
     case "validate":
     case "one-phase-commit":
     case "prepare":

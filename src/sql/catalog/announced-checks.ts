@@ -57,6 +57,7 @@ export function withoutLog(change: CatalogChange, { changeLog, oldLogs = [], ...
 
 /** online-ddl/log-withdrawn */
 async function withdrawLog(transaction: SqlTransaction, change: CatalogChange, table: Table): Promise<void> {
+  await change.revokeLeases();
   const savepoint = await transaction.savepoint();
   try {
     await change.statement.getLocked([storagePrefix(table.rows.storage)], "update", TABLE_LOCK_MS);
@@ -127,7 +128,7 @@ export async function tryWithdrawing(service: TransactionService, store: Catalog
     withdrawChecks(change);
     for (const it of claimedIndexes(change.catalog)) if (free.has(it.claim)) await withdrawIndex(change, it);
     for (const table of loggedTables(change.catalog)) await withdrawLog(transaction, change, table);
-    change.finish();
+    await change.finish();
     await statement.finish();
     await transaction.commit();
   } catch (error) {

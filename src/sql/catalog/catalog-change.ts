@@ -180,8 +180,14 @@ export class CatalogChange {
   /** Like `lockTable`, for a table that is not altered and so may have pending checks. */
   async blockWriters({ storage }: { readonly storage: number }): Promise<void> {
     const key = storagePrefix(storage);
+    await this.revokeLeases();
     await this.#lock(this.statement, key);
     this.statement.remove(key); // the key has no value; only the new version matters
+  }
+
+  /** catalog-lease/gate: writers may hold the lock of a table under a lease, which no tablet knows. */
+  async revokeLeases(): Promise<void> {
+    await this.store.leases.revoke(this.database, this.statement);
   }
 
   #change(changes: readonly Change[]): void {
@@ -192,8 +198,9 @@ export class CatalogChange {
   }
 
   /** Call once, after the last change and before the statement's own `finish`. */
-  finish(): void {
+  async finish(): Promise<void> {
     if (!this.#isChanged) return;
+    await this.revokeLeases();
     // A catalog with a missing type could not even be repaired. Fail this statement rather than all later ones.
     assert(this.#catalog.types.byOid(BOOL) !== undefined, "a catalog has types");
     const header: CatalogHeader = { version: this.#committedVersion, nextOid: this.#nextOid };

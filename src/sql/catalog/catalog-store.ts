@@ -4,21 +4,24 @@
  *     60 00000000 · database · 00000000      the header: version, next OID
  *     60 00000000 · database · OID           one object, as JSON
  *     60 00000000 · 00000000 · OID           a database
+ *     60 00000000 · fffffff0 · …             catalog leases (`lease-rows.ts`)
  *     60 00000000 · ffffffff · storage id    a dropped storage whose rows have to be removed
  *
  * catalog/own-snapshot. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the
- *     version there is the one it was planned with.
+ *     version there is the one it was planned with. A lease that covers the snapshot replaces that read.
  * catalog/ids-not-reused. Storage ids and database OIDs are never reused, so they are allocated in separate
  *     transactions, which no rollback undoes.
  *
  * Without catalog/ids-not-reused: T1 creates a table with storage 7, fills it, and rolls back. Rows of a bulk load may
  * already be stored. If 7 were allocated again, the next table would start with these rows.
  */
+import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 import type { Row, TransactionService } from "../../txn/transaction-service.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
 import { CatalogVersion } from "./catalog-version.ts";
@@ -89,14 +92,28 @@ const publicSchema: CatalogObject = {
   comment: "standard public schema",
 };
 
+export interface LeaseRevoker {
+  /**
+   * Waits until no node has a lease on the database's catalog, and prevents new ones until the statement's transaction
+   * ends. Call it before changing the catalog's header, and before a table lock that conflicts with writers.
+   */
+  revoke(database: Oid, statement: SqlStatement): Promise<void>;
+}
+
+const readOnly: LeaseRevoker = {
+  revoke: () => Promise.resolve(assert(false, "a store without leases changes no catalog")),
+};
+
 /** The list of databases, and a cache of the newest catalog of each database in use. */
 export class CatalogStore {
+  readonly leases: LeaseRevoker;
   readonly #service: TransactionService;
   readonly #newest = new Map<Oid, CatalogVersion>();
   #storageIds: number[] = [];
   #reserving: Promise<void> | undefined;
 
-  constructor(service: TransactionService) {
+  constructor(service: TransactionService, leases: LeaseRevoker = readOnly) {
+    this.leases = leases;
     this.#service = service;
   }
 
@@ -170,6 +187,7 @@ export class CatalogStore {
     await this.#transaction(async (transaction) => {
       const statement = transaction.statement();
       await statement.getLocked([headerKey(CLUSTER), headerKey(oid)], "update");
+      await this.leases.revoke(oid, statement);
       for await (const page of transaction.statement().scan(databaseRange(oid))) {
         for (const [key, value] of page) {
           statement.remove(key);

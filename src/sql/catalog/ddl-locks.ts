@@ -32,8 +32,15 @@ class LockBusy extends Error {
   }
 }
 
-/** catalog/no-hold-and-wait: `attempt` locks with `lock`, and leaves its writes in an unfinished statement. */
-export async function withDdlLocks<T>(transaction: SqlTransaction, attempt: (lock: DdlLock) => Promise<T>): Promise<T> {
+/**
+ * catalog/no-hold-and-wait: `attempt` locks with `lock`, and leaves its writes in an unfinished statement.
+ * `revokeLeases` precedes the wait for a busy lock (catalog-lease/gate).
+ */
+export async function withDdlLocks<T>(
+  transaction: SqlTransaction,
+  attempt: (lock: DdlLock) => Promise<T>,
+  revokeLeases: (statement: SqlStatement) => Promise<void>,
+): Promise<T> {
   const savepoint = await transaction.savepoint();
   let busy: Uint8Array | undefined;
   for (let count = 1; ; count++) {
@@ -49,7 +56,10 @@ export async function withDdlLocks<T>(transaction: SqlTransaction, attempt: (loc
       }
     };
     try {
-      if (busy !== undefined) await waitingLock(transaction.statement(), busy);
+      if (busy !== undefined) {
+        await revokeLeases(transaction.statement());
+        await waitingLock(transaction.statement(), busy);
+      }
       const result = await attempt(lock);
       await transaction.release(savepoint);
       return result;

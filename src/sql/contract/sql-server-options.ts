@@ -10,6 +10,7 @@ import type { TimeZones } from "../../ports/time-zones.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import type { StepLimits } from "../budget/budget.ts";
 import type { MemoryPool } from "../budget/memory-pool.ts";
+import type { CatalogLeaseCounts, CatalogLeaseTuning } from "../catalog/catalog-leases.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
 import type { SchemaMirror } from "./schema-mirror.ts";
@@ -54,6 +55,9 @@ export interface SqlServerOptions {
   readonly batchSizes?: BatchSizes;
   /** Incremented by the sessions, for metrics. */
   readonly counts?: StatementCounts;
+  readonly catalogLeases?: Partial<CatalogLeaseTuning> | undefined;
+  /** Incremented by the server, for metrics. */
+  readonly catalogLeaseCounts?: CatalogLeaseCounts | undefined;
   /** Cancels a session of another node. */
   readonly cancelRemote?: (processId: number, key: number) => void;
 }

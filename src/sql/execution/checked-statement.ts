@@ -7,15 +7,19 @@
  * (`txn/gateway/locked-read.ts`) guarded by the catalog version row. That suffices for writes, which take effect only
  * if the transaction commits. `check` takes a snapshot even then, because it precedes effects that a rollback cannot
  * undo, such as reporting an error or advancing a sequence.
+ *
+ * If the node has a lease on the version (`catalog/catalog-lease.ts`), neither check sends a request.
  */
 import { equalBytes } from "../../base/bytes.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { Guard, LockStrength } from "../../txn/tablet-protocol.ts";
+import { strengthCovers } from "../../txn/lock-strength.ts";
+import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
 import type { RangeScans, RowLockState, RowPage } from "../../txn/transaction-service.ts";
-import { decodeHeader, headerKey } from "../catalog/catalog-store.ts";
-import type { Oid, Table } from "../catalog/relation.ts";
+import type { CatalogLease } from "../catalog/catalog-lease.ts";
+import type { Table } from "../catalog/relation.ts";
 import type { RowsByKey } from "../dml/planned-change.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { concurrentUpdate } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { LockedReadOptions, SqlStatement } from "../storage/sql-statement.ts";
 import type {
@@ -25,40 +29,23 @@ import type {
   StoredRow,
   StoredValues,
 } from "../storage/statement-reads.ts";
+import type { CatalogHeaderRow } from "./catalog-header.ts";
 
 /** The statement has had no effect yet, and is retried with the newest catalog. */
 export class CatalogOutdated extends Error {
   override readonly name = "CatalogOutdated";
 }
 
-/** The row that stores a database's catalog version. Every statement reads it, and it rarely changes. */
-export class CatalogHeaderRow {
-  readonly key: Uint8Array;
-  #bytes: Uint8Array | undefined;
-  #version = 0;
-
-  constructor(database: Oid) {
-    this.key = headerKey(database);
-  }
-
-  versionIn(bytes: Uint8Array): number {
-    if (this.#bytes === undefined || !equalBytes(this.#bytes, bytes)) {
-      this.#version = decodeHeader(bytes).version;
-      this.#bytes = bytes;
-    }
-    return this.#version;
-  }
-
-  /** Returns the row's value at this version, or undefined if the session has not read that version. */
-  guardFor(version: number | undefined): Guard | undefined {
-    return this.#bytes === undefined || version !== this.#version ? undefined : { key: this.key, value: this.#bytes };
-  }
-}
-
 export interface CheckedCatalog {
   readonly header: CatalogHeaderRow;
   /** undefined: the transaction has changed the catalog itself, and holds its lock. */
   readonly version: number | undefined;
+}
+
+interface ReadOptions extends LockedReadOptions {
+  readonly isByKey: boolean;
+  /** The statement may not need all rows if it reads more keys. */
+  readonly keysMax?: number;
 }
 
 export class CheckedStatement implements StatementWrites {
@@ -68,15 +55,18 @@ export class CheckedStatement implements StatementWrites {
   #check: MaybePromise<void> | undefined;
   #isChecked: boolean;
   /** The parameters of the statement's locked read. undefined: it makes no (further) locked read. */
-  #readOptions: (LockedReadOptions & { readonly isByKey: boolean }) | undefined;
-  /** A locked read has succeeded. */
-  #isGuarded = false;
+  #readOptions: ReadOptions | undefined;
+  /** The parameters of a locked read that has succeeded. */
+  #guarded: ReadOptions | undefined;
+  #mayLockByKey = false;
 
   constructor(inner: SqlStatement, { header, version }: CheckedCatalog) {
     this.#inner = inner;
     this.#header = header;
     this.#version = version;
     this.#isChecked = version === undefined;
+    // catalog-lease/covers-timestamp: DDL has passed the transaction's lease, so its writes must not be shown.
+    if (version !== undefined && inner.hasLeaseBefore(version)) throw concurrentUpdate();
   }
 
   /** True once the catalog version has been verified. */
@@ -86,7 +76,7 @@ export class CheckedStatement implements StatementWrites {
 
   /** True if the catalog version is verified, or a mismatch would prevent the commit. */
   get mayWrite(): boolean {
-    return this.#isChecked || this.#isGuarded;
+    return this.#isChecked || this.#guarded !== undefined;
   }
 
   /**
@@ -103,6 +93,19 @@ export class CheckedStatement implements StatementWrites {
     this.#readOptions = { lock: undefined, isClientVisible: true, isByKey: true };
   }
 
+  /** Declares a query that reads and locks rows by key, and reads nothing after that. */
+  mayLockByKey(): void {
+    this.#mayLockByKey = true;
+  }
+
+  /** The next `get` reads rows that the query locks, unless there are more than `keysMax`. */
+  willLockByKey({ rows }: Table, strength: RowLockStrength, wait: LockWait, keysMax: number): void {
+    if (!this.#mayLockByKey) return;
+    this.#mayLockByKey = false;
+    const lock = { shared: storagePrefix(rows.storage), strength };
+    this.#readOptions = { lock, isClientVisible: true, isByKey: true, keysMax, neverWaits: wait !== "wait" };
+  }
+
   get(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
     const readOptions = this.#readOptions;
     if (readOptions?.isByKey === true)
@@ -110,23 +113,31 @@ export class CheckedStatement implements StatementWrites {
     return this.#isChecked ? this.#inner.get(keys) : this.#firstGet(keys);
   }
 
-  #lockedRead(keys: readonly Uint8Array[], readOptions: LockedReadOptions): MaybePromise<StoredValues | undefined> {
+  #lockedRead(keys: readonly Uint8Array[], readOptions: ReadOptions): MaybePromise<StoredValues | undefined> {
     this.#readOptions = undefined;
-    const guard = this.#header.guardFor(this.#version);
-    if (guard === undefined) return undefined;
-    return andThen(this.#inner.lockedRead(keys, guard, readOptions), (values) => {
-      this.#isGuarded ||= values !== undefined;
-      return values;
+    const lease = this.#header.lease(this.#version);
+    const guard = lease?.guard ?? this.#header.guardFor(this.#version);
+    if (guard === undefined || keys.length > (readOptions.keysMax ?? keys.length)) return undefined;
+    return andThen(this.#inner.lockedRead(keys, guard, readOptions, lease), (found) => {
+      if (found === undefined) return undefined;
+      // locked-read/precondition. The statement continues with a snapshot, which shows whether the catalog has changed.
+      if (found.at !== undefined && lease?.covers(found.at) !== true) return undefined;
+      this.#guarded = readOptions;
+      return found.values;
     });
   }
 
   /** Without a snapshot, the statement has read only the rows of its locked read. */
-  get #hasLockedAll(): boolean {
-    return this.#isGuarded && !this.#inner.hasSnapshot;
+  #hasLockedAll(strength: LockStrength): boolean {
+    const lock = this.#guarded?.lock;
+    return lock !== undefined && !this.#inner.hasSnapshot && strengthCovers(lock.strength, strength);
   }
 
-  /** Reads the rows and the catalog version in one call. */
+  /** Reads the rows and, without a lease, the catalog version in the same call. */
   #firstGet(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
+    const lease = this.#header.lease(this.#version);
+    if (lease !== undefined)
+      return andThen(this.#inner.get(keys), (values) => andThen(this.#checkWith(lease), () => values));
     return andThen(this.#inner.get([...keys, this.#header.key]), (values) => {
       this.#compare(values.at(-1));
       return values.slice(0, -1);
@@ -134,16 +145,28 @@ export class CheckedStatement implements StatementWrites {
   }
 
   async *scan(range: KeyRange, options?: StatementScanOptions): AsyncGenerator<readonly StoredRow[]> {
-    if (!this.#isChecked) await this.check();
-    yield* this.#inner.scan(range, options);
+    const lease = this.#isChecked ? undefined : this.#header.lease(this.#version);
+    if (lease === undefined) {
+      if (!this.#isChecked) await this.check();
+      yield* this.#inner.scan(range, options);
+      return;
+    }
+    // The first page takes the snapshot.
+    for await (const page of this.#inner.scan(range, options)) {
+      if (!this.#isChecked) await this.#checkWith(lease);
+      yield page;
+    }
+    if (!this.#isChecked) await this.#checkWith(lease);
   }
 
   firstPages(scans: RangeScans): MaybePromise<readonly (RowPage | undefined)[]> {
-    return andThen(this.check(), () => this.#inner.firstPages(scans));
+    const lease = this.#isChecked ? undefined : this.#header.lease(this.#version);
+    if (lease === undefined) return andThen(this.check(), () => this.#inner.firstPages(scans));
+    return andThen(this.#inner.firstPages(scans), (pages) => andThen(this.#checkWith(lease), () => pages));
   }
 
   lock(keys: readonly Uint8Array[], strength: LockStrength, wait: LockWait): MaybePromise<readonly RowLockState[]> {
-    if (this.#hasLockedAll) return keys.map(() => "locked");
+    if (this.#hasLockedAll(strength)) return keys.map(() => "locked");
     return andThen(this.check(), () => this.#inner.lock(keys, strength, wait));
   }
 
@@ -186,6 +209,21 @@ export class CheckedStatement implements StatementWrites {
     if (!this.#isChecked) return (this.#check ??= andThen(this.#firstGet([]), () => undefined));
   }
 
+  /** Verifies the catalog version by the lease alone. Returns false if the header has to be read. */
+  checkByLease(lease: CatalogLease | undefined = this.#header.lease(this.#version)): MaybePromise<boolean> {
+    if (lease === undefined) return false;
+    return andThen(this.#inner.timestamp(), (at) => {
+      if (!lease.covers(at)) return false;
+      return andThen(this.#inner.readUnder(lease, this.#header.key), (isLeased) => (this.#isChecked ||= isLeased));
+    });
+  }
+
+  #checkWith(lease: CatalogLease): MaybePromise<void> {
+    return andThen(this.checkByLease(lease), (isChecked) =>
+      isChecked ? undefined : andThen(this.#inner.get([this.#header.key]), ([bytes]) => this.#compare(bytes)),
+    );
+  }
+
   #compare(bytes: Uint8Array | undefined): void {
     if (bytes === undefined || this.#header.versionIn(bytes) !== this.#version) {
       throw new CatalogOutdated("the catalog has another version at the statement's snapshot");
@@ -195,6 +233,7 @@ export class CheckedStatement implements StatementWrites {
 
   /** catalog/table-lock. Locks each table once per transaction. */
   lockForWrites(table: Table): MaybePromise<void> {
+    if (this.#hasLockedTable(table)) return;
     return andThen(this.guard(table), (isLocked) => (isLocked ? undefined : this.#lockTable(table)));
   }
 
@@ -202,10 +241,7 @@ export class CheckedStatement implements StatementWrites {
   guard({ rows }: Table): MaybePromise<boolean> {
     if (this.#readOptions?.isByKey !== false) return false;
     const lock = { shared: storagePrefix(rows.storage), strength: "update" } as const;
-    return andThen(
-      this.#lockedRead([], { lock, isClientVisible: this.#readOptions.isClientVisible }),
-      (found) => found !== undefined,
-    );
+    return andThen(this.#lockedRead([], { ...this.#readOptions, lock }), (found) => found !== undefined);
   }
 
   #lockTable({ rows }: Table): MaybePromise<void> {
@@ -213,8 +249,22 @@ export class CheckedStatement implements StatementWrites {
     const key = storagePrefix(rows.storage);
     // Locking checks for changes since the snapshot, so a snapshot must exist.
     const read = andThen(this.check(), () => (inner.hasSnapshot ? undefined : inner.get([key])));
-    const locked = andThen(read, () => inner.lock([key], "key-share", "wait"));
+    const locked = andThen(
+      andThen(read, () => this.#lockByLease(key)),
+      (isLeased) => (isLeased ? LOCKED : inner.lock([key], "key-share", "wait")),
+    );
     return andThen(locked, (states) => void withoutTable(states));
+  }
+
+  /** The table is unchanged since the statement's snapshot, because the leased version is still the newest. */
+  #lockByLease(key: Uint8Array): MaybePromise<boolean> {
+    const lease = this.#header.lease(this.#version);
+    return lease !== undefined && this.#inner.lockUnder(lease, key);
+  }
+
+  #hasLockedTable({ rows }: Table): boolean {
+    const shared = this.#guarded?.lock?.shared;
+    return shared !== undefined && equalBytes(shared, storagePrefix(rows.storage));
   }
 
   /** Locks the table and the first rows in one call. The read of these rows has verified the catalog. */
@@ -223,10 +273,19 @@ export class CheckedStatement implements StatementWrites {
     keys: readonly Uint8Array[],
     strength: LockStrength,
   ): MaybePromise<readonly RowLockState[]> {
-    if (this.#hasLockedAll) return keys.map(() => "locked");
-    return andThen(this.#inner.lock(keys, strength, "wait", storagePrefix(rows.storage)), withoutTable);
+    if (this.#hasLockedAll(strength)) return keys.map(() => "locked");
+    const key = storagePrefix(rows.storage);
+    return andThen(
+      andThen(this.check(), () => this.#lockByLease(key)),
+      (isLeased) =>
+        isLeased
+          ? this.#inner.lock(keys, strength, "wait")
+          : andThen(this.#inner.lock(keys, strength, "wait", key), withoutTable),
+    );
   }
 }
+
+const LOCKED: readonly RowLockState[] = ["locked"];
 
 /** Checks and removes the last state, which belongs to the table's key. */
 function withoutTable(states: readonly RowLockState[]): readonly RowLockState[] {

@@ -3,6 +3,7 @@ import type { RangeVar } from "@pgsql/types";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { Budget } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import type { CatalogLeases } from "../catalog/catalog-leases.ts";
 import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
@@ -37,6 +38,7 @@ import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
 /** The components shared by all sessions of a node. */
 export interface SharedServices extends SqlServerOptions {
   readonly store: CatalogStore;
+  readonly leases: CatalogLeases;
   readonly plans: PlanCache;
   readonly statements: StatementCache;
   readonly sequences: SequenceValues;

@@ -1,6 +1,6 @@
 /** The session services for changing rows. Even a read-only statement has an instance, so construction is cheap. */
 import { assert } from "../../base/assert.ts";
-import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState, TransactionService } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
@@ -8,6 +8,7 @@ import type { ChangeSession } from "../dml/change-execution.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type BatchSizes, defaultBatchSizes } from "../storage/batch-sizes.ts";
+import type { LockWait } from "../storage/statement-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
@@ -91,6 +92,10 @@ export class StatementChanges implements ChangeSession {
 
   loadsInto(table: Table): TransactionService | undefined {
     return this.#scope.block.isPrivate(table.rows.storage) ? this.#services.transactions : undefined;
+  }
+
+  willLockByKey(table: Table, strength: RowLockStrength, wait: LockWait, keysMax: number): void {
+    this.#scope.checked.willLockByKey(table, strength, wait, keysMax);
   }
 
   lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): MaybePromise<readonly RowLockState[]> {

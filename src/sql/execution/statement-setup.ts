@@ -22,8 +22,9 @@ import type { StatementReads } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
+import { CatalogHeaderRow } from "./catalog-header.ts";
 import { SessionNames } from "./catalog-names.ts";
-import { CatalogHeaderRow, CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
+import { CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { referencesTo } from "./child-references.ts";
 import type { SessionContext, SessionExecution } from "./session-context.ts";
 import { sessionFunctions } from "./session-functions.ts";
@@ -67,7 +68,7 @@ export class StatementSetup {
   constructor(session: SessionContext, inner: InnerStatements) {
     this.#session = session;
     this.#inner = inner;
-    this.header = new CatalogHeaderRow(session.database.oid);
+    this.header = new CatalogHeaderRow(session.database.oid, session.services.leases);
   }
 
   now(): bigint {
@@ -176,7 +177,11 @@ export class StatementSetup {
   async current(block: TransactionBlock): Promise<CatalogVersion> {
     const { services, database } = this.#session;
     if (block.state.draft !== undefined) return block.state.draft.catalog;
-    const found = await services.store.load(database.oid, block.transaction.statement());
+    const statement = block.transaction.statement();
+    const known = services.store.newest(database.oid);
+    const checked = known && new CheckedStatement(statement, { header: this.header, version: known.version });
+    const isLeased = known !== undefined && (await checked?.checkByLease()) === true;
+    const found = isLeased ? known : await services.store.load(database.oid, statement);
     if (block.level !== "read-committed") block.catalog = found; // fixed by the snapshot, whatever other sessions load
     return found;
   }

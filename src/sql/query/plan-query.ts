@@ -48,6 +48,7 @@ function planBound(binding: Binding, { node, columns }: BoundQuery): OperatorPla
     isWriting: binding.isWriting,
     isReusable: binding.isReusable,
     isDirect: operator.isDirect === true && !binding.isWriting,
+    locksByKey: operator.locksByKey === true,
     run: (execution) => start(operator, execution),
   };
 }

@@ -4,13 +4,13 @@
  *
  * A plan is immutable and holds no session state, so all sessions share it. It is valid for one catalog version.
  */
-import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
-import type { StatementReads, StatementWrites } from "../storage/statement-reads.ts";
+import type { LockWait, StatementReads, StatementWrites } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -99,6 +99,8 @@ export interface Execution {
 export interface TableLocks {
   /** Called before the first write to a table. */
   lockForWrites(table: Table): MaybePromise<void>;
+  /** Announces that the next `get` reads rows by key, and that up to `keysMax` of them are locked. */
+  willLockByKey?(table: Table, strength: RowLockStrength, wait: LockWait, keysMax: number): void;
   /** Locks rows that the statement has read. Locks the table together with the first of them. */
   lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): MaybePromise<readonly RowLockState[]>;
 }
@@ -120,6 +122,8 @@ export interface QueryPlan {
   readonly isReusable: boolean;
   /** The plan is a single read by key, and waits for nothing else. */
   readonly isDirect: boolean;
+  /** The plan locks the rows of a single read by key, and reads nothing after that. */
+  readonly locksByKey: boolean;
   run(execution: Execution): QueryRows;
 }
 

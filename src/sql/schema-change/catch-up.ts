@@ -48,6 +48,8 @@ export interface CatchUpOptions {
   readonly batchRows: number;
   /** catch-up/same-catalog. Fails with 40001. */
   readonly checkCatalog: (reads: StatementReads) => Promise<void>;
+  /** Called before a table is locked (catalog-lease/gate). */
+  readonly revokeLeases: () => Promise<void>;
   /** Yields during long work. Fails if the client has cancelled. */
   readonly pause: () => Promise<void>;
 }
@@ -110,6 +112,7 @@ export class CatchUp {
 
   /** Returns the storage whose lock timed out, if any. */
   async #lock(storageIds: readonly number[], extraTimeoutMs: number | undefined): Promise<number | undefined> {
+    await this.#options.revokeLeases();
     for (const [i, storage] of storageIds.entries()) {
       const waitMs = i === 0 ? undefined : extraTimeoutMs;
       try {

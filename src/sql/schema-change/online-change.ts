@@ -180,7 +180,15 @@ async function onlineRows(
     }
   };
   const checkCatalog = (reads: StatementReads): Promise<void> => ddl.change.checkNoOtherChange(reads);
-  const catchUp = await CatchUp.begin({ transaction, rows: table.rows.storage, log, batchRows, checkCatalog, pause });
+  const catchUp = await CatchUp.begin({
+    transaction,
+    rows: table.rows.storage,
+    log,
+    batchRows,
+    checkCatalog,
+    revokeLeases: () => ddl.change.revokeLeases(),
+    pause,
+  });
   const rows = new StoredRows({
     context,
     execution,

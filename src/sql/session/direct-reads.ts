@@ -9,8 +9,9 @@
  */
 import { isCoreError } from "../../base/errors.ts";
 import type { ReadResponse, TransactionService } from "../../txn/transaction-service.ts";
+import type { CatalogLease } from "../catalog/catalog-lease.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { CatalogHeaderRow } from "../execution/checked-statement.ts";
+import type { CatalogHeaderRow } from "../execution/catalog-header.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { QueryPlan } from "../query/query-plan.ts";
 import type { StatementReads, StoredValues } from "../storage/statement-reads.ts";
@@ -73,15 +74,24 @@ export class DirectReads implements StatementReads {
   /** direct-read/one-snapshot */
   get(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
     const service = this.#service;
-    const all = [...keys, this.#header.key];
+    const lease = this.#header.lease(this.#version);
+    const all = lease === undefined ? [...keys, this.#header.key] : keys;
     const result = service.readNow?.({ type: "read", keys: all });
-    if (result !== undefined || service.readOnce === undefined) return this.#valuesOf(keys, result);
+    if (result !== undefined || service.readOnce === undefined) return this.#valuesOf(keys, result, lease);
     this.#isWaiting = true;
-    return service.readOnce(all).then((later) => this.#valuesOf(keys, later));
+    return service.readOnce(all).then((later) => this.#valuesOf(keys, later, lease));
   }
 
-  #valuesOf(keys: readonly Uint8Array[], result: ReadResponse | undefined): StoredValues {
+  #valuesOf(
+    keys: readonly Uint8Array[],
+    result: ReadResponse | undefined,
+    lease: CatalogLease | undefined,
+  ): StoredValues {
     if (result?.type !== "values") throw notApplicable;
+    if (lease !== undefined) {
+      if (!lease.covers(result.at)) throw notApplicable;
+      return result.values;
+    }
     const header = result.values[keys.length];
     if (header === undefined || this.#header.versionIn(header) !== this.#version) throw notApplicable;
     return result.values.slice(0, keys.length);

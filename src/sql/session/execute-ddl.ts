@@ -44,6 +44,7 @@ export async function executeDdl<T>(
   announced?: number,
 ): Promise<T> {
   if (block.isReadOnly) throw readOnly(nameOfDdl(statement.node));
+  const { services, database } = runner.session;
   let sent = 0;
   const attempt = (lock: DdlLock): Promise<DdlAttempt<T>> => {
     let count = 0;
@@ -55,11 +56,11 @@ export async function executeDdl<T>(
     return attemptDdl(runner, statement, block, work, { announced, lock, notice });
   };
   const { result, change, sequences, execution } = await (block.level === "read-committed"
-    ? withDdlLocks(block.transaction, attempt)
+    ? withDdlLocks(block.transaction, attempt, (plain) => services.leases.revoke(database.oid, plain))
     : attempt(waitingLock));
   if (isSingleStatement) sequences.writeWith(change.statement);
   else await sequences.commit();
-  change.finish();
+  await change.finish();
   const duplicate = await change.statement.finish();
   if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);
   block.state = { ...block.state, draft: change.draft };

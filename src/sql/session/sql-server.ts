@@ -7,6 +7,7 @@ import { isCoreError } from "../../base/errors.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import type { BackgroundTask } from "../../ports/background-task.ts";
 import { withdrawAbandoned } from "../catalog/announced-checks.ts";
+import { CatalogLeases } from "../catalog/catalog-leases.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
 import { outlineOf, type RelationOutline } from "../contract/outline.ts";
@@ -42,7 +43,8 @@ export class LocalSqlServer implements SqlServer {
   constructor(options: SqlServerOptions, statements: StatementCache = new StatementCache()) {
     const { transactions, clock, random } = options;
     const sessions = (): Iterable<Session> => this.#sessions.values();
-    const store = new CatalogStore(transactions);
+    const leases = new CatalogLeases(options);
+    const store = new CatalogStore(transactions, leases);
     this.#tasks = [cleanDroppedStorages(options, transactions), withdrawAbandoned(options, transactions, store)];
     this.#longTransactions = new LongTransactions(options, () =>
       [...this.#sessions.values()].flatMap(({ block }) => block ?? []),
@@ -50,6 +52,7 @@ export class LocalSqlServer implements SqlServer {
     this.#services = {
       ...options,
       store,
+      leases,
       plans: new PlanCache(),
       statements,
       sequences: new SequenceValues(transactions),
@@ -113,6 +116,7 @@ export class LocalSqlServer implements SqlServer {
     this.#services.notifications.close();
     await this.#services.mirror?.close();
     await Promise.all([...this.#sessions.values()].map((session) => session.close()));
+    await this.#services.leases.close();
   }
 
   async #start(): Promise<void> {

@@ -327,6 +327,8 @@ export class StatementRunner implements StatementServices {
   ): Coroutine<StatementRun> {
     const { columns } = plan;
     if (plan.isDirect && execution.block.transaction.hasWritten) execution.checked.willReadByKey();
+    // As for changes, the statement must remain retryable (sql-session/safe-retry).
+    if (plan.locksByKey && (isSingleStatement || execution.block.isExplicit)) execution.checked.mayLockByKey();
     const rows = plan.run(execution);
     if (!plan.isWriting) {
       const next = rowsRequested === 0 ? [] : rows.next(rowsRequested);

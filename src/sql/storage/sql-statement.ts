@@ -8,6 +8,7 @@ import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type { Guard, LockStrength } from "../../txn/tablet-protocol.ts";
 import type {
+  LeaseUse,
   PlainRead,
   PlainTransaction,
   PlainWrite,
@@ -22,6 +23,7 @@ import type {
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
+import type { HeldLease, LeaseHold } from "./lease-hold.ts";
 import { readableRange } from "./row-keys.ts";
 import type { ScanPrefetcher } from "./scan-prefetcher.ts";
 import type { LockWait, StatementScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
@@ -34,10 +36,11 @@ const WRITE_BYTES = 500;
 const INSERT_STRENGTH = "no-key-update";
 
 export type StepSuccess = Exclude<StepResult, { readonly type: "failed" | "rejected" }>;
-export type LockedReadOptions = Pick<
-  Extract<TransactionStep, { readonly type: "locked-read" }>,
-  "lock" | "isClientVisible"
->;
+export interface LockedReadOptions
+  extends Pick<Extract<TransactionStep, { readonly type: "locked-read" }>, "lock" | "isClientVisible"> {
+  /** NOWAIT and SKIP LOCKED: there is no locked read if a row is busy. */
+  readonly neverWaits?: boolean;
+}
 type LockStates = readonly RowLockState[];
 
 interface StatementContext {
@@ -49,6 +52,12 @@ interface StatementContext {
   /** Fails with 54000. */
   apply(writes: readonly PlainWrite[]): void;
   readonly locks: Required<Pick<PlainTransaction, "lockPosition" | "abandonLocks">>;
+  readonly leases: {
+    /** Returns undefined if the transaction cannot rely on the lease. */
+    holdOf(lease: HeldLease): LeaseHold | undefined;
+    hasLeaseBefore(version: number): boolean;
+    readonly validatesReads: boolean;
+  };
   /** The size limit of a transaction, and therefore of a statement. */
   readonly sizeMax: Size;
   readonly keyBytesMax: number;
@@ -225,6 +234,53 @@ export class SqlStatement implements StatementWrites {
     return this.#snapshot !== undefined;
   }
 
+  /** `lock_timeout`, or a very long time. */
+  get lockMs(): number {
+    return this.#context.lockMs;
+  }
+
+  /** The timestamp of the statement's snapshot, which is taken if there is none yet. */
+  timestamp(): MaybePromise<Timestamp> {
+    if (this.#snapshot !== undefined) return andThen(this.#snapshot, ({ at }) => at);
+    const now = this.#readNow({ type: "read", keys: [] });
+    return (
+      now?.at ??
+      andThen(
+        this.#read((at) => ({ type: "read", keys: [], ...at })),
+        () => this.timestamp(),
+      )
+    );
+  }
+
+  /** True if the transaction still relies on a lease of an older catalog version. */
+  hasLeaseBefore(version: number): boolean {
+    return this.#context.leases.hasLeaseBefore(version);
+  }
+
+  /** Counts as a `key-share` lock of the key. False: the caller has to request the lock. */
+  lockUnder(lease: HeldLease, lock: Uint8Array): MaybePromise<boolean> {
+    return this.#useLease(lease, { lock });
+  }
+
+  /** Counts as a read of the key, which matters only at SERIALIZABLE. False: the caller has to read the key. */
+  readUnder(lease: HeldLease, read: Uint8Array): MaybePromise<boolean> {
+    return !this.#context.leases.validatesReads || this.#useLease(lease, { read });
+  }
+
+  #useLease(held: HeldLease, use: Omit<LeaseUse, "lease">): MaybePromise<boolean> {
+    const lease = this.#context.leases.holdOf(held);
+    if (lease === undefined) return false;
+    return andThen(this.#context.run({ type: "lease", lease, ...use }), ({ type }) => type === "locked");
+  }
+
+  /** Locks a key without a snapshot and without reading it. Resolves with false if the transaction had that lock. */
+  async lockKey(key: Uint8Array, strength: LockStrength, waitMs: number = this.#context.lockMs): Promise<boolean> {
+    const { locks } = this.#context;
+    const before = locks.lockPosition();
+    await this.#context.run({ type: "lock", keys: [key], strength, waitMs });
+    return locks.lockPosition() !== before;
+  }
+
   /** `shared`: an extra key that is locked `key-share` before the others. Its state is returned last. */
   lock(
     keys: readonly Uint8Array[],
@@ -294,12 +350,15 @@ export class SqlStatement implements StatementWrites {
   lockedRead(
     keys: readonly Uint8Array[],
     guard: Guard,
-    { lock, isClientVisible }: LockedReadOptions,
-  ): MaybePromise<StoredValues | undefined> {
-    const { isReadCommitted, lockMs: waitMs } = this.#context;
+    { lock, isClientVisible, neverWaits }: LockedReadOptions,
+    held?: HeldLease,
+  ): MaybePromise<{ readonly values: StoredValues; readonly at?: Timestamp } | undefined> {
+    const { isReadCommitted, lockMs, leases } = this.#context;
     if (!isReadCommitted || this.#snapshot !== undefined || this.#hasLong(keys)) return undefined;
-    const result = this.#context.run({ type: "locked-read", keys, guard, lock, waitMs, isClientVisible });
-    return andThen(result, (response) => (response.type === "values" ? response.values : undefined));
+    const lease = held && leases.holdOf(held);
+    const waitMs = neverWaits === true ? 0 : lockMs;
+    const result = this.#context.run({ type: "locked-read", keys, guard, lease, lock, waitMs, isClientVisible });
+    return andThen(result, (response) => (response.type === "values" ? response : undefined));
   }
 
   /** sql-txn/local-read */

@@ -27,6 +27,7 @@ import type {
   PlainWrite,
   ReadResponse,
   StepResult,
+  TransactionOutcome,
   TransactionService,
   TransactionStep,
 } from "../../txn/transaction-service.ts";
@@ -34,6 +35,7 @@ import type { Budget } from "../budget/budget.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
 import { type BatchSizes, defaultBatchSizes } from "./batch-sizes.ts";
+import type { HeldLease, LeaseHold } from "./lease-hold.ts";
 import { PrefetchReaders, ScanPrefetcher } from "./scan-prefetcher.ts";
 import { callWithDependents, lockWaitOf, type SessionWaits } from "./session-waits.ts";
 import { checkSize, type Size, type Snapshot, SqlStatement, type StepSuccess } from "./sql-statement.ts";
@@ -103,6 +105,7 @@ export class SqlTransaction {
   #readers: PrefetchReaders | undefined;
   readonly #waits: SessionWaits | undefined;
   #waitKey: Uint8Array | undefined;
+  #leaseHold: LeaseHold | undefined;
 
   constructor(service: TransactionService, options: SqlTransactionOptions) {
     const { level, lockTimeoutMs, check, pause, lockedEntriesMax = LOCKED_ENTRIES_MAX } = options;
@@ -164,6 +167,7 @@ export class SqlTransaction {
       apply: (writes) => this.#apply(writes),
       hold: (bytes) => this.#setHeldBytes(this.#heldBytes + bytes),
       locks: this,
+      leases: this,
       sizeMax: this.#sizeMax,
       keyBytesMax: this.#service.limits.keyBytesMax,
       isLatest,
@@ -178,6 +182,28 @@ export class SqlTransaction {
   /** Charges memory until the end or a rollback to an earlier savepoint. Negative: frees it. Fails with 53200. */
   hold(bytes: number): void {
     if (!this.#isDone) this.#setHeldBytes(Math.max(0, this.#heldBytes + bytes));
+  }
+
+  get validatesReads(): boolean {
+    return this.#level === "serializable";
+  }
+
+  /** Registers the transaction with the lease. undefined: it still relies on another one, or cannot use leases. */
+  holdOf(lease: HeldLease): LeaseHold | undefined {
+    const last = this.#leaseHold;
+    if (last?.of === lease) return last;
+    if (this.#isDone || last?.isTransferred === false) return undefined;
+    const plain = this.#plain;
+    if (plain.transferLocks === undefined) return undefined;
+    const hold = lease.hold(async () => (await plain.transferLocks?.()) === true);
+    if (hold === undefined) return undefined;
+    last?.end();
+    return (this.#leaseHold = hold);
+  }
+
+  hasLeaseBefore(version: number): boolean {
+    const hold = this.#leaseHold;
+    return hold !== undefined && hold.of.version < version && !hold.isTransferred;
   }
 
   lockPosition(): number {
@@ -227,7 +253,14 @@ export class SqlTransaction {
     this.#isDone = true;
     this.#setHeldBytes(0);
     this.#isInDoubt = true;
-    const outcome = await plain.commit(writes).catch(throwAsSql);
+    let outcome: TransactionOutcome;
+    try {
+      outcome = await plain.commit(writes);
+    } catch (error) {
+      throwAsSql(error);
+    } finally {
+      this.#leaseHold?.end();
+    }
     this.#isInDoubt = outcome.type === "unknown";
     if (outcome.type !== "committed") throw outcomeError(outcome, this.#level === "serializable");
   }
@@ -237,6 +270,7 @@ export class SqlTransaction {
     this.#isDone = true;
     this.#setHeldBytes(0);
     this.#begun?.abort();
+    this.#leaseHold?.end();
     this.#readers?.abort();
   }
 

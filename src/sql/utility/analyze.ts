@@ -88,7 +88,7 @@ async function updateStatistics(session: SessionContext, ranges: readonly (Range
     const table = change.catalog.tableOf(oid);
     if (table !== undefined) change.put({ ...table, statistics }); // it may have been dropped meanwhile
   }
-  change.finish();
+  await change.finish();
   await plain.finish();
   block.state = { ...block.state, draft: change.draft };
 }

@@ -1,6 +1,7 @@
 /** LOCK TABLE. */
 import type { Node, RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
+import { strengthsConflict } from "../../txn/lock-strength.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import type { SessionContext } from "../execution/session-context.ts";
@@ -38,7 +39,7 @@ export async function lockTables(
 
 /** `mode` is the number in the parse tree. */
 async function lockTable(
-  { runner: { setup } }: SessionContext,
+  { runner: { setup }, services, database }: SessionContext,
   block: TransactionBlock,
   range: RangeVar | undefined,
   mode: number,
@@ -53,6 +54,8 @@ async function lockTable(
     const key = storagePrefix(table.rows.storage);
     const statement = block.transaction.statement();
     await statement.get([key]);
+    // catalog-lease/gate. NOWAIT waits here too: a lease does not mean that a transaction uses the table.
+    if (strengthsConflict(strength, "key-share")) await services.leases.revoke(database.oid, statement);
     try {
       const [state] = await statement.lock([key], strength, isNoWait ? "nowait" : "wait");
       if (state === "changed") throw new CatalogOutdated("the table has been changed, and may have another storage");

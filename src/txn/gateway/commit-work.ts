@@ -7,6 +7,7 @@ import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { containsKey, intersectRanges, isEmptyRange, type KeyRange } from "../../keyspace/key-range.ts";
 import type { Routing, TabletLocation } from "../tablet-link.ts";
 import type { TabletWork, TransactionId, Write } from "../tablet-protocol.ts";
+import type { Lease } from "../transaction-service.ts";
 
 export interface CommitWork extends TabletWork {
   readonly transaction: TransactionId;
@@ -14,6 +15,8 @@ export interface CommitWork extends TabletWork {
   readonly anchor: Uint8Array | undefined;
   /** Whether a key of `absent` was written with `ifAbsent`. */
   readonly isInsert?: (key: Uint8Array) => boolean;
+  /** commit/within-lease */
+  readonly lease?: Lease | undefined;
 }
 
 export interface WorkPart {

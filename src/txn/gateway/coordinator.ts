@@ -21,6 +21,7 @@
  * commit/probe-before-retry. A one-phase commit without a response is retried only after a probe has shown that it can
  *     never apply. The probe is a read at the commit timestamp: it validates that a written key has no version with
  *     exactly that timestamp.
+ * commit/within-lease. A transaction that relies on a lease uses only commit timestamps that the lease allows.
  *
  * One written tablet: a one-phase commit. One log entry validates and writes everything, without intents and without a
  * record.
@@ -219,7 +220,7 @@ export class Coordinator {
     this.#heartbeatAtMs = nowMs + this.#options.heartbeatMs;
     const { writes, locks, snapshot, anchor } = this.#work;
     // A read-only transaction commits at its snapshot, unless it has to check that it held its row locks continuously.
-    const reliesOnLocks = locks.some(({ grant }) => grant !== undefined);
+    const reliesOnLocks = this.#work.lease !== undefined || locks.some(({ grant }) => grant !== undefined);
     if (writes.length === 0 && !reliesOnLocks) return this.#end({ type: "committed", at: snapshot });
     assert(writes.length === 0 || anchor !== undefined, "a transaction with writes has an anchor");
     return this.#requestTimestamp();
@@ -233,6 +234,9 @@ export class Coordinator {
   /** Starts a round at timestamp `at`. The work is divided again each time, because tablets may have been split. */
   #startRound(at: Timestamp, nowMs: number): readonly CoordinatorEffect[] {
     if (this.#phase.type !== "timing") return NOTHING; // the client has aborted in the meantime
+    const lease = this.#work.lease?.check(at); // commit/within-lease
+    if (lease === "lapsed") return this.#pause(nowMs);
+    if (lease === "lost") return this.#abort({ type: "retry", why: "forbidden" }, nowMs);
     const parts = this.#parts();
     const round: Round = {
       at,

@@ -102,6 +102,8 @@ export class GatewayTransaction implements PlainTransaction {
   #savepoints: Map<number, Savepoint> | undefined;
   /** Functions that cancel pending lock requests, by request id. */
   #lockRequests: Map<number, () => void> | undefined;
+  /** Resolves the pending `transferLocks`. */
+  #transferred: ((isGranted: boolean) => void) | undefined;
   /** Set when no more calls are accepted. "ended": because the commit was called, or the client aborted. */
   #closedBecause: AlthingError | "ended" | undefined;
 
@@ -171,6 +173,16 @@ export class GatewayTransaction implements PlainTransaction {
     this.#machine?.abandonLocks(position);
   }
 
+  transferLocks(): Promise<boolean> {
+    const machine = this.#machine;
+    if (this.#closedBecause !== undefined || this.#transferred !== undefined) return Promise.resolve(false);
+    if (machine === undefined) return Promise.resolve(true);
+    return new Promise((resolve) => {
+      this.#transferred = resolve;
+      this.#runEffects(machine.step({ type: "transfer" }));
+    });
+  }
+
   /** Like `abort`. With `error`, calls that were not committing yet fail with it. */
   end(error: AlthingError | undefined): void {
     this.#closedBecause ??= error ?? "ended";
@@ -214,7 +226,9 @@ export class GatewayTransaction implements PlainTransaction {
 
   /** gateway-txn/own-timestamp */
   #begin(call: Call): void {
-    const needsNone = call.type === "step" && (call.step.type === "locked-read" || this.#continuesRead(call.step));
+    const needsNone =
+      call.type === "step" &&
+      (call.step.type === "locked-read" || call.step.type === "lease" || this.#continuesRead(call.step));
     const recent = needsNone ? this.#gateway.recentTimestamp() : undefined;
     if (recent === undefined) this.#callOracle(call.type === "commit" ? 2 : 1);
     else this.#startFirst(call, recent);
@@ -261,6 +275,8 @@ export class GatewayTransaction implements PlainTransaction {
       case "ingest":
       case "undo-writes":
         return this.#stepDone({ type: "rejected", why: "tablets do not store provisional runs" });
+      case "lease":
+        return this.#stepDone({ type: machine.useLease(step) ? "locked" : "declined" });
       case "savepoint":
         this.#savepoints ??= new Map();
         this.#savepoints.set(step.number, machine.savepoint());
@@ -368,6 +384,10 @@ export class GatewayTransaction implements PlainTransaction {
         case "result":
           result = effect.result;
           break;
+        case "transferred":
+          this.#transferred?.(effect.isGranted);
+          this.#transferred = undefined;
+          break;
         case "unblocked":
           this.#gateway.unblocked(machine.id, effect.key);
           break;
@@ -405,6 +425,7 @@ export class GatewayTransaction implements PlainTransaction {
   #send(effect: SendEffect): void {
     const cancel = this.#gateway.send(this, effect);
     if (effect.request.type !== "lock" && effect.request.type !== "try-locks") return;
+    if (this.#machine?.isTransfer(effect.id) === true) return;
     this.#lockRequests ??= new Map();
     this.#lockRequests.set(effect.id, cancel);
   }

@@ -142,7 +142,7 @@ export class Gateway implements TransactionService {
           : undefined;
       },
       readNow: (read) => (read.type === "read" && read.keys.length <= KEYS_NOW_MAX ? this.readNow(read) : undefined),
-      lockNow: (request) => (this.#closing === undefined ? link.lockNow?.(request.shared, request) : undefined),
+      lockNow: (key, request) => (this.#closing === undefined ? link.lockNow?.(key, request) : undefined),
       hasSeen: (at) => at <= this.#newest,
     };
   }
@@ -189,6 +189,11 @@ export class Gateway implements TransactionService {
     if (at > this.#newest) this.#newest = at;
     this.#respondedMs = this.#options.clock.monotonicMs();
   };
+
+  async takeTimestamps(count: number): Promise<Timestamp> {
+    if (this.#closing !== undefined) throw closed();
+    return await this.#options.timestamps.take(count);
+  }
 
   async watch(call: KeyWatchCall, signal?: AbortSignal): Promise<readonly Uint8Array[] | undefined> {
     if (this.#closing !== undefined || signal?.aborted === true || this.#watches.size >= WATCH_CALLS_MAX)

@@ -15,7 +15,7 @@
  * `no-key-update` under the same number, and reads version 15. Had it kept 10, its commit would fail spuriously.
  */
 import { compareBytes } from "../../base/bytes.ts";
-import type { Timestamp } from "../../base/timestamp.ts";
+import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { keyName } from "../key-name.ts";
 import { combineStrengths, isTableStrength, strengthCovers } from "../lock-strength.ts";
 import type { GrantedLock, LockedKey, LockStrength, Write } from "../tablet-protocol.ts";
@@ -28,7 +28,7 @@ interface HeldLock {
   /** held-locks/first-grant */
   seen: Timestamp;
   /** The number of the first grant. If the lock was lost and taken again, the tablet knows it by another number. */
-  readonly grant: number;
+  grant: number;
   /** The version reported by the first grant that excludes all writers. */
   reported: ReportedVersion | undefined;
 }
@@ -50,6 +50,9 @@ export interface ReportedVersion {
 
 type Grant = Pick<HeldLock, "seen" | "grant"> & { readonly value?: Uint8Array | undefined };
 
+/** The grant number of a lock that no tablet knows, because the transaction has it under a lease. */
+const LEASED = 0;
+
 export class HeldLocks {
   readonly #changes: LockChange[] = [];
   readonly #byName = new Map<string, HeldLock>();
@@ -63,8 +66,22 @@ export class HeldLocks {
     return this.#changes.length;
   }
 
+  /** The keys that tablets have granted. */
   get keys(): readonly Uint8Array[] {
-    return [...this.#byName.values()].map(({ key }) => key);
+    return [...this.#byName.values()].flatMap(({ key, grant }) => (grant === LEASED ? [] : [key]));
+  }
+
+  get leasedKeys(): readonly Uint8Array[] {
+    return [...this.#byName.values()].flatMap(({ key, grant }) => (grant === LEASED ? [key] : []));
+  }
+
+  isLeased(key: Uint8Array): boolean {
+    return this.#byName.get(keyName(key))?.grant === LEASED;
+  }
+
+  /** Adds a `key-share` lock under a lease, for a key without a lock. The next grant of the key counts as its first. */
+  addLeased(key: Uint8Array): void {
+    this.add(key, "key-share", { seen: TIMESTAMP_ZERO, grant: LEASED });
   }
 
   strengthOf(key: Uint8Array): LockStrength | undefined {
@@ -107,6 +124,7 @@ export class HeldLocks {
       this.#byName.set(name, lock);
       return false;
     }
+    if (before.grant === LEASED) before.grant = grant;
     if (grant === before.grant && seen > before.seen) before.seen = seen;
     if (!strengthCovers(before.strength, strength)) {
       this.#changes.push({ lock: before, from: before.strength });
@@ -166,7 +184,10 @@ export class HeldLocks {
     if (this.count === 0 && snapshot === undefined) return [];
     const checks = new Map<string, LockedKey>();
     for (const { name, key, strength, seen, grant } of this.#byName.values()) {
-      checks.set(name, mustHold ? { key, strength, seen, grant } : { key, strength, seen });
+      if (grant === LEASED) continue;
+      // `table-share` excludes holders that never write the key, so its version would not show that it was lost.
+      const isContinuous = mustHold || (strength === "table-share" && writes.length > 0);
+      checks.set(name, isContinuous ? { key, strength, seen, grant } : { key, strength, seen });
     }
     if (snapshot !== undefined) {
       for (const { key, strength } of writes) {

@@ -30,6 +30,7 @@ class Rig {
   static async filled(): Promise<Rig> {
     const rig = new Rig();
     rig.link.readsNow = false;
+    rig.link.provesLockedReads = false;
     await rig.cluster.until(rig.begin().commit(["a", "b", "g", "z"].map((key) => put(key, key.toUpperCase()))));
     await rig.cluster.pass(20); // intents are removed after the client has its response
     rig.link.sent.length = 0;
@@ -62,7 +63,7 @@ class Rig {
   async loseWitness(): Promise<void> {
     const request = this.link.sent.find((one) => one.type === "locked-read");
     if (request === undefined) return expect.unreachable("there was a locked read");
-    const { transaction, shared } = request;
+    const { transaction, keys, shared = keys[0] ?? utf8("") } = request;
     this.link.send(shared, { type: "unlock", transaction, keys: [shared] }, 1_000, () => undefined);
     await this.cluster.pass(1);
   }

@@ -1,19 +1,20 @@
 /**
- * Locks rows and reads them in one request, without a snapshot and without a proof of leadership (ADR 46).
+ * Locks rows and reads them in one request, without a snapshot (ADR 46, ADR 95).
  * Owns    the preconditions of such a request, and what its response adds to the transaction.
- * Leaves  waiting for locks, and the proof when one is needed, to `statement-run.ts`; the leader's half to
- *         `tablet/row-locks.ts`.
+ * Leaves  the messages to `locked-read-run.ts`; the leader's half to `tablet/row-locks.ts`.
  * Source  a read under a lock that is kept until the commit needs no timestamp: Gray & Reuter 1993, section 7.6.
  *
- * locked-read/one-leader. All locked reads of a transaction are served by one leader: the one that has granted its
- *     *witness*, a lock that the transaction keeps until its end. The commit checks that lock (row-lock/lost-lock). So
- *     if the transaction commits, that leader had not been replaced when it responded, and its responses included
- *     everything that was acknowledged before.
- * locked-read/witness-validated. Before the client sees a value that may come from a locked read, the witness is
- *     validated, which requires a proof of leadership. So it is validated before the next snapshot of the transaction
- *     is used, and before the end of a locked read whose values the client sees.
+ * locked-read/one-leader. All locked reads of a transaction in one tablet are served by one leader: the one that has
+ *     granted the tablet's *witness*, a lock that the transaction keeps until its end. The commit checks that lock
+ *     (row-lock/lost-lock). So if the transaction commits, that leader had not been replaced when it responded, and its
+ *     responses included everything that was acknowledged before.
+ * locked-read/witness-validated. Before the client sees a value that may come from a locked read, the leader of that
+ *     read proves its leadership: with its response, or by validating the witness. All witnesses are validated before
+ *     the next snapshot of the transaction is used, and before the client sees one of its own writes.
  * locked-read/existing-rows. Only rows that exist are read in this way. "There is no such row" would leave no lock that
  *     the commit could check.
+ * locked-read/precondition. The caller's precondition is checked: the guard by the tablet, or the lease by the commit.
+ *     Values that the client sees under a lease alone come with a new timestamp, at which the caller checks the lease.
  *
  * Example: n1 has been replaced and does not know it. It has balance=100; its successor has committed balance=0.
  *     `UPDATE … SET balance = balance - 50` gets 100 from n1, and the client receives "UPDATE 1". Its commit fails
@@ -21,79 +22,147 @@
  *     With `RETURNING balance` the client would receive 50, and could act on that without a commit. So the statement
  *     fails instead (locked-read/witness-validated).
  */
+import { compareBytes } from "../../base/bytes.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
-import type { KeyedRequest } from "../retried-request.ts";
-import type { LockedReadRequest, TabletResponse } from "../tablet-protocol.ts";
+import { keyName } from "../key-name.ts";
+import { RetriedKeysRequest } from "../retried-request.ts";
+import type { LockedReadRequest, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import type { Statement } from "../transaction-service.ts";
 import type { TransactionState } from "./transaction-state.ts";
 
 export type LockedRead = Extract<Statement, { readonly type: "locked-read" }>;
 
-type Values = readonly (Uint8Array | undefined)[];
+export type LockedValues = Extract<TabletResponse, { readonly type: "locked-values" }>;
 
-/** `busy`: the first row that another transaction has locked, and the rows after it. */
-export type LockedReadEnd = { readonly values: Values } | { readonly busy: readonly Uint8Array[] };
+export interface LockedReadPlan {
+  /** undefined: the transaction has written all the rows itself. */
+  readonly request: LockedReadRequest | undefined;
+  /** A key of the tablet that serves the request. */
+  readonly key: Uint8Array;
+  /** locked-read/precondition */
+  readonly needsTimestamp: boolean;
+}
+
+export type LockedReadEnd =
+  /** `needsProof`: locked-read/witness-validated. */
+  | { readonly type: "values"; readonly values: readonly (Uint8Array | undefined)[]; readonly needsProof: boolean }
+  /** The first row that another transaction has locked, and the rows after it. */
+  | { readonly type: "busy"; readonly keys: readonly Uint8Array[] }
+  | { readonly type: "declined" };
 
 /** Maximum keys per locked read. The leader locks and reads all of them in one event-loop iteration. */
 export const KEYS_MAX = 64;
 
-/** Builds the request. Returns undefined if a locked read is not applicable. */
-export function lockedReadRequest(
-  { keys, guard, lock }: LockedRead,
-  state: TransactionState,
-): LockedReadRequest | undefined {
-  const { id: transaction, buffer, locks, routing, witness } = state;
-  const shared = lock?.shared ?? witness?.key;
-  if (!state.usesLockedValues || shared === undefined || keys.length > KEYS_MAX) return undefined;
-  const { range } = routing.at(guard.key);
-  if (!containsKey(range, shared)) return undefined;
+const NO_ROWS: LockedValues = { type: "locked-values", shared: undefined, rows: [], isProved: true };
+
+/** Returns undefined if a locked read is not applicable. Otherwise the transaction relies on the lease from now on. */
+export function planLockedRead(statement: LockedRead, state: TransactionState): LockedReadPlan | undefined {
+  const { guard, lease, lock, isClientVisible } = statement;
+  const { id: transaction, locks, routing } = state;
+  const keys = state.usesLockedValues ? unwrittenKeys(statement, state) : undefined;
+  if (keys === undefined) return undefined;
+  const key = keys[0] ?? guard.key;
+  const { range } = routing.at(key);
+  for (const each of keys) if (!containsKey(range, each)) return undefined;
+  const witness = state.witnesses.find(({ lock: held }) => containsKey(range, held.key))?.lock;
+  const isLeased = lease !== undefined && state.useLease({ lease, lock: lock?.shared });
+  let shared: Uint8Array | undefined;
+  if (lock !== undefined && !isLeased) {
+    if (containsKey(range, lock.shared) && !locks.isLeased(lock.shared)) shared = lock.shared;
+    else if (!locks.covers(lock.shared, "key-share")) return undefined;
+  }
+  const hasWitness = keys.length > 0 || shared !== undefined || witness !== undefined;
+  // Under a lease the guard only replaces the timestamp.
+  const isGuarded = hasWitness && containsKey(range, guard.key) && (!isLeased || isClientVisible);
+  if (!isGuarded && !isLeased) return undefined;
+  const needsTimestamp = isClientVisible && !isGuarded;
+  if (keys.length === 0 && !isGuarded) return { request: undefined, key, needsTimestamp };
+  const request: LockedReadRequest = {
+    type: "locked-read",
+    transaction,
+    guard: isGuarded ? guard : undefined,
+    shared,
+    keys,
+    strength: lock?.strength ?? "update",
+    witness,
+    needsProof: isClientVisible,
+  };
+  return { request: state.lockEpoch === 0 ? request : { ...request, epoch: state.lockEpoch }, key, needsTimestamp };
+}
+
+/** The keys that the tablet has to lock and read. undefined: the statement cannot be a locked read. */
+function unwrittenKeys({ keys, lock }: LockedRead, { buffer, locks }: TransactionState): Uint8Array[] | undefined {
+  if (keys.length > KEYS_MAX) return undefined;
   const unwritten: Uint8Array[] = [];
   for (const key of keys) {
     if (buffer.get(key) === undefined) {
-      if (lock === undefined || !containsKey(range, key)) return undefined;
+      if (lock === undefined) return undefined;
       unwritten.push(key);
     } else if (lock !== undefined && !locks.covers(key, lock.strength)) return undefined;
   }
-  const held = witness ?? locks.granted(shared); // locked-read/one-leader
-  const strength = lock?.strength ?? "update";
-  const request = {
-    type: "locked-read",
-    transaction,
-    guard,
-    shared,
-    keys: unwritten,
-    strength,
-    witness: held,
-  } as const;
-  return state.lockEpoch === 0 ? request : { ...request, epoch: state.lockEpoch };
+  return unwritten;
 }
 
+/** Adds the locks of the response to the transaction. `request` and `response` are both absent or both present. */
 export function takeLockedValues(
   statement: LockedRead,
-  { shared, keys, strength }: LockedReadRequest,
-  response: Extract<TabletResponse, { readonly type: "locked-values" }>,
   state: TransactionState,
+  request?: LockedReadRequest,
+  response: LockedValues = NO_ROWS,
 ): LockedReadEnd {
-  const { locks, buffer } = state;
-  locks.add(shared, "key-share", response.shared);
+  if (request !== undefined) {
+    const busy = addLocks(request, response, state);
+    if (busy.length > 0) return statement.waitMs === 0 ? { type: "declined" } : { type: "busy", keys: busy };
+    if (!addWitness(request, response, state)) return { type: "declined" };
+  }
+  const { buffer } = state;
+  let next = 0;
+  const values = statement.keys.map((key) => (buffer.get(key) ?? response.rows[next++])?.value);
+  // A write of the transaction may come from a locked read in any tablet.
+  const isUnproved = !response.isProved || (next < values.length && state.isUnproved);
+  return { type: "values", values, needsProof: statement.isClientVisible && isUnproved };
+}
+
+/** Returns the keys that are not locked. */
+function addLocks(
+  { shared, keys, strength }: LockedReadRequest,
+  response: LockedValues,
+  { locks }: TransactionState,
+): readonly Uint8Array[] {
+  if (shared !== undefined && response.shared !== undefined) locks.add(shared, "key-share", response.shared);
   const busy: Uint8Array[] = [];
   for (const [i, key] of keys.entries()) {
     const row = response.rows[i];
     if (row === undefined) busy.push(key);
     else locks.add(key, strength, row);
   }
-  if (busy.length > 0) return { busy };
-  state.witness ??= locks.granted(shared);
-  state.isUnproved = !response.isProved;
-  let next = 0;
-  return { values: statement.keys.map((key) => (buffer.get(key) ?? response.rows[next++])?.value) };
+  return busy;
 }
 
-/** locked-read/witness-validated: undefined: there is nothing to prove. */
-export function proofOf({ id: transaction, witness, isUnproved }: TransactionState): KeyedRequest | undefined {
-  if (!isUnproved || witness === undefined) return undefined;
+/** locked-read/one-leader. False: the commit would check the grant of another leader than the one that responded. */
+function addWitness(request: LockedReadRequest, response: LockedValues, state: TransactionState): boolean {
+  const { isProved } = response;
+  const known = state.witnesses.find(({ lock }) => lock === request.witness);
+  if (known !== undefined) {
+    known.isProved = isProved;
+    return true;
+  }
+  const key = request.shared ?? request.keys[0];
+  const lock = key && state.locks.granted(key);
+  if (lock === undefined || lock.grant !== (response.shared ?? response.rows[0])?.grant) return false;
+  state.witnesses.push({ lock, isProved });
+  return true;
+}
+
+/** locked-read/witness-validated: one validation in each tablet with a locked read that is not proved. */
+export function proofOf({ id: transaction, witnesses, routing, ids, options }: TransactionState): RetriedKeysRequest {
+  const unproved = witnesses.filter(({ isProved }) => !isProved).map(({ lock }) => lock);
   const at = startOf(transaction); // any timestamp works, because no read is validated
-  const work = { writes: [], locks: [witness], absent: [], reads: [], snapshot: at };
-  return { key: witness.key, request: { type: "validate", transaction, at, work } };
+  const request = (keys: readonly Uint8Array[]): TabletRequest => {
+    const names = new Set(keys.map(keyName));
+    const locks = unproved.filter(({ key }) => names.has(keyName(key))).sort((a, b) => compareBytes(a.key, b.key));
+    return { type: "validate", transaction, at, work: { writes: [], locks, absent: [], reads: [], snapshot: at } };
+  };
+  return new RetriedKeysRequest({ keys: unproved.map(({ key }) => key), request }, routing, ids, options);
 }

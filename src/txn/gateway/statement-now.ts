@@ -8,7 +8,7 @@
 
 import type { LockedReadRequest, TabletResponse } from "../tablet-protocol.ts";
 import type { PlainRead, ReadResponse, Statement, StatementResult } from "../transaction-service.ts";
-import { type LockedRead, lockedReadRequest, takeLockedValues } from "./locked-read.ts";
+import { type LockedRead, planLockedRead, takeLockedValues } from "./locked-read.ts";
 import type { TransactionState } from "./transaction-state.ts";
 
 type ReadNow = (read: PlainRead) => ReadResponse | undefined;
@@ -17,7 +17,7 @@ export interface LocalAccess {
   /** Reads a few keys from any tablets. */
   readonly readNow: ReadNow;
   /** undefined: the leader is on another node, or busy. */
-  readonly lockNow: (request: LockedReadRequest) => TabletResponse | undefined;
+  readonly lockNow: (key: Uint8Array, request: LockedReadRequest) => TabletResponse | undefined;
 }
 
 const WRITTEN: StatementResult = { type: "written" };
@@ -29,7 +29,7 @@ export function statementNow(
   { readNow: read, lockNow }: LocalAccess,
 ): StatementResult | undefined {
   if (state.options.level !== "read-committed") return undefined;
-  if (statement.type === "locked-read") return lockedNow(statement, state, lockNow);
+  if (statement.type === "locked-read") return lockedNow(statement, state, read, lockNow);
   if (statement.type === "read")
     return statement.lock === undefined && !state.isUnproved ? valuesNow(statement, state, read) : undefined;
   if (statement.type !== "write") return undefined;
@@ -42,16 +42,20 @@ export function statementNow(
 function lockedNow(
   statement: LockedRead,
   state: TransactionState,
+  read: ReadNow,
   lock: LocalAccess["lockNow"],
 ): StatementResult | undefined {
-  if (statement.isClientVisible && state.isUnproved) return undefined;
-  const request = lockedReadRequest(statement, state);
-  const response = request && lock(request);
-  if (request === undefined || response?.type !== "locked-values") return undefined;
-  const end = takeLockedValues(statement, request, response, state);
-  return "busy" in end || (statement.isClientVisible && state.isUnproved)
-    ? undefined
-    : { type: "values", values: end.values };
+  const plan = planLockedRead(statement, state);
+  if (plan === undefined) return undefined;
+  const { key, request, needsTimestamp } = plan;
+  const at = needsTimestamp ? read({ type: "read", keys: [] })?.at : undefined;
+  if (needsTimestamp && at === undefined) return undefined;
+  const response = request && lock(key, request);
+  if (response !== undefined && response.type !== "locked-values") return undefined;
+  if (request !== undefined && response === undefined) return undefined;
+  const end = takeLockedValues(statement, state, request, response);
+  if (end.type !== "values" || end.needsProof) return undefined;
+  return at === undefined ? { type: "values", values: end.values } : { type: "values", values: end.values, at };
 }
 
 /** isolation/one-timestamp */

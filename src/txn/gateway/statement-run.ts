@@ -19,15 +19,8 @@ import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
-import { type FinalResponse, RetriedKeysRequest, RetriedRequest, type SendEffect } from "../retried-request.ts";
-import type {
-  LockedReadRequest,
-  LockGrant,
-  LockStrength,
-  RequestedLock,
-  TabletRequest,
-  TabletResponse,
-} from "../tablet-protocol.ts";
+import { type FinalResponse, RetriedKeysRequest, type SendEffect } from "../retried-request.ts";
+import type { LockGrant, LockStrength, RequestedLock, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
 import type {
   Row,
   RowLockState,
@@ -39,7 +32,8 @@ import type {
 import { MANY_LOCKS, TOO_MANY_BYTES, TOO_MANY_LOCKS } from "../txn-limits.ts";
 import { LockCheck } from "./lock-check.ts";
 import { LockSequence } from "./lock-sequence.ts";
-import { type LockedRead, lockedReadRequest, proofOf, takeLockedValues } from "./locked-read.ts";
+import type { LockedRead } from "./locked-read.ts";
+import { LockedReadRun, type StatementEnd, WitnessProof } from "./locked-read-run.ts";
 import { RangeBatch } from "./range-batch.ts";
 import { pieceOf, restOf } from "./read-now.ts";
 import { ScanCursor } from "./scan-cursor.ts";
@@ -52,15 +46,14 @@ export type StatementEffect =
   /** The transaction no longer waits for the lock of this key. */
   | { readonly type: "unblocked"; readonly key: Uint8Array }
   /** The end of the statement; no effect comes after it. */
-  | { readonly type: "done"; readonly result: StatementResult }
-  | { readonly type: "failed"; readonly outcome: TransactionOutcome };
+  | StatementEnd;
 
 type Stage =
   | { readonly type: "timing" }
   | { readonly type: "locking"; readonly sequence: LockSequence; readonly untilMs: number }
-  | { readonly type: "trying"; readonly id: number; readonly request: LockedReadRequest }
-  /** `result` is the result of a locked read. undefined: the statement has its snapshot, and continues. */
-  | { readonly type: "proving"; readonly call: RetriedRequest; readonly result: StatementResult | undefined }
+  | { readonly type: "locked-read"; readonly run: LockedReadRun }
+  /** The statement has its snapshot, and continues after the proof. */
+  | { readonly type: "proving"; readonly proof: WitnessProof }
   /** Validating the keys in `#toValidate`. */
   | { readonly type: "validating"; readonly call: RetriedKeysRequest }
   | { readonly type: "reading"; readonly call: RetriedKeysRequest }
@@ -90,6 +83,7 @@ export class StatementRun {
   #untilMs: number;
   /** With `isLatest`: the statement's own snapshot. */
   #latest: Timestamp | undefined;
+  #lockedRead: LockedReadRun | undefined;
   #restarts = 0;
   #stage: Stage = { type: "timing" };
   /** Values that tablets returned, by key name; undefined: the key does not exist. */
@@ -160,7 +154,7 @@ export class StatementRun {
   /** Keys whose locks are requested, and not yet among those of the transaction. */
   get pendingLocks(): readonly Uint8Array[] {
     const stage = this.#stage;
-    if (stage.type === "trying") return [stage.request.shared, ...stage.request.keys];
+    if (stage.type === "locked-read") return stage.run.pendingLocks;
     return stage.type === "locking" ? stage.sequence.keys : [];
   }
 
@@ -191,13 +185,14 @@ export class StatementRun {
   }
 
   timestamp(at: Timestamp, nowMs: number): readonly StatementEffect[] {
+    if (this.#lockedRead !== undefined) return this.#lockedRead.timestamp(at);
     if (this.#stage.type !== "timing") return NOTHING;
     if (this.#readsLatest) this.#latest = at;
     else {
       this.#state.snapshot = at;
       this.#state.newestSnapshot = at;
     }
-    return this.#prove(undefined) ?? this.#execute(nowMs);
+    return this.#prove() ?? this.#execute(nowMs);
   }
 
   #execute(nowMs: number): readonly StatementEffect[] {
@@ -221,7 +216,7 @@ export class StatementRun {
       case "compute":
         return this.#compute(statement);
       case "locked-read":
-        return this.#try(statement);
+        return this.#readLocked(statement);
       case "lock": {
         const { keys, strength } = statement;
         const requested = keys.filter((key) => !this.#isLocked({ key, strength }));
@@ -336,7 +331,7 @@ export class StatementRun {
       case "scan":
         return this.#isOutdated ? this.#restart() : this.#finish();
       case "locked-read":
-        return this.#try(statement); // the grants may be from another leader (locked-read/one-leader)
+        return this.#readLocked(statement); // the grants may be from another leader (locked-read/one-leader)
       case "lock":
         return done({ type: "locked" });
       case "lock-rows": {
@@ -374,31 +369,18 @@ export class StatementRun {
     return call.send();
   }
 
-  /** Sends one request without retries. The general path handles every other response. */
-  #try(statement: LockedRead): readonly StatementEffect[] {
-    const request = this.#restarts++ < 2 ? lockedReadRequest(statement, this.#state) : undefined;
-    if (request === undefined) return done(DECLINED);
-    const id = this.#state.ids.next();
-    this.#stage = { type: "trying", id, request };
-    return [{ type: "send", id, key: request.shared, request }];
-  }
-
-  #tried(request: LockedReadRequest, response: TabletResponse, nowMs: number): readonly StatementEffect[] {
-    const statement = this.#statement;
-    if (statement.type !== "locked-read" || response.type !== "locked-values") return done(DECLINED);
-    const end = takeLockedValues(statement, request, response, this.#state);
-    if ("busy" in end) return this.#lock(each(end.busy, request.strength), nowMs);
-    const result = { type: "values", values: end.values } as const;
-    return (statement.isClientVisible ? this.#prove(result) : undefined) ?? done(result);
+  #readLocked(statement: LockedRead): readonly StatementEffect[] {
+    const run = (this.#lockedRead ??= new LockedReadRun(statement, this.#state));
+    this.#stage = { type: "locked-read", run };
+    return run.request();
   }
 
   /** locked-read/witness-validated. Undefined: there is nothing to prove. */
-  #prove(result: StatementResult | undefined): readonly StatementEffect[] | undefined {
-    const proof = proofOf(this.#state);
-    if (proof === undefined) return undefined;
-    const call = new RetriedRequest(proof, this.#state.ids, this.#state.options);
-    this.#stage = { type: "proving", call, result };
-    return [call.send()];
+  #prove(): readonly StatementEffect[] | undefined {
+    if (!this.#state.isUnproved) return undefined;
+    const proof = new WitnessProof(this.#state);
+    this.#stage = { type: "proving", proof };
+    return proof.call.send();
   }
 
   // Reads
@@ -561,15 +543,12 @@ export class StatementRun {
         return NOTHING;
       case "locking":
         return this.#onLockResponse(stage.sequence, id, response, nowMs);
-      case "trying":
-        return id === stage.id ? this.#tried(stage.request, response, nowMs) : NOTHING;
-      case "proving": {
-        const final = stage.call.has(id) ? stage.call.onResponse(id, response, nowMs) : undefined;
-        if (final === undefined) return NOTHING;
-        if (final.type !== "yes") return fail({ type: "retry", why: "changed" });
-        this.#state.isUnproved = false;
-        return stage.result === undefined ? this.#execute(nowMs) : done(stage.result);
+      case "locked-read": {
+        const step = stage.run.onResponse(id, response, nowMs);
+        return "busy" in step ? this.#lock(step.busy, nowMs) : step;
       }
+      case "proving":
+        return stage.proof.onResponse(id, response, nowMs) ?? this.#execute(nowMs);
       case "validating": {
         const { response: final, sends } = stage.call.onResponse(id, response, nowMs);
         if (final !== undefined && final.type !== "yes") return fail({ type: "retry", why: "changed" });
@@ -667,13 +646,15 @@ export class StatementRun {
     }
     switch (stage.type) {
       case "timing":
-      case "trying":
       case "scanning-ranges":
       case "computing":
         return NOTHING;
       case "locking":
         return stage.sequence.open.flatMap(({ call }) => call.tick(nowMs));
+      case "locked-read":
+        return stage.run.tick(nowMs);
       case "proving":
+        return stage.proof.call.tick(nowMs);
       case "validating":
       case "reading":
         return stage.call.tick(nowMs);

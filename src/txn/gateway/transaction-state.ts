@@ -18,7 +18,7 @@ import type {
   TransactionId,
   Write,
 } from "../tablet-protocol.ts";
-import type { IsolationLevel, ReadBefore, WriteStatement } from "../transaction-service.ts";
+import type { IsolationLevel, Lease, LeaseUse, ReadBefore, WriteStatement } from "../transaction-service.ts";
 import type { CommitWork } from "./commit-work.ts";
 import { HeldLocks, type SpareLock } from "./held-locks.ts";
 import { ReadSet } from "./read-set.ts";
@@ -79,10 +79,11 @@ export class TransactionState {
   snapshot: Timestamp = TIMESTAMP_ZERO;
   /** The newest snapshot so far: the next page of a READ COMMITTED scan goes back to that of its first page. */
   newestSnapshot: Timestamp = TIMESTAMP_ZERO;
-  /** locked-read/one-leader */
-  witness: GrantedLock | undefined;
-  /** locked-read/witness-validated: the witness's leader has not proved its leadership since its last locked read. */
-  isUnproved = false;
+  /** locked-read/one-leader: one per tablet. `isProved`: its leader has proved its leadership since its last read. */
+  readonly witnesses: { readonly lock: GrantedLock; isProved: boolean }[] = [];
+  /** The lease that the commit checks, and the key that SERIALIZABLE has read under it. */
+  #lease: Lease | undefined;
+  #leasedRead: Uint8Array | undefined;
   /** lock-table/unlock-epoch */
   lockEpoch: LockEpoch = 0;
 
@@ -96,6 +97,29 @@ export class TransactionState {
   /** isolation/locked-value: false if a statement must read the key again, instead of using the grant's value. */
   get usesLockedValues(): boolean {
     return this.options.level === "read-committed" && this.savepoints.length === 0;
+  }
+
+  /** locked-read/witness-validated */
+  get isUnproved(): boolean {
+    for (const { isProved } of this.witnesses) if (!isProved) return true;
+    return false;
+  }
+
+  /** False: nothing has changed. The caller gives another lease only if the last one is no longer needed. */
+  useLease({ lease, lock, read }: LeaseUse): boolean {
+    if (read !== undefined && !lease.isOpen) return false;
+    if (lock !== undefined && !this.locks.covers(lock, "key-share")) {
+      if (!lease.isOpen || this.locks.has(lock)) return false;
+      this.locks.addLeased(lock);
+    }
+    this.#lease = lease;
+    this.#leasedRead ??= read;
+    return true;
+  }
+
+  /** From now on the commit validates the key that was read under the lease. */
+  transferRead(): void {
+    if (this.#leasedRead !== undefined) this.noteRead(singleKeyRange(this.#leasedRead));
   }
 
   /** isolation/reads-validated: a read before the first snapshot shows nothing to the client. */
@@ -226,6 +250,14 @@ export class TransactionState {
     return this.#unlock(others.concat(this.locks.keys), {});
   }
 
+  /** Releases what tablets may have granted for those of the keys that are still leased. */
+  releaseLeased(keys: readonly Uint8Array[]): readonly SendEffect[] {
+    return this.#unlock(
+      keys.filter((key) => this.locks.isLeased(key)),
+      {},
+    );
+  }
+
   #unlock(keys: readonly Uint8Array[], extra: { readonly partial?: PartialUnlock }): readonly SendEffect[] {
     return keysByTablet(keys, this.routing).map((part) => {
       const request = { type: "unlock", transaction: this.id, keys: part, ...extra } as const;
@@ -250,6 +282,8 @@ export class TransactionState {
       isInsert: (key) => this.#absent?.get(keyName(key))?.isInsert === true,
       reads: this.#reads.spans(),
       snapshot: this.snapshot,
+      // Without writes, SERIALIZABLE commits at its snapshot.
+      lease: level === "serializable" && writes.length === 0 ? undefined : this.#lease,
     };
   }
 }

@@ -40,7 +40,7 @@ import type { OwnLocks } from "../deadlock.ts";
 import { keysByTablet } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { LockStrength, TabletResponse, TransactionId, Write } from "../tablet-protocol.ts";
-import type { Statement, StatementResult, TransactionOutcome } from "../transaction-service.ts";
+import type { LeaseUse, Statement, StatementResult, TransactionOutcome } from "../transaction-service.ts";
 import { defaultTxnLimits } from "../txn-limits.ts";
 import {
   Coordinator,
@@ -49,6 +49,7 @@ import {
   defaultCoordinatorOptions,
 } from "./coordinator.ts";
 import type { Reader } from "./first-reads.ts";
+import { LockTransfer } from "./lock-transfer.ts";
 import { statementError } from "./statement-check.ts";
 import { type LocalAccess, statementNow } from "./statement-now.ts";
 import { type StatementEffect, StatementRun } from "./statement-run.ts";
@@ -85,12 +86,15 @@ export type TransactionEvent =
   /** Result of a `timestamp` effect, taken from the oracle after the effect was emitted. */
   | { readonly type: "timestamp"; readonly at: Timestamp; readonly nowMs: number }
   | { readonly type: "response"; readonly id: number; readonly response: TabletResponse; readonly nowMs: number }
+  /** Replaces the locks under a lease by those of tablets. One `transferred` effect follows. */
+  | { readonly type: "transfer" }
   | { readonly type: "stale-lock"; readonly key: Uint8Array }
   | { readonly type: "deadlock"; readonly cycle: readonly TransactionId[] }
   | { readonly type: "tick"; readonly nowMs: number };
 
 export type TransactionEffect =
   | CoordinatorEffect
+  | { readonly type: "transferred"; readonly isGranted: boolean }
   | { readonly type: "result"; readonly id: number; readonly result: StatementResult }
   /** The transaction no longer waits for the lock of this key: for `deadlock.ts`. */
   | { readonly type: "unblocked"; readonly key: Uint8Array };
@@ -114,6 +118,7 @@ export class Transaction implements OwnLocks {
   /** Set by the first tick. A lock request counts as a heartbeat, so a short transaction sends none. */
   #heartbeatAtMs: number | undefined;
   #outcome: TransactionOutcome | undefined;
+  #transfer: LockTransfer | undefined;
 
   constructor(id: TransactionId, routing: Routing, options: TransactionOptions = defaultTransactionOptions) {
     this.id = id;
@@ -155,6 +160,16 @@ export class Transaction implements OwnLocks {
       return undefined;
     if (statementError(statement, this.#state.buffer, this.#options.limits) !== undefined) return undefined;
     return statementNow(statement, this.#state, local);
+  }
+
+  useLease(use: LeaseUse): boolean {
+    assert(this.#phase.type === "open", "a lease is used between statements", { phase: this.#phase.type });
+    return this.#state.useLease(use);
+  }
+
+  /** True if the request belongs to no statement, and continues when one fails. */
+  isTransfer(id: number): boolean {
+    return this.#transfer?.has(id) === true;
   }
 
   savepoint(): Savepoint {
@@ -220,10 +235,16 @@ export class Transaction implements OwnLocks {
         return phase.type === "running" ? this.#ran(phase.run, phase.run.timestamp(event.at, event.nowMs)) : NOTHING;
       case "response": {
         if (this.#state.onUnlockResponse(event.id, event.response)) return NOTHING;
+        if (this.isTransfer(event.id)) {
+          this.#transfer?.onResponse(event.id, event.response, event.nowMs);
+          return this.#afterTransfer(NOTHING);
+        }
         if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
         const { id, response, nowMs } = event;
         return phase.type === "running" ? this.#ran(phase.run, phase.run.onResponse(id, response, nowMs)) : NOTHING;
       }
+      case "transfer":
+        return this.#startTransfer();
       case "stale-lock":
         return this.#state.restoreLocks([event.key]);
       case "deadlock":
@@ -288,7 +309,8 @@ export class Transaction implements OwnLocks {
     const phase = this.#phase;
     this.#heartbeatAtMs ??= nowMs + this.#options.heartbeatMs;
     const heartbeats = nowMs >= this.#heartbeatAtMs ? this.#sendHeartbeats(nowMs) : NOTHING;
-    const sends = phase.type === "ended" ? heartbeats : [...this.#state.retryLostUnlocks(), ...heartbeats];
+    const transfer = this.#transfer === undefined ? NOTHING : this.#afterTransfer(this.#transfer.tick(nowMs));
+    const sends = phase.type === "ended" ? heartbeats : [...this.#state.retryLostUnlocks(), ...transfer, ...heartbeats];
     return phase.type === "running" ? [...sends, ...this.#ran(phase.run, phase.run.tick(nowMs))] : sends;
   }
 
@@ -304,6 +326,32 @@ export class Transaction implements OwnLocks {
     });
   }
 
+  // Leased locks
+
+  #startTransfer(): readonly TransactionEffect[] {
+    const { type } = this.#phase;
+    if (type === "committing" || type === "ended" || this.#transfer !== undefined)
+      return [{ type: "transferred", isGranted: false }];
+    this.#state.transferRead();
+    this.#transfer = new LockTransfer(this.#state);
+    return this.#afterTransfer(this.#transfer.start());
+  }
+
+  #afterTransfer(sends: readonly TransactionEffect[]): readonly TransactionEffect[] {
+    const isGranted = this.#transfer?.isGranted;
+    if (isGranted === undefined) return sends;
+    this.#transfer = undefined;
+    return [...sends, { type: "transferred", isGranted }];
+  }
+
+  /** The transaction ends under its lease. Grants may be in flight, and are released. */
+  #stopTransfer(): readonly TransactionEffect[] {
+    const keys = this.#transfer?.keys;
+    if (keys === undefined) return NOTHING;
+    this.#transfer = undefined;
+    return [...this.#state.releaseLeased(keys), { type: "transferred", isGranted: false }];
+  }
+
   // Commit and rollback
 
   #commit(nowMs: number): readonly TransactionEffect[] {
@@ -314,7 +362,8 @@ export class Transaction implements OwnLocks {
     const { routing, ids } = this.#state;
     const coordinator = new Coordinator(this.#state.commitWork(), routing, this.#options.commit, ids);
     this.#phase = { type: "committing", coordinator };
-    const started = this.#coordinated(coordinator.step({ type: "start", nowMs }));
+    let started = this.#coordinated(coordinator.step({ type: "start", nowMs }));
+    if (this.#transfer !== undefined) started = [...this.#stopTransfer(), ...started];
     return this.#state.hasSpareLocks ? [...this.#state.releaseSpareLocks(), ...started] : started;
   }
 
@@ -339,7 +388,12 @@ export class Transaction implements OwnLocks {
   /** isolation/buffered-writes: nothing has changed, so only locks are left to release. */
   #end(outcome: TransactionOutcome, requested: readonly Uint8Array[] = []): readonly TransactionEffect[] {
     this.#phase = { type: "ended", outcome };
-    return [...this.#state.releaseLocks(requested), { type: "outcome", outcome }, { type: "ended" }];
+    return [
+      ...this.#stopTransfer(),
+      ...this.#state.releaseLocks(requested),
+      { type: "outcome", outcome },
+      { type: "ended" },
+    ];
   }
 
   #indexOf(savepoint: Savepoint): number {

@@ -35,7 +35,9 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
     case "overtake":
       return isLong(request.key) ? LONG_KEY : undefined;
     case "locked-read":
-      return isLong(request.guard.key) || isLong(request.shared) || request.keys.some(isLong) ? LONG_KEY : undefined;
+      return [request.guard?.key, request.shared, ...request.keys].some((key) => key !== undefined && isLong(key))
+        ? LONG_KEY
+        : undefined;
     case "validate":
       return request.work.writes.length > 0 ? "work that is only validated writes" : workError(request.work, limits);
     case "one-phase-commit":

@@ -154,17 +154,20 @@ export class RowLocks {
   lockAndRead(request: LockedReadRequest, nowMs: number): TabletResponse {
     const { transaction, guard, shared, keys, strength, witness, epoch } = request;
     const { state, latin1 } = this.#port;
-    if (!containsKey(state.range, shared) || !this.#holds(guard)) return NOT_DONE;
+    if (shared !== undefined && !containsKey(state.range, shared)) return NOT_DONE;
+    if (guard !== undefined && !this.#holds(guard)) return NOT_DONE;
     if (witness !== undefined && this.#table.grantOf(transaction, latin1(witness.key)) !== witness.grant)
       return NOT_DONE;
     const found: Version[] = [];
     for (const key of keys) {
       const newest = containsKey(state.range, key) ? state.latest(key) : undefined;
       if (newest?.value === undefined) return NOT_DONE;
+      if (strength === "key-share" && this.#hasWriter(transaction, key)) return NOT_DONE;
       found.push(newest);
     }
-    const first = this.requestNow({ transaction, key: shared, strength: "key-share", epoch }, nowMs);
-    if (first === undefined) return NOT_DONE;
+    const first = shared && this.requestNow({ transaction, key: shared, strength: "key-share", epoch }, nowMs);
+    if (shared === undefined) this.#heartbeats.heartbeat(transaction, nowMs);
+    else if (first === undefined) return NOT_DONE;
     let isFree = true; // lock-order/no-later-locks
     const rows = keys.map((key, i) => {
       const name = latin1(key);
@@ -173,6 +176,13 @@ export class RowLocks {
       return isFree ? this.#lockedResponse(transaction, key, name, found[i]) : undefined;
     });
     return { type: "locked-values", shared: first, rows, isProved: false };
+  }
+
+  /** `key-share` does not exclude a writer, whose commit may have its timestamp or be acknowledged already. */
+  #hasWriter(transaction: TransactionId, key: Uint8Array): boolean {
+    const name = this.#port.latin1(key);
+    this.#pinWriter(key, name);
+    return this.#table.conflict(transaction, name, "share") !== undefined;
   }
 
   /** An intent may belong to a transaction that has been acknowledged already. */

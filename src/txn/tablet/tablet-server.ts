@@ -15,7 +15,8 @@
  * tablet-server/one-response. Every caller gets one response, which is `unknown` if it times out.
  * tablet-server/quiescent. An idle tablet has no timer, and nothing here keeps its group from becoming quiescent.
  * tablet-server/read-then-proof. For a synchronous read, leadership is proved afterwards: with a lease that holds
- *     *after* the read, or because this replica is the only voter. Its timestamp was taken before.
+ *     *after* the read, or because this replica is the only voter. Its timestamp was taken before. A locked read may
+ *     also be proved by a round of heartbeats that starts after it.
  * tablet-server/follower-confirms. A follower's request carries its term. If that is the leader's term and the two are
  *     a quorum, the request is its own proof: one of the two would have voted for a later leader. Such a leader is
  *     elected after the request was sent, so its low-water mark is above the request's timestamp.
@@ -261,6 +262,7 @@ export class TabletServer {
     if (this.#behindLarge !== undefined) return undefined;
     const nowMs = this.#options.clock.monotonicMs();
     if (!this.lockGate.admits(request.transaction, nowMs)) return undefined;
+    if (request.type === "locked-read" && request.needsProof && !this.#options.group.mayReadNow()) return undefined;
     const response = this.#lifecycle.leader?.lockNow(request, nowMs);
     if (response === undefined) return undefined;
     this.#lastRequestMs = nowMs;
@@ -434,7 +436,7 @@ export class TabletServer {
         const call = this.#calls.get(effect.id);
         if (call === undefined) return;
         this.#stopWaiting(call.id);
-        return this.#calls.respond(call, this.#withProof(effect.response, call.confirmation));
+        return this.#respondWithProof(leader, call, this.#withProof(effect.response, call.confirmation));
       }
       case "propose":
         this.#stopWaiting(effect.id);
@@ -448,6 +450,19 @@ export class TabletServer {
         return this.#tickWithin(BUSY_TICK_MS, nowMs);
       }
     }
+  }
+
+  /** tablet-server/read-then-proof. Without a proof the gateway still gets the locks, and validates one of them. */
+  #respondWithProof(leader: TabletLeader, call: PendingRequest, response: TabletResponse): void {
+    const { id, request, timeoutMs } = call;
+    const isRequested = request.type === "locked-read" && request.needsProof;
+    if (!isRequested || response.type !== "locked-values" || response.isProved || response.rows.includes(undefined))
+      return this.#calls.respond(call, response);
+    const proved = (error: AlthingError | undefined): void => {
+      const isProved = error === undefined && this.#lifecycle.isCurrent(leader);
+      if (this.#calls.get(id) !== undefined) this.#calls.respond(call, { ...response, isProved });
+    };
+    this.#options.group.whenReadable("lease", proved, { timeoutMs: timeoutMs / 2 });
   }
 
   /** tablet-server/own-proposals */

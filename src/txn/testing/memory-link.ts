@@ -56,6 +56,8 @@ export class MemoryLink implements TabletLink {
   oracleError: AlthingError | undefined;
   /** The leaders are in the process of the gateways. */
   readsNow = true;
+  /** False: a leader fails to prove its leadership for a locked read that requests it. */
+  provesLockedReads = true;
   /** Runs row programs. Without it no tablet does. */
   programs: ((program: Uint8Array) => ProgramRun) | undefined;
   /** How often the oracle was called. */
@@ -156,6 +158,8 @@ export class MemoryLink implements TabletLink {
 
   #computed({ state }: MemoryTablet, request: TabletRequest, settled: TabletResponse): TabletResponse {
     const { programs } = this;
+    if (request.type === "locked-read" && settled.type === "locked-values")
+      return { ...settled, isProved: request.needsProof && this.provesLockedReads };
     if (request.type !== "compute" || settled.type !== "done" || programs === undefined) return settled;
     const rows = state.scan(request.range, { at: request.at, withDeleted: true });
     return runToEnd(computeRows(() => programs(request.program), rows, request.limit, unlimited));

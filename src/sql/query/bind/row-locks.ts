@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, src/backend/parser/analyze.c, CheckSelectLocking() and transformLockingClause().
  */
 import type { SelectStmt } from "@pgsql/types";
-import type { LockStrength } from "../../../txn/tablet-protocol.ts";
+import type { RowLockStrength } from "../../../txn/tablet-protocol.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import type { QueryNode, RowLock, Variable } from "../bound/bound-tree.ts";
@@ -12,14 +12,14 @@ import { variablesOf } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import type { NameScope } from "./scope.ts";
 
-const strengths: Readonly<Record<string, readonly [LockStrength, string]>> = {
+const strengths: Readonly<Record<string, readonly [RowLockStrength, string]>> = {
   LCS_FORKEYSHARE: ["key-share", "FOR KEY SHARE"],
   LCS_FORSHARE: ["share", "FOR SHARE"],
   LCS_FORNOKEYUPDATE: ["no-key-update", "FOR NO KEY UPDATE"],
   LCS_FORUPDATE: ["update", "FOR UPDATE"],
 };
 
-const order: readonly LockStrength[] = ["key-share", "share", "no-key-update", "update"];
+const order: readonly RowLockStrength[] = ["key-share", "share", "no-key-update", "update"];
 
 type Scan = QueryNode & { readonly type: "scan" };
 

@@ -11,7 +11,7 @@
  * Both are in one file because each contains the other.
  */
 
-import type { LockStrength } from "../../../txn/tablet-protocol.ts";
+import type { RowLockStrength } from "../../../txn/tablet-protocol.ts";
 import type { Table } from "../../catalog/relation.ts";
 import type { ResolvedFunction } from "../../functions/function-resolution.ts";
 import type { RangeLimit } from "../../functions/range-limits.ts";
@@ -305,7 +305,7 @@ export type SetColumn = Readonly<Record<"variable" | "left" | "right", Variable>
 
 export interface RowLock {
   readonly key: Variable;
-  readonly strength: LockStrength;
+  readonly strength: RowLockStrength;
   readonly wait: "wait" | "nowait" | "skip";
   readonly table: Table;
 }

@@ -32,12 +32,14 @@ export function lockRows(
   const positions = locks.map(({ key }) => input.variables.findIndex(({ id }) => id === key.id));
   // A join is locked row by row, not table by table.
   const batchSize = locks.length > 1 ? 1 : lockBatchMax;
+  const byKey = locks.length === 1 && input.isByKey === true && !isRepeated ? locks[0] : undefined;
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const { writes, session } = runtime.execution;
     if (writes === undefined)
       throw new SqlError("25006", "cannot execute SELECT FOR UPDATE in a read-only transaction");
     if (mayStop || isRepeated) runtime.isRowByRow = true; // operator/effects-row-by-row
     let remaining = limit?.(runtime) ?? Number.POSITIVE_INFINITY;
+    if (byKey !== undefined) session?.willLockByKey?.(byKey.table, byKey.strength, byKey.wait, mayStop ? 1 : remaining);
     for await (const batch of batchesOf(input, runtime)) {
       for (let at = 0; at < batch.length && remaining > 0; ) {
         let rows = batch.slice(at, at + Math.min(mayStop ? 1 : batchSize, remaining));
@@ -65,5 +67,10 @@ export function lockRows(
       if (remaining <= 0) return;
     }
   }
-  return { variables: input.variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  return {
+    variables: input.variables,
+    info,
+    locksByKey: byKey !== undefined,
+    open: (runtime) => fromGenerator(run(runtime)),
+  };
 }

@@ -61,6 +61,8 @@ export interface Operator {
   readonly isDirect?: boolean;
   /** The operator is direct, and returns every row that it finds. */
   readonly isByKey?: boolean;
+  /** The operator locks the rows of a read by key, and reads nothing after that. */
+  readonly locksByKey?: boolean;
 }
 
 export interface KeyedRows {

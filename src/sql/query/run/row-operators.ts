@@ -112,6 +112,7 @@ export function project(
     info,
     isDirect: input.isDirect === true,
     isByKey: input.isByKey === true,
+    locksByKey: input.locksByKey === true,
     open: (runtime) =>
       mapped(input, runtime, (batch, rows) => {
         for (const row of batch) {
@@ -355,5 +356,6 @@ export function limit(input: Operator, { count, offset, isTie }: LimitSpec, info
     const end = rows.findIndex((row) => last === undefined || isTie?.(row, last, runtime) !== true);
     return end < 0 ? rows : rows.slice(0, end);
   };
-  return { variables: input.variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  const locksByKey = input.locksByKey === true;
+  return { variables: input.variables, info, locksByKey, open: (runtime) => fromGenerator(run(runtime)) };
 }

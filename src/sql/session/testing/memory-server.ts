@@ -18,14 +18,22 @@ export function withBatchesOf(size: number): Partial<SqlServerOptions> {
   return { batchSizes, backfillBatchRows: size };
 }
 
+/** Options for a node that leases the catalog for its first statement. */
+export const eagerLeases: Partial<SqlServerOptions> = { catalogLeases: { checksMin: 1, pauseMs: 0 } };
+
+/** One tablet for the catalog, and one for the rows of each of the first storages, apart from the table's own key. */
+export const eightTablets: readonly string[] = [1, 2, 3, 4, 5, 6, 7].map((id) =>
+  String.fromCharCode(0x60, 0, 0, 0, id, 0),
+);
+
 export class MemoryServer {
   readonly cluster: MemoryCluster;
   readonly server: LocalSqlServer;
 
-  constructor(splits: readonly string[] = []) {
+  constructor(splits: readonly string[] = [], options: Partial<SqlServerOptions> = {}) {
     this.cluster = new MemoryCluster(splits);
     this.cluster.link.programs = (program) => openRowProgram(program, testEnvironment().kernels);
-    this.server = this.newServer(1);
+    this.server = this.newServer(1, options);
   }
 
   /** Creates the server of another node. Without `path`, each statement takes the path that it takes in production. */
@@ -47,14 +55,14 @@ export class MemoryServer {
     );
   }
 
-  async connect(server: LocalSqlServer = this.server): Promise<TestSession> {
+  async connect(server: LocalSqlServer = this.server, database = "althing"): Promise<TestSession> {
     const notices: SqlNotice[] = [];
     const notifications: SqlNotification[] = [];
     const settings = new Map<string, string>();
     const session = await this.until(
       server.open({
         user: "althing",
-        database: "althing",
+        database,
         settings: new Map(),
         listener: {
           notice: (notice) => notices.push(notice),
@@ -94,6 +102,12 @@ export class TestSession {
    */
   async run(text: string): Promise<readonly string[]> {
     return await this.#server.until(this.start(text));
+  }
+
+  /** Makes a node with `eagerLeases` acquire its lease, by a statement that checks the catalog version. */
+  async lease(): Promise<void> {
+    await this.run("select from no_such_table");
+    await this.#server.cluster.pass(10);
   }
 
   /** The rows of one statement as text, or `SQLSTATE message @position`. */
