@@ -11,7 +11,7 @@ import { nodeKernels } from "../src/host/node-kernels.ts";
 import { EVERY_KEY, singleKeyRange } from "../src/keyspace/key-range.ts";
 import { SharedEngine } from "../src/keyspace/shared-engine.ts";
 import { TabletStore } from "../src/keyspace/tablet-store.ts";
-import type { Engine } from "../src/storage/engine/engine.ts";
+import { EMPTY_READER, type Engine } from "../src/storage/engine/engine.ts";
 import { TabletLeader } from "../src/txn/tablet/tablet-leader.ts";
 import { TabletMachine } from "../src/txn/tablet/tablet-machine.ts";
 import type { TabletRequest, TabletResponse, TabletWork, TransactionId } from "../src/txn/tablet-protocol.ts";
@@ -32,10 +32,9 @@ const clock = {
 
 /** There are no checkpoints here, so reads from the engine find nothing. */
 const emptyEngine: Engine = {
-  get: () => undefined,
-  range: () => [],
+  ...EMPTY_READER,
   write: async () => undefined,
-  snapshot: () => ({ get: () => undefined, range: () => [], close: () => undefined }),
+  snapshot: () => ({ ...EMPTY_READER, close: () => undefined }),
   size: () => ({ fileBytes: 0, usedBytes: 0 }),
   reusableBytes: () => 0,
   close: async () => undefined,

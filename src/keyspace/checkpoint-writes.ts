@@ -9,7 +9,7 @@
  *     put     older a@20
  *
  * A key whose newest version is a deletion at or below the horizon is removed from the engine immediately. That needs
- * no free space, so such a checkpoint can be written on a full disk.
+ * no free space, so such a checkpoint can be written on a full disk. If a segment has the key, the deletion is kept.
  */
 
 import { compareBytes } from "../base/bytes.ts";
@@ -17,6 +17,8 @@ import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp
 import type { EngineReader, EngineWrite } from "../storage/engine/engine.ts";
 import { containsKey, type KeyRange } from "./key-range.ts";
 import { type Memtable, rowsOf } from "./memtable.ts";
+import { hasVersion } from "./runs/layered-view.ts";
+import type { SegmentList } from "./runs/segment-list.ts";
 import type { TabletKeys } from "./stored-keys.ts";
 import { isDeletion, timestampOf, withoutTimestamp } from "./stored-version.ts";
 import type { VersionEntry } from "./version-chain.ts";
@@ -40,6 +42,8 @@ export interface CheckpointPort {
    */
   readonly range: KeyRange | undefined;
   readonly horizon: Timestamp;
+  /** The committed segments of this checkpoint. */
+  readonly segments: SegmentList;
 }
 
 export interface CheckpointBatch {
@@ -86,7 +90,7 @@ function noteDeletion(
   batch: CheckpointBatch,
   { key, timestamp }: VersionEntry,
   before: Uint8Array | undefined,
-  { engine, keys, range, horizon }: CheckpointPort,
+  { engine, keys, range, horizon, segments }: CheckpointPort,
 ): boolean {
   if (range === undefined || !containsKey(range, key)) return false;
   if (before !== undefined && timestampOf(before) > timestamp) return false;
@@ -94,6 +98,7 @@ function noteDeletion(
     if (before !== undefined) batch.retainedBytes += 2 * (key.length + before.length) + MARKER_BYTES;
     return false;
   }
+  if (hasVersion(segments, key)) return false; // layered-view/markers-hide
   if (before === undefined) return true;
   const span = { from: keys.older(key, TIMESTAMP_MAX), to: keys.older(key, TIMESTAMP_ZERO) };
   const older = [...engine.range({ ...span, limit: REMOVED_VERSIONS_MAX + 1 })];

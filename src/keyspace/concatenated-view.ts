@@ -66,7 +66,7 @@ export class ConcatenatedView implements ContentView {
     for (const view of space === "intent" ? this.#views : [this.#first]) yield* view.rows(space, range);
   }
 
-  *versions(range: KeyRange): Generator<VersionRow, void, undefined> {
+  *versions(range: KeyRange): Generator<VersionRow | undefined, void, undefined> {
     for (const view of this.#views) yield* view.versions(range);
   }
 

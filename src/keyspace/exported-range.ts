@@ -1,25 +1,31 @@
 /**
  * A range of a tablet at one timestamp, exported to a reader thread: where its rows are in the engine, and the versions
- * that are not in the engine yet.
+ * and segments that are not in the engine yet.
  * Source  ADR 18 (reader threads) and ADR 31.
  *
  * handed-range/same-view. The thread sees what the tablet itself would return at that timestamp. Its view of the engine
  *     is opened later than the memtables were copied, so each version is in one of the two, or in both. This needs the
  *     versions of a key to arrive in the order of their timestamps, as a leader writes them.
- * handed-range/revalidated. Rows may leave the engine before the thread has its view: by garbage collection, after a
- *     split, or with their replica. So its result is valid only if the tablet could still serve the same read when the
- *     result arrives (`isStillValid`).
+ * handed-range/revalidated. Rows may leave the engine before the thread has its view: by garbage collection, into a
+ *     segment, after a split, or with their replica. So its result is valid only if the tablet could still serve the
+ *     same read when the result arrives, and no compaction has folded the range meanwhile (`isStillValid`).
  *
  * Example for handed-range/revalidated: the range is exported at timestamp 10. The horizon rises to 20, and GC
  * removes a@5, because there is a@15. The thread finds no version of a at 10. Its result is discarded.
  */
-import { type ByteReader, ByteWriter } from "../base/bytes.ts";
+import { type ByteReader, ByteWriter, compareBytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { groupId } from "../base/ids.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
+import type { Kernels } from "../ports/kernels.ts";
 import type { EngineReader } from "../storage/engine/engine.ts";
 import { compareEnds, decodeRange, encodeRange, type KeyRange } from "./key-range.ts";
 import { Memtable } from "./memtable.ts";
-import { TabletKeys } from "./stored-keys.ts";
+import { LayeredView } from "./runs/layered-view.ts";
+import { decodeManifest, encodeManifest, type Manifest, segmentsOf } from "./runs/manifest.ts";
+import { type RowBatch, scanBatches } from "./runs/row-batch.ts";
+import { Segment, type SegmentSource } from "./runs/segment.ts";
+import { oldestOf, SegmentList } from "./runs/segment-list.ts";
+import { segmentKey, TabletKeys } from "./stored-keys.ts";
 import { timestampOf, versionOf } from "./stored-version.ts";
 import type { TabletPiece } from "./tablet-piece.ts";
 import type { Version } from "./tablet-state.ts";
@@ -50,10 +56,16 @@ const UNFLUSHED_BYTES_MAX = 1024 * 1024;
 
 export function packRange(
   piece: TabletPiece,
+  manifest: Manifest,
   { range: { from, to: requested }, at, unflushedKeysMax }: ExportRequest,
   latin1: Latin1,
 ): Omit<ExportedRange, "isStillValid"> {
   let to = compareEnds(requested, piece.range.to) <= 0 ? requested : piece.range.to;
+  const parts = manifest.committed.layersIn({ from, to }).flatMap((layer) => layer.filter((p) => oldestOf(p) <= at));
+  // An unsaved segment is copied, so the range ends before each one that does not have its first key.
+  for (const part of parts)
+    if (part.segment.unsaved !== undefined && compareBytes(part.from, from) > 0 && compareEnds(part.from, to) < 0)
+      to = part.from;
   const unflushed: VersionEntry[] = [];
   let bytes = 0;
   // The oldest first, because a version of a newer memtable replaces one with the same timestamp.
@@ -74,24 +86,52 @@ export function packRange(
   const range = { from, to };
   const out = new ByteWriter(bytes + 256).varint(piece.keys.storageId).varint(piece.keys.tablet).u53(at);
   encodeRange(out, range);
+  const committed = new SegmentList(parts.filter((part) => compareEnds(part.from, to) < 0));
+  const exported = { committed, runs: [], cleared: manifest.cleared };
+  const unsaved = [...segmentsOf(exported)].filter((segment) => segment.unsaved !== undefined);
+  out.varint(unsaved.length);
+  for (const segment of unsaved) out.varint(segment.id).bytes(segment.unsaved ?? EMPTY_BYTES);
+  encodeManifest(out, exported);
   for (const { key, stored } of unflushed) out.bytes(key).bytes(stored);
   return { bytes: out.finish(), range };
 }
 
-/** Returns the keys of the range in order, including deleted ones. Throws `BytesError` or DATA_CORRUPT. */
+/** The rows of an exported range. Reading them throws DATA_CORRUPT. */
+export interface OpenedRange {
+  /** The keys in order, including deleted ones. */
+  rows(): Iterable<readonly [key: Uint8Array, version: Version]>;
+  batches(): Iterable<RowBatch>;
+}
+
+/** Throws `BytesError`. */
 export function openExportedRange(
   input: ByteReader,
   engine: EngineReader,
-  latin1: Latin1,
-): Iterable<readonly [key: Uint8Array, version: Version]> {
+  kernels: Pick<Kernels, "crc32" | "latin1">,
+): OpenedRange {
+  const latin1: Latin1 = (bytes) => kernels.latin1(bytes);
   const keys = new TabletKeys(input.varint(), groupId(input.varint()));
   const at = timestamp(input.u53());
   const range = decodeRange(input);
+  const unsaved = new Map<number, Uint8Array>();
+  for (let left = input.varint(); left > 0; left--) unsaved.set(input.varint(), input.bytes());
+  const source: SegmentSource = {
+    readSegment: (id, offset, length) => engine.readPart(segmentKey(id), offset, length),
+    corrupted: (error) => error,
+    blockCache: undefined,
+  };
+  const open = (id: number, length: number): Segment =>
+    new Segment({ id, length, kernels, source, bytes: unsaved.get(id) });
+  const manifest = decodeManifest(input, open);
   const unflushed = new Memtable(TIMESTAMP_MAX); // the engine's newest timestamp is unknown here
   while (input.remaining > 0) {
     const [key, stored] = [input.bytes(), input.bytes()];
     unflushed.putVersion(latin1(key), key, versionOf(stored, timestampOf(stored)));
   }
-  const view = new TabletView({ range, horizon: TIMESTAMP_ZERO, layers: [unflushed], engine, keys, latin1 });
-  return view.scan(range, { at, withDeleted: true });
+  const entries = new TabletView({ range, horizon: TIMESTAMP_ZERO, layers: [unflushed], engine, keys, latin1 });
+  return {
+    // With `at` as the horizon, cleared ranges apply, and no version that is visible at `at` is hidden.
+    rows: () => new LayeredView(entries, manifest, at).scan(range, { at, withDeleted: true }),
+    batches: () => scanBatches(entries.scan(range, { at, withDeleted: true }), manifest, range, at),
+  };
 }

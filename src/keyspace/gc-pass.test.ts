@@ -13,7 +13,7 @@ import { storeVersion, withoutTimestamp } from "./stored-version.ts";
 const UPDATES = 100_000;
 
 /** Three counters with a version at each timestamp from 1 to `UPDATES`. */
-class Counters implements EngineReader {
+class Counters implements Pick<EngineReader, "get" | "range"> {
   readonly keys = new TabletKeys(1, groupId(1_000));
   readonly #rows: (readonly [Uint8Array, Uint8Array])[] = [];
   readonly #newest = new Map<string, Uint8Array>();
@@ -58,7 +58,7 @@ class Counters implements EngineReader {
 
 test("GcPass reads in proportion to what it removes, not to what is there (gc-pass/bounded-reads)", () => {
   const engine = new Counters();
-  const port = { engine, keys: engine.keys, range: EVERY_KEY, isBeingWritten: () => false };
+  const port = { engine, keys: engine.keys, range: EVERY_KEY, isBeingWritten: () => false, isInSegments: () => false };
   for (const horizon of [1, 100, 5_000]) {
     const pass = new GcPass(timestamp(horizon));
     engine.read = 0;

@@ -10,7 +10,7 @@
  *     tablet-state/above-horizon forbids later puts there. So what a pass has learned about a key stays true.
  * gc-pass/marker-last. A deletion marker is removed after the versions that it hides. If it is the newest version of
  *     its key, it stays while a checkpoint writes that key: the checkpoint's write may be in the queue already, and a
- *     removal queued after it would delete the new value.
+ *     removal queued after it would delete the new value. If a segment has the key, the marker is left to compaction.
  *
  * gc-pass/bounded-reads. A pass reads what it removes, plus a few versions per key, however many newer versions the key
  *     has.
@@ -40,11 +40,13 @@ const STEP_BYTES = 4 * 1024 * 1024;
 const NEWER_MAX = 8;
 
 export interface GcPassPort {
-  readonly engine: EngineReader;
+  readonly engine: Pick<EngineReader, "get" | "range">;
   readonly keys: TabletKeys;
   readonly range: KeyRange;
   /** A checkpoint that is not durable yet contains a version of the key. */
   isBeingWritten(key: Uint8Array): boolean;
+  /** A segment of the last checkpoint has a version of the key. */
+  isInSegments(key: Uint8Array): boolean;
 }
 
 /** The pass's state for the current key. A step may end in the middle of a key's versions. */
@@ -140,7 +142,7 @@ export class GcPass {
   #endRun(port: GcPassPort, writes: EngineWrite[]): void {
     const run = this.#run;
     this.#run = undefined;
-    if (run?.marker === undefined) return;
+    if (run?.marker === undefined || port.isInSegments(run.key)) return;
     const { at, isHead } = run.marker;
     // A checkpoint may have written a later newest version meanwhile.
     if (isHead && headOf(run.key, port)?.timestamp === at) {

@@ -24,6 +24,7 @@ import { type GroupId, groupId } from "../base/ids.ts";
 import type { Engine, EngineRange, EngineReader, EngineSnapshot, EngineWrite } from "../storage/engine/engine.ts";
 import type { CheckpointBatch } from "./checkpoint-writes.ts";
 import { successor } from "./key-range.ts";
+import { SegmentStore } from "./runs/segment-store.ts";
 import {
   type EngineSpan,
   headKey,
@@ -54,6 +55,7 @@ export interface RangeTombstone {
 }
 
 export class SharedEngine implements EngineReader {
+  readonly segments: SegmentStore;
   readonly #engine: Engine;
   /** Called once, for the first corruption (DATA_CORRUPT) that a read or a write encounters. */
   readonly #damaged: (error: AlthingError) => void;
@@ -79,7 +81,9 @@ export class SharedEngine implements EngineReader {
     this.#hasSpaceForDeleted = hasSpaceForDeleted;
     this.#engine = engine;
     this.#damaged = damaged;
-    for (const { storageId, more } of this.tablets())
+    const heads = this.tablets();
+    this.segments = new SegmentStore(this, heads);
+    for (const { storageId, more } of heads)
       this.#lastStorageId = Math.max(this.#lastStorageId, storageId, ...more.map((piece) => piece.storageId));
     for (const [key, bytes] of engine.range(tombstonesSpan)) {
       const spans = decodeTombstone(bytes);
@@ -125,6 +129,19 @@ export class SharedEngine implements EngineReader {
     return this.#guarded(this.#engine.range(range));
   }
 
+  readPart(key: Uint8Array, offset: number, length: number): Uint8Array {
+    try {
+      return this.#engine.readPart(key, offset, length);
+    } catch (error) {
+      throw this.#failed(error);
+    }
+  }
+
+  /** Reports corruption that the caller has found in a large value. Returns the error. */
+  corrupted(error: AlthingError): unknown {
+    return this.#failed(error);
+  }
+
   snapshot(): EngineSnapshot {
     const snapshot = this.#engine.snapshot();
     return {
@@ -136,6 +153,7 @@ export class SharedEngine implements EngineReader {
         }
       },
       range: (range) => this.#guarded(snapshot.range(range)),
+      readPart: (key, offset, length) => this.readPart(key, offset, length),
       close: () => snapshot.close(),
     };
   }
@@ -218,6 +236,11 @@ export class SharedEngine implements EngineReader {
     }
   }
 
+  /** Whether a compaction may write this many bytes, before it frees those that they replace. */
+  hasSpaceFor(bytes: number): boolean {
+    return this.#hasSpaceForDeleted(this.#retainedBytes + bytes);
+  }
+
   // Ranges that no tablet needs any more
 
   /** A tombstone for released ranges. Once its writes are durable, the caller passes it to `scheduleDeletion`. */
@@ -246,6 +269,11 @@ export class SharedEngine implements EngineReader {
     this.#tombstones.set(number, decodeTombstone(write.value));
   }
 
+  /** Bytes on disk, and how many of them hold data. */
+  size(): ReturnType<Engine["size"]> {
+    return this.#engine.size();
+  }
+
   /** Free space inside the engine's file, which all tablets share. */
   reusableBytes(): number {
     return this.#engine.reusableBytes();
@@ -256,14 +284,15 @@ export class SharedEngine implements EngineReader {
     return this.#tombstones.size;
   }
 
-  /** Deletes a bounded part of the tombstones' ranges. Returns true if there is more. One call at a time. */
+  /** Deletes some unused segments or rows of tombstones. Returns true if there is more. One call at a time. */
   async gcStep(): Promise<boolean> {
     assert(!this.#isCollecting, "one GC step at a time");
-    const first = this.#tombstones.entries().next();
-    if (first.done === true) return false;
-    const [number, spans] = first.value;
     this.#isCollecting = true;
     try {
+      if (await this.segments.sweep()) return true;
+      const first = this.#tombstones.entries().next();
+      if (first.done === true) return false;
+      const [number, spans] = first.value;
       const part = this.#nextPart(spans);
       if (part === undefined) {
         await this.write([{ type: "delete", key: tombstoneKey(number) }]);

@@ -7,6 +7,8 @@
  *     storageId (6) · 4 | 5 · tablet (6) · name        record, rejection  as given
  *     0         (6) · 1 · tablet (6)                   heads of tablets   `tablet-head.ts`
  *     0         (6) · 2 · number (6)                   range tombstones   `shared-engine.ts`
+ *     0         (6) · 3 · segment (6)                  list of segments   empty
+ *     0         (6) · 4 · segment (6)                  segments           `runs/segment-writer.ts`
  *
  * A storage id is local to this node. Tablets that were split from one another share a storage id, and each
  * holds its own key range under it. Records and rejections are not sorted by the tablet's keys, so they carry the
@@ -157,13 +159,18 @@ export function olderTimestampOf(stored: Uint8Array): Timestamp {
 
 const HEADS = 1;
 const TOMBSTONES = 2;
+const SEGMENT_LIST = 3;
+const SEGMENTS = 4;
 
 export const headKey = (tablet: GroupId): Uint8Array => nodeKey(HEADS, tablet);
 export const tombstoneKey = (number: number): Uint8Array => nodeKey(TOMBSTONES, number);
+export const segmentListKey = (id: number): Uint8Array => nodeKey(SEGMENT_LIST, id);
+export const segmentKey = (id: number): Uint8Array => nodeKey(SEGMENTS, id);
+export const segmentListSpan: EngineSpan = { from: nodePrefix(SEGMENT_LIST), to: nodePrefix(SEGMENT_LIST + 1) };
 export const headsSpan: EngineSpan = { from: nodePrefix(HEADS), to: nodePrefix(HEADS + 1) };
 export const tombstonesSpan: EngineSpan = { from: nodePrefix(TOMBSTONES), to: nodePrefix(TOMBSTONES + 1) };
 
-/** The number at the end of the key of a head or a tombstone. */
+/** The number at the end of the key of a head, a tombstone or a segment. */
 export function nodeKeyNumber(stored: Uint8Array): number {
   if (stored.length !== PREFIX_BYTES + ID_BYTES) throw new BytesError("a node's row has a key of another length");
   return getId(stored, PREFIX_BYTES);

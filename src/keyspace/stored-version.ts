@@ -3,7 +3,7 @@
  * it. The short form is flag and value: the engine's older versions have their timestamp in the key.
  */
 import { BytesError } from "../base/bytes.ts";
-import type { Slab } from "../base/slab.ts";
+import { Slab } from "../base/slab.ts";
 import { getTimestamp, putTimestamp, TIMESTAMP_BYTES, type Timestamp } from "../base/timestamp.ts";
 import type { Version } from "./tablet-state.ts";
 
@@ -11,6 +11,8 @@ const DELETED = 0;
 const VALUE = 1;
 /** Header size of the long form. */
 const HEADER_BYTES = TIMESTAMP_BYTES + 1;
+
+const shortLived = new Slab(8 * 1024);
 
 /** Encodes the long form into new memory. */
 export function storeVersion({ timestamp, value }: Version, slab: Slab): Uint8Array {
@@ -21,6 +23,15 @@ export function storeVersion({ timestamp, value }: Version, slab: Slab): Uint8Ar
     stored[TIMESTAMP_BYTES] = VALUE;
     stored.set(value, HEADER_BYTES);
   }
+  return stored;
+}
+
+/** Encodes the short form into new memory. */
+export function storeOlderVersion(value: Uint8Array | undefined): Uint8Array {
+  const stored = shortLived.allocate(1 + (value?.length ?? 0));
+  if (value === undefined) return stored;
+  stored[0] = VALUE;
+  stored.set(value, 1);
   return stored;
 }
 

@@ -2,6 +2,8 @@
 import { assert } from "../base/assert.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import { GcPass } from "./gc-pass.ts";
+import { hasVersion } from "./runs/layered-view.ts";
+import type { SegmentList } from "./runs/segment-list.ts";
 import type { SharedEngine } from "./shared-engine.ts";
 import type { TabletPiece } from "./tablet-piece.ts";
 
@@ -25,7 +27,7 @@ export class TabletGc {
     this.#latin1 = latin1;
   }
 
-  /** Called after a split, because the pass's state may refer to keys of the child. */
+  /** Called after a split or a fold, because the pass's state may refer to entries that the tablet no longer has. */
   restart(): void {
     this.#progress = undefined;
   }
@@ -36,8 +38,8 @@ export class TabletGc {
     this.#reached = TIMESTAMP_ZERO;
   }
 
-  /** Removes a bounded part of the garbage. `saved`: the horizon of the last checkpoint. One call at a time. */
-  async step(pieces: readonly TabletPiece[], saved: Timestamp): Promise<GcStep> {
+  /** Removes a bounded part of the garbage. `saved` and `segments` are of the last checkpoint. One call at a time. */
+  async step(pieces: readonly TabletPiece[], saved: Timestamp, segments: SegmentList): Promise<GcStep> {
     assert(!this.#isWriting, "one GC step at a time");
     if (this.#progress === undefined) {
       if (saved <= this.#reached) return { removedBytes: 0, hasMore: false };
@@ -51,6 +53,7 @@ export class TabletGc {
       keys: piece.keys,
       range: piece.range,
       isBeingWritten: (key) => piece.frozen?.versions.get(this.#latin1(key)) !== undefined,
+      isInSegments: (key) => hasVersion(segments, key),
     });
     if (done === undefined) {
       const isLast = index + 1 >= pieces.length;

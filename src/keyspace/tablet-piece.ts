@@ -16,6 +16,9 @@ import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "./key-range.ts";
 import { Memtable } from "./memtable.ts";
 import type { TabletKeys } from "./stored-keys.ts";
+import { olderVersionOf } from "./stored-version.ts";
+import type { MergedRow } from "./tablet-state.ts";
+import type { TabletContent } from "./tablet-stream.ts";
 
 export class TabletPiece {
   readonly keys: TabletKeys;
@@ -56,6 +59,18 @@ export class TabletPiece {
 
   get bytes(): number {
     return this.#live.bytes + (this.#frozen === undefined ? 0 : this.#frozen.bytes);
+  }
+
+  /** Adds the versions and intents of a merged neighbour, and returns its other rows. */
+  fill(rows: TabletContent["rows"], latin1: (bytes: Uint8Array) => string): MergedRow[] {
+    const others: MergedRow[] = [];
+    for (const row of rows) {
+      const { key } = row;
+      if (row.type === "version") this.#live.putVersion(latin1(key), key, olderVersionOf(row.stored, row.timestamp));
+      else if (row.type === "intent") this.#live.setRow("intent", latin1(key), key, row.bytes);
+      else others.push({ space: row.type, key, bytes: row.bytes });
+    }
+    return others;
   }
 
   /** Transfers the keys from `at` on to a child. The next checkpoint writes their changes, to the shared storage id. */

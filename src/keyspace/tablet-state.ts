@@ -1,7 +1,7 @@
 /**
- * The state of one tablet, as the layers above see it: versions of keys, and three kinds of rows that belong to
- * transactions. `tablet-store.ts` stores it on disk; `testing/naive-tablet.ts` is a simple implementation to compare
- * with.
+ * The state of one tablet, as the layers above see it: versions of keys, and the rows and provisional runs that belong
+ * to transactions. `tablet-store.ts` stores it on disk; `testing/naive-tablet.ts` is a simple implementation to
+ * compare with.
  * Source  multiversion storage: Bernstein & Goodman 1983; versions ordered by commit timestamp as in Percolator (Peng &
  *         Dabek 2010).
  *
@@ -16,6 +16,7 @@
 
 import { TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "./key-range.ts";
+import type { RunReader, RunWriter } from "./runs/provisional-run.ts";
 
 /** One version of a key. The bytes are shared and must not be modified. */
 export interface Version {
@@ -52,7 +53,7 @@ export interface VersionReader {
   changed(range: KeyRange, after: Timestamp, upTo: Timestamp): Uint8Array | undefined;
 }
 
-export interface TabletState extends VersionReader {
+export interface TabletState extends VersionReader, RunReader, RunWriter {
   readonly range: KeyRange;
   /** The GC horizon (TiKV's safe point, CockroachDB's GC threshold): versions visible only below it may be removed. */
   readonly horizon: Timestamp;
@@ -65,6 +66,11 @@ export interface TabletState extends VersionReader {
   rows(space: RowSpace, range?: KeyRange): Iterable<readonly [key: Uint8Array, bytes: Uint8Array]>;
   /** Raises the GC horizon, and never lowers it. The caller keeps all intents and all later puts above it. */
   raiseHorizon(horizon: Timestamp): void;
+  /**
+   * Removes all versions in `range` that are at or below the horizon, without reading them. Later versions, intents and
+   * provisional runs remain. Reads at all timestamps are affected, so the caller must know that none needs these rows.
+   */
+  clearRange(range: KeyRange): void;
 }
 
 /** The operations of a merge: the right tablet packs its content, and the left one adds it to its own. */
@@ -80,8 +86,8 @@ export interface MergeableTablet extends TabletState {
   /**
    * Adds the packed content of the right neighbour, whose keys begin where this tablet's end. From now on these keys
    * are this tablet's, with their versions and intents. The neighbour's records and rejections are returned: the caller
-   * decides what becomes of them. undefined: the content is corrupt, begins elsewhere, or has another horizon; then
-   * nothing was changed.
+   * decides what becomes of them. undefined: the content is corrupt, begins elsewhere, has another horizon, or has
+   * a provisional run; then nothing was changed.
    */
   mergeRight(packed: Uint8Array): readonly MergedRow[] | undefined;
 }

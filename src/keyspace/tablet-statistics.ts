@@ -1,14 +1,16 @@
 /** Computes the digest, the size and the middle key of a tablet, from a frozen view and in short steps. */
-import { ByteWriter } from "../base/bytes.ts";
+import { ByteWriter, compareBytes } from "../base/bytes.ts";
 import { TIMESTAMP_BYTES } from "../base/timestamp.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { KeyRange } from "./key-range.ts";
-import { encodeRow, stateRows } from "./tablet-stream.ts";
+import { allParts, type Manifest } from "./runs/manifest.ts";
+import { encodeRow, type StateView, stateRows } from "./tablet-stream.ts";
 import type { ContentView } from "./tablet-view.ts";
 
 /** Bytes and rows between two yields to the event loop. */
 const BATCH_BYTES = 256 * 1024;
 const BATCH_ROWS = 1_024;
+const BATCH_PARTS = 64;
 /** The middle is exact to about one part in 256. */
 const SAMPLES_MAX = 512;
 
@@ -20,7 +22,7 @@ export interface TabletDigest {
 }
 
 export interface Measure {
-  /** Size of the keys and values of all versions. */
+  /** Size of the keys and values of all versions, and of the segments. */
   readonly bytes: number;
   /** About half of the bytes belong to smaller keys. undefined: there is no key at which the tablet could be split. */
   readonly splitKey: Uint8Array | undefined;
@@ -29,7 +31,7 @@ export interface Measure {
 type Pause = () => Promise<void>;
 
 export async function digestOf(
-  view: ContentView,
+  view: StateView,
   options: { readonly range: KeyRange | undefined; readonly kernels: Kernels; readonly pause: Pause },
 ): Promise<TabletDigest> {
   const { range, kernels, pause } = options;
@@ -44,9 +46,11 @@ export async function digestOf(
     inBatch = 0;
   };
   for (const row of stateRows(view, range)) {
-    encodeRow(out, row);
-    rows++;
-    if (++inBatch < BATCH_ROWS && out.length < BATCH_BYTES) continue;
+    if (row !== undefined) {
+      encodeRow(out, row);
+      rows++;
+    }
+    if (row !== undefined && ++inBatch < BATCH_ROWS && out.length < BATCH_BYTES) continue;
     sum();
     await pause();
   }
@@ -60,11 +64,17 @@ interface Sample {
   readonly below: number;
 }
 
-export async function measureOf(view: ContentView, pause: Pause): Promise<Measure> {
+/** Reads all entries of `view`. Of the segments it reads only the indexes. Returns the size of the entries too. */
+export async function measureOf(
+  view: ContentView,
+  manifest: Manifest,
+  pause: Pause,
+): Promise<Measure & { readonly entryBytes: number }> {
   let samples: Sample[] = [];
   let [bytes, spacing, inBatch] = [0, 0, 0];
   let key: Uint8Array | undefined;
   for (const row of view.versions(view.range)) {
+    if (row === undefined) continue;
     if (row.key !== key) {
       const isNew = key !== undefined; // the first key has nothing below it
       key = row.key;
@@ -80,6 +90,19 @@ export async function measureOf(view: ContentView, pause: Pause): Promise<Measur
     inBatch = 0;
     await pause();
   }
+  const entryBytes = bytes;
+  const slices = await segmentSlices(manifest, pause);
+  if (slices.length > 0) {
+    const bounds = [{ key: view.range.from, below: 0 }, ...samples];
+    for (const [i, { key: from, below }] of bounds.entries())
+      slices.push({ from, bytes: (bounds[i + 1]?.below ?? entryBytes) - below });
+    [samples, bytes] = [[], 0];
+    for (const slice of slices.sort((a, b) => compareBytes(a.from, b.from))) {
+      const isNew = compareBytes(slice.from, samples.at(-1)?.key ?? view.range.from) > 0;
+      if (isNew && bytes > 0) samples.push({ key: slice.from.slice(), below: bytes });
+      bytes += slice.bytes;
+    }
+  }
   let splitKey: Uint8Array | undefined;
   let least = Number.POSITIVE_INFINITY;
   for (const sample of samples) {
@@ -88,5 +111,24 @@ export async function measureOf(view: ContentView, pause: Pause): Promise<Measur
     least = distance;
     splitKey = sample.key;
   }
-  return { bytes, splitKey };
+  return { bytes, splitKey, entryBytes };
+}
+
+/** Divides the segments into about `SAMPLES_MAX` key ranges, or into one per part if there are more. */
+async function segmentSlices(manifest: Manifest, pause: Pause): Promise<{ from: Uint8Array; bytes: number }[]> {
+  const parts = allParts(manifest);
+  const total = parts.reduce((sum, { bytes }) => sum + bytes, 0);
+  const slices: { from: Uint8Array; bytes: number }[] = [];
+  for (const [number, { segment, from, to, bytes }] of parts.entries()) {
+    const first = segment.blockOf(from);
+    const last = segment.blockOf(to);
+    const blocks = last - first + (last === first || compareBytes(segment.separator(last), to) < 0 ? 1 : 0);
+    const count = Math.min(blocks, Math.ceil((SAMPLES_MAX * bytes) / total));
+    for (let i = 0; i < count; i++) {
+      const start = i === 0 ? from : segment.separator(first + Math.floor((i * blocks) / count));
+      slices.push({ from: start, bytes: Math.floor(bytes / count) });
+    }
+    if (number % BATCH_PARTS === BATCH_PARTS - 1) await pause();
+  }
+  return slices;
 }

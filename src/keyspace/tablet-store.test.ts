@@ -22,7 +22,7 @@ import { SharedEngine } from "./shared-engine.ts";
 import type { TabletState, Version } from "./tablet-state.ts";
 import { TabletStore } from "./tablet-store.ts";
 import { NaiveTablet } from "./testing/naive-tablet.ts";
-import { assertClean, compare, fuzzOnce, StoreFuzzer } from "./testing/store-fuzzer.ts";
+import { assertClean, compare, fuzzClock, fuzzOnce, StoreFuzzer, tinyLimits } from "./testing/store-fuzzer.ts";
 import { type Replica, streamOf, TabletNode } from "./testing/tablet-node.ts";
 
 const ports = { kernels: nodeKernels, clock: new ManualClock() };
@@ -33,16 +33,14 @@ afterEach(() => {
 
 describe("TabletStore equals its naive twin", () => {
   test("on the memory engine, with power failures", async () => {
-    const seen = { checkpoints: 0, replayed: 0, splits: 0, joins: 0, removed: 0 };
+    const seen = new Map<string, number>();
     await fc.assert(
       fc.asyncProperty(fc.nat(), async (seed) => {
-        const happened = await fuzzOnce(seed);
-        for (const name of ["checkpoints", "replayed", "splits", "joins", "removed"] as const)
-          seen[name] += happened[name];
+        for (const [name, count] of Object.entries(await fuzzOnce(seed))) seen.set(name, (seen.get(name) ?? 0) + count);
       }),
-      { numRuns: 20, seed: 4 },
+      { numRuns: process.env["ALTHING_LONG"] === "1" ? 3_000 : 20, seed: 4 },
     );
-    for (const count of Object.values(seen)) expect(count).toBeGreaterThan(20);
+    for (const [name, count] of seen) expect(count, name).toBeGreaterThan(20);
   });
 
   test("on LMDB, which is closed and opened again", async () => {
@@ -50,7 +48,7 @@ describe("TabletStore equals its naive twin", () => {
     directories.push(directory);
     const prng = new Prng(8);
     let engine = await LmdbEngine.open(directory);
-    const node = new TabletNode(engine, ports);
+    const node = new TabletNode(engine, { ...ports, clock: fuzzClock, compaction: tinyLimits(prng) });
     const life = new StoreFuzzer(node, prng, async () => {
       await engine.close();
       engine = await LmdbEngine.open(directory);
@@ -657,7 +655,7 @@ test("handed-range/revalidated: what a reader thread finds after GC has passed i
   await store.durable.checkpoint(meta);
   const exported = store.exportRange({ range: all, at: at(10), unflushedKeysMax: 1 });
   const found = (): (string | undefined)[] => {
-    const rows = openExportedRange(new ByteReader(exported?.bytes ?? meta), engine, (key) => nodeKernels.latin1(key));
+    const rows = openExportedRange(new ByteReader(exported?.bytes ?? meta), engine, nodeKernels).rows();
     return [...rows].map(([, version]) => text(version));
   };
   expect([found(), exported?.isStillValid()]).toEqual([["old@5"], true]);

@@ -4,7 +4,7 @@
  * checkpoints write in large batches.
  * Owns    the state, its checkpoints and snapshots; splitting it, merging a neighbour into it, and destroying it.
  * Leaves  the timing of these operations to the group and to the tablet's state machine; the pieces to
- *         `tablet-pieces.ts`, GC to `tablet-gc.ts`.
+ *         `tablet-pieces.ts`, GC to `tablet-gc.ts`, segments to `runs/`.
  * Source  a split without a copy follows Bigtable (Chang et al. 2006, section 5.3), where both halves share their
  *         parent's files. The layout of versions is our own (`stored-keys.ts`).
  *
@@ -14,43 +14,52 @@
  *     atomic write.
  * tablet-store/disjoint-ranges. Tablets that share a storage id have disjoint key ranges, on disk too. The batch that
  *     takes the keys of a child from its parent also writes the child's head, and the child is not opened before this
- *     batch is durable.
+ *     batch is durable (`tablet-split.ts` has an example).
  * tablet-store/old-copy-stays. While a snapshot is installed, the old copy stays complete on disk. The checkpoint that
  *     follows replaces it by the new one (`snapshot-installation.ts` has an example).
  * tablet-store/merged-piece. The keys that come with a merge become a piece under a storage id of its own
  *     (`tablet-piece.ts`). Each key comes with all its versions in one checkpoint, so that what GC has learned about a
  *     key stays true.
- *
- * Example of a split (tablet-store/disjoint-ranges). Tablet 1000 has a checkpoint at log index 50. Entry 60 splits off
- * the keys from "m" on as tablet 1001.
- *   1. From entry 60 on, tablet 1000 rejects "m" and later keys. No row is copied.
- *   2. The next checkpoint of 1000 writes its head with the range ["", "m"), and the head of 1001 with ["m", end) and
- *      the same storage id.
- *   3. Now 1001 may be opened and written to.
- * If 1001 were opened after step 1 and the node crashed, tablet 1000 would replay its log from index 50, while the
- * keys from "m" on are still its own, and would overwrite what 1001 has written since.
  */
 import { assert } from "../base/assert.ts";
-import { compareBytes } from "../base/bytes.ts";
+import { ByteReader, compareBytes } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
 import type { GroupId } from "../base/ids.ts";
 import type { Steps } from "../base/slices.ts";
-import { TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
+import { TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
+import { defaultLimits } from "../config/limits.ts";
 import type { DurableState, MachineSnapshot } from "../group/state-machine.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
+import type { EngineReader } from "../storage/engine/engine.ts";
 import { type CheckpointBatch, checkpointWrites } from "./checkpoint-writes.ts";
 import { type ExportedRange, type ExportRequest, packRange } from "./exported-range.ts";
 import { containsKey, containsRange, isEmptyRange, type KeyRange } from "./key-range.ts";
 import type { MemtableView } from "./memtable.ts";
+import { type CompactionLimits, compactionLimitsFor } from "./runs/compaction-limits.ts";
+import { LayeredView } from "./runs/layered-view.ts";
+import {
+  affectsVersions,
+  bytesOf,
+  clippedManifest,
+  decodeManifest,
+  EMPTY_MANIFEST,
+  type Manifest,
+  newestIn,
+  segmentsOf,
+} from "./runs/manifest.ts";
+import type { KeyCursor, ProvisionalRun, RunAddition, RunWriter } from "./runs/provisional-run.ts";
+import { TabletCompaction } from "./runs/tablet-compaction.ts";
+import { runCursorOf, stateViewOf, TabletManifests } from "./runs/tablet-manifests.ts";
+import { WriteTurns } from "./runs/write-turns.ts";
 import type { RangeTombstone, SharedEngine } from "./shared-engine.ts";
 import { SnapshotInstallation } from "./snapshot-installation.ts";
 import { type EngineSpan, headKey, STORED_KEY_BYTES_MAX, STORED_NAME_BYTES_MAX, TabletKeys } from "./stored-keys.ts";
-import { olderVersionOf } from "./stored-version.ts";
 import { TabletGc } from "./tablet-gc.ts";
-import { encodeHead } from "./tablet-head.ts";
+import { encodeHead, headSegments } from "./tablet-head.ts";
 import { TabletPiece } from "./tablet-piece.ts";
-import { headOf, TabletPieces } from "./tablet-pieces.ts";
+import { TabletPieces } from "./tablet-pieces.ts";
+import { type PendingSplit, type TabletSplit, writeChild } from "./tablet-split.ts";
 import type { MergeableTablet, MergedRow, RowSpace, Version, VersionScanOptions } from "./tablet-state.ts";
 import { digestOf, type Measure, measureOf, type TabletDigest } from "./tablet-statistics.ts";
 import { contentBytesOf, decodeTablet, encodeTablet, packTablet, unpackTablet } from "./tablet-stream.ts";
@@ -63,21 +72,8 @@ export interface TabletStoreOptions {
   readonly sharedEngine: SharedEngine;
   readonly kernels: Kernels;
   readonly clock: Clock;
-}
-
-/** A tablet that is split off: the upper part of its parent. */
-export interface TabletSplit {
-  readonly tablet: GroupId;
-  /** Its first key: in the parent's range, and not the parent's first key. */
-  readonly at: Uint8Array;
-  /** The metadata of the child group's first checkpoint. */
-  readonly meta: Uint8Array;
-  /** Decides which of the two tablets gets a record or a rejection of the parent. */
-  readonly side: (space: "record" | "rejection", key: Uint8Array, bytes: Uint8Array) => "parent" | "child" | "both";
-  /** The node has or had a replica of the child, from a snapshot. Then the parent's rows of these keys are deleted. */
-  readonly isKnown: boolean;
-  /** Called once the child may be opened. Never called with `isKnown`, or if a snapshot replaces this replica first. */
-  readonly onDurable: () => void;
+  /** Default: those for the default `dirtyBytesMax`. */
+  readonly compaction?: CompactionLimits | undefined;
 }
 
 /** The store can be read and written only while it is `ready`. */
@@ -90,16 +86,14 @@ interface Installed {
   readonly oldSpans: readonly EngineSpan[];
 }
 
-/** A split that waits for its checkpoint. */
-interface PendingSplit {
-  readonly tablet: GroupId;
-  /** For the rows that are deleted because the child is there already. */
-  readonly tombstone: RangeTombstone | undefined;
-  /** Undefined: no child is opened. */
-  readonly onDurable: (() => void) | undefined;
-}
-
 type LayersOf = (piece: TabletPiece) => readonly MemtableView[];
+
+interface SlicedWrite {
+  view: ContentView;
+  readonly layersOf: LayersOf;
+  /** Releases the segments that its cursors may read. */
+  readonly release: () => void;
+}
 
 export class TabletStore implements MergeableTablet {
   readonly tablet: GroupId;
@@ -108,15 +102,22 @@ export class TabletStore implements MergeableTablet {
   readonly #latin1: (bytes: Uint8Array) => string;
   readonly #pause: () => Promise<void>;
   readonly #gc: TabletGc;
+  readonly #limits: CompactionLimits;
+  readonly #manifests: TabletManifests;
+  readonly #compaction: TabletCompaction;
+  readonly #turns = new WriteTurns();
   #phase: Phase = "ready";
   #horizon: Timestamp;
   #pieces: TabletPieces;
   #view: ContentView;
-  /** The state before a time-sliced write; set between its slices. */
-  #before: { readonly view: ContentView; readonly layersOf: LayersOf } | undefined;
+  /** The state before the time-sliced write in progress. */
+  #sliced: SlicedWrite | undefined;
+  /** The same; set only between its slices. */
+  #before: SlicedWrite | undefined;
   /** The names of the first key and of the end. */
   #from = "";
   #to: string | undefined;
+  /** Without the segments. */
   #sizeBytes: number;
   /** The last checkpoint; `spans` undefined: there is none. */
   #saved: { readonly horizon: Timestamp; readonly spans: readonly EngineSpan[] | undefined };
@@ -129,7 +130,7 @@ export class TabletStore implements MergeableTablet {
   readonly #pendingChildren = new Set<GroupId>();
 
   /** Opens what the engine has of the tablet, or an empty one. Throws DATA_CORRUPT, DATA_NEWER. */
-  constructor({ tablet, range, sharedEngine, kernels, clock }: TabletStoreOptions) {
+  constructor({ tablet, range, sharedEngine, kernels, clock, compaction }: TabletStoreOptions) {
     assert(!isEmptyRange(range), "a tablet holds some keys");
     this.tablet = tablet;
     this.#engine = sharedEngine;
@@ -145,6 +146,30 @@ export class TabletStore implements MergeableTablet {
     this.#sizeBytes = sizeBytes;
     this.#saved = { horizon, spans: head === undefined ? undefined : this.#pieces.spans() };
     this.#meta = head?.meta;
+    const store = sharedEngine.segments;
+    const manifest =
+      head && decodeManifest(new ByteReader(head.manifest), (id, bytes) => store.open(id, bytes, kernels));
+    this.#manifests = new TabletManifests(manifest ?? EMPTY_MANIFEST, {
+      store,
+      kernels,
+      range: () => this.range,
+      horizon: () => this.#horizon,
+      requireReady: () => this.#requireReady(),
+      changed: () => this.#renewViews(),
+    });
+    this.#limits = compaction ?? compactionLimitsFor(defaultLimits.dirtyBytesMax);
+    this.#compaction = new TabletCompaction(head && manifest && { head, manifest, generation: 0 }, {
+      engine: sharedEngine,
+      manifests: this.#manifests,
+      turns: this.#turns,
+      kernels,
+      limits: this.#limits,
+      pause: this.#pause,
+      onFolded: (entryBytes) => {
+        this.#sizeBytes = Math.max(0, this.#sizeBytes - entryBytes);
+        this.#gc.restart();
+      },
+    });
     this.#view = this.#newView();
   }
 
@@ -158,14 +183,14 @@ export class TabletStore implements MergeableTablet {
     return this.#horizon;
   }
 
-  /** An estimate of the size of keys and values, garbage included. */
+  /** An estimate of the size of keys and values, garbage and provisional runs included. */
   get sizeBytes(): number {
-    return this.#sizeBytes;
+    return this.#sizeBytes + bytesOf(this.#manifests.live);
   }
 
   /** No version is later. */
   get newest(): Timestamp {
-    return this.#pieces.head().newest;
+    return timestamp(Math.max(this.#pieces.head().newest, newestIn(this.#manifests.live)));
   }
 
   /** True if the last checkpoint failed because the disk is full. */
@@ -180,6 +205,10 @@ export class TabletStore implements MergeableTablet {
 
   get #visible(): ContentView {
     return this.#before?.view ?? this.#view;
+  }
+
+  get #visibleManifest(): Manifest {
+    return (this.#before && this.#manifests.beforeWrite) ?? this.#manifests.live;
   }
 
   get(key: Uint8Array, at: Timestamp): Version | undefined {
@@ -204,6 +233,38 @@ export class TabletStore implements MergeableTablet {
 
   rows(space: RowSpace, range?: KeyRange): Iterable<readonly [key: Uint8Array, bytes: Uint8Array]> {
     return this.#visible.rows(space, range);
+  }
+
+  get runs(): readonly ProvisionalRun[] {
+    return this.#visibleManifest.runs;
+  }
+
+  runCursor(owner: string, range: KeyRange, reverse?: boolean): KeyCursor {
+    return runCursorOf(this.#visibleManifest, owner, range, reverse);
+  }
+
+  addToRun(owner: string, addition: RunAddition): boolean {
+    return this.#manifests.addToRun(owner, addition);
+  }
+
+  setRunMeta(owner: string, meta: Uint8Array): void {
+    this.#manifests.setRunMeta(owner, meta);
+  }
+
+  discardFromRun(owner: string, discard: Parameters<RunWriter["discardFromRun"]>[1]): void {
+    this.#manifests.discardFromRun(owner, discard);
+  }
+
+  commitRun(owner: string, at: Timestamp): void {
+    this.#manifests.commitRun(owner, at);
+  }
+
+  abortRun(owner: string): void {
+    this.#manifests.abortRun(owner);
+  }
+
+  clearRange(range: KeyRange): void {
+    this.#manifests.clearRange(range);
   }
 
   putVersion(key: Uint8Array, version: Version): void {
@@ -234,14 +295,27 @@ export class TabletStore implements MergeableTablet {
    */
   *asOneWrite<T>(steps: Steps<T>): Steps<T> {
     const layersOf = this.#frozenLayers();
-    const view = this.#pieces.view({ horizon: this.#horizon, latin1: this.#latin1, engine: this.#engine, layersOf });
+    const { live } = this.#manifests;
+    const sliced = { view: this.#viewOf(live, layersOf), layersOf, release: this.#engine.segments.hold() };
+    this.#sliced = sliced;
+    this.#manifests.beforeWrite = live;
     for (;;) {
       this.#before = undefined;
       const step = steps.next();
-      if (step.done === true) return step.value;
-      this.#before = { view, layersOf };
+      if (step.done === true) {
+        this.#endSlicedWrite();
+        return step.value;
+      }
+      this.#before = sliced;
       yield;
     }
+  }
+
+  #endSlicedWrite(): void {
+    this.#sliced?.release();
+    this.#sliced = undefined;
+    this.#before = undefined;
+    this.#manifests.beforeWrite = undefined;
   }
 
   /** Returns immutable views of the current memtables. */
@@ -264,20 +338,35 @@ export class TabletStore implements MergeableTablet {
     return name;
   }
 
-  #newView(): ContentView {
+  #viewOf(manifest: Manifest, layersOf: LayersOf, engine: EngineReader = this.#engine): ContentView {
     const [horizon, latin1] = [this.#horizon, this.#latin1];
-    const view = this.#pieces.view({ horizon, latin1, engine: this.#engine, layersOf: ({ layers }) => layers });
-    this.#from = latin1(view.range.from);
-    this.#to = view.range.to === undefined ? undefined : latin1(view.range.to);
+    if (!affectsVersions(manifest)) return this.#pieces.view({ horizon, latin1, engine, layersOf });
+    return new LayeredView(this.#pieces.view({ horizon: TIMESTAMP_ZERO, latin1, engine, layersOf }), manifest, horizon);
+  }
+
+  #newView(): ContentView {
+    const view = this.#viewOf(this.#manifests.live, ({ layers }) => layers);
+    this.#from = this.#latin1(view.range.from);
+    this.#to = view.range.to === undefined ? undefined : this.#latin1(view.range.to);
     return view;
   }
 
+  #renewViews(): void {
+    this.#view = this.#newView();
+    const { beforeWrite } = this.#manifests;
+    if (this.#sliced && beforeWrite) this.#sliced.view = this.#viewOf(beforeWrite, this.#sliced.layersOf);
+  }
+
   /** A frozen view of the current state, for reads that span several event-loop iterations. */
-  #freeze(): { readonly view: ContentView; readonly close: () => void } {
+  #freeze(manifest = this.#visibleManifest): { readonly view: ContentView; readonly close: () => void } {
     this.#requireReady();
-    const [horizon, latin1, engine] = [this.#horizon, this.#latin1, this.#engine.snapshot()];
-    const layersOf = this.#before?.layersOf ?? this.#frozenLayers();
-    return { view: this.#pieces.view({ horizon, latin1, engine, layersOf }), close: () => engine.close() };
+    const engine = this.#engine.snapshot();
+    const release = this.#engine.segments.hold();
+    const close = (): void => {
+      release();
+      engine.close();
+    };
+    return { view: this.#viewOf(manifest, this.#before?.layersOf ?? this.#frozenLayers(), engine), close };
   }
 
   /**
@@ -293,7 +382,9 @@ export class TabletStore implements MergeableTablet {
       request.at >= this.#horizon &&
       containsRange(this.range, request.range);
     if (!isStillValid()) return undefined;
-    return { ...packRange(pieces.at(request.range.from), request, this.#latin1), isStillValid };
+    const packed = packRange(pieces.at(request.range.from), this.#manifests.live, request, this.#latin1);
+    const isRewritten = this.#manifests.watchRewrites(packed.range);
+    return { ...packed, isStillValid: () => isStillValid() && !isRewritten() };
   }
 
   // Checkpoints
@@ -307,7 +398,9 @@ export class TabletStore implements MergeableTablet {
     checkpoint: (meta) => this.#checkpoint(meta),
     // A child waits for the next checkpoint (tablet-store/disjoint-ranges), so one is due immediately.
     dirtyBytes: () =>
-      this.#splits.length > 0 ? Number.MAX_SAFE_INTEGER : this.#pieces.all.reduce((sum, { bytes }) => sum + bytes, 0),
+      this.#splits.length > 0
+        ? Number.MAX_SAFE_INTEGER
+        : this.#pieces.all.reduce((sum, { bytes }) => sum + bytes, this.#manifests.dirtyBytes),
     reusableBytes: () => this.#engine.reusableBytes(),
   };
 
@@ -323,7 +416,11 @@ export class TabletStore implements MergeableTablet {
     const installed = this.#installed;
     const saved = { horizon: this.#horizon, spans: this.#pieces.spans() };
     const { range, horizon } = this;
-    const headBytes = encodeHead({ ...this.#pieces.head(), range, horizon, sizeBytes: this.#sizeBytes, meta });
+    const fields = { ...this.#pieces.head(), tablet: this.tablet, range, horizon, sizeBytes: this.#sizeBytes, meta };
+    const manifests = this.#manifests;
+    const { generation, dirtyBytes } = manifests;
+    manifests.saving = manifests.live;
+    const turn = this.#turns.enter(); // compaction/excludes-checkpoints
     const oldCopy = installed === undefined ? undefined : this.#engine.createTombstone(installed.oldSpans);
     const detached = this.#pieces.takeDetached();
     const pieces = [...this.#pieces.all, ...detached];
@@ -335,12 +432,19 @@ export class TabletStore implements MergeableTablet {
     this.#splits = [];
     this.#view = this.#newView();
     const batch: CheckpointBatch = { writes: [], retainedBytes: 0, removedBytes: 0 };
+    if (turn.ready !== undefined) await turn.ready;
+    const manifest = manifests.saving;
+    manifests.saving = undefined;
+    const head = { ...fields, ...headSegments(manifest) };
+    const segments = new Set(
+      [manifest, ...splits.flatMap((split) => split.manifest ?? [])].flatMap((m) => [...segmentsOf(m)]),
+    );
     try {
       const { writes } = batch;
-      for (const { memtable, ...piece } of frozen) {
-        await checkpointWrites(batch, memtable, { ...piece, engine: this.#engine, pause: this.#pause, horizon });
-      }
-      writes.push({ type: "put", key: headKey(this.tablet), value: headBytes });
+      const port = { engine: this.#engine, pause: this.#pause, horizon, segments: manifest.committed };
+      for (const { memtable, ...piece } of frozen) await checkpointWrites(batch, memtable, { ...piece, ...port });
+      for (const write of this.#engine.segments.writesOf(segments)) writes.push(write);
+      writes.push({ type: "put", key: headKey(this.tablet), value: encodeHead(head) });
       if (installed !== undefined && oldCopy !== undefined) {
         writes.push(this.#engine.tombstoneRemoval(installed.tombstone));
         for (const write of oldCopy.writes) writes.push(write);
@@ -353,7 +457,17 @@ export class TabletStore implements MergeableTablet {
       this.#splits = [...splits, ...this.#splits];
       this.#view = this.#newView();
       throw error;
+    } finally {
+      turn.leave();
     }
+    const store = this.#engine.segments;
+    store.markSaved(segments);
+    store.setUsed(this.tablet, head.segments);
+    for (const split of splits) if (split.manifest) store.setUsed(split.tablet, headSegments(split.manifest).segments);
+    manifests.unpin();
+    manifests.dirtyBytes -= dirtyBytes;
+    this.#compaction.saved = { head, manifest, generation };
+    if (dirtyBytes > 0) store.onWork?.();
     // tablet-store/no-partial-write: the batch is visible in the engine before the memtables are dropped.
     for (const piece of pieces) piece.unfreeze({ isSaved: true });
     this.#view = this.#newView();
@@ -376,13 +490,15 @@ export class TabletStore implements MergeableTablet {
   /** A frozen state. The caller closes it. */
   snapshot(): MachineSnapshot {
     const { view, close } = this.#freeze();
-    return { chunks: () => encodeTablet(view, this.#kernels), close };
+    const state = stateViewOf(view, this.#visibleManifest);
+    return { chunks: () => encodeTablet(state, this.#kernels, this.#pause), close };
   }
 
   /** Installs a snapshot. If that fails half-way, this replica is unusable until another call has succeeded. */
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     assert(this.#phase !== "destroyed" && !this.#isSaving, "a snapshot is not installed during a checkpoint");
     this.#phase = "installing";
+    await this.#stopCompaction();
     const engine = this.#engine;
     // No checkpoint contains the earlier snapshot, and this one replaces it.
     if (this.#installed !== undefined) engine.scheduleDeletion(this.#installed.tombstone);
@@ -390,11 +506,12 @@ export class TabletStore implements MergeableTablet {
     const tombstone = engine.createStorageTombstone(keys.storageId);
     await engine.write(tombstone.writes);
     const oldSpans = this.#installed?.oldSpans ?? this.#saved.spans ?? [];
-    const install = new SnapshotInstallation(keys, engine);
+    const install = new SnapshotInstallation(keys, engine, this.#kernels, this.#limits);
     try {
       await decodeTablet(chunks, install, this.#kernels);
-      await install.flush();
+      await install.finish();
     } catch (error) {
+      engine.segments.unpin(install.segments.pinned);
       engine.scheduleDeletion(tombstone);
       throw error;
     }
@@ -405,10 +522,20 @@ export class TabletStore implements MergeableTablet {
     this.#splits = [];
     this.#pendingChildren.clear();
     this.#gc.reset();
-    this.#before = undefined;
     this.#saved = { horizon: TIMESTAMP_ZERO, spans: this.#saved.spans };
-    this.#view = this.#newView();
     this.#phase = "ready";
+    this.#manifests.unpin();
+    this.#manifests.keepPinned(install.segments.pinned);
+    this.#manifests.replace(install.manifest);
+  }
+
+  /** Abandons a compaction step, and waits for it if it is writing a head. Also abandons a time-sliced write. */
+  async #stopCompaction(): Promise<void> {
+    this.#manifests.generation++;
+    this.#endSlicedWrite();
+    const turn = this.#turns.enter();
+    await turn.ready;
+    turn.leave();
   }
 
   // Split, merge and destroy
@@ -426,56 +553,33 @@ export class TabletStore implements MergeableTablet {
   /** Splits off the keys from `at` on, immediately. The child may be opened after the next checkpoint. */
   split(child: TabletSplit): void {
     this.#requireReady();
-    const { at, tablet, meta, onDurable } = child;
+    const { at, tablet } = child;
     const { from, to } = this.range;
     assert(containsKey(this.range, at) && compareBytes(at, from) > 0, "a tablet is split between its keys");
     assert(tablet !== this.tablet, "a child has another id than its parent", { tablet });
     const range: KeyRange = { from: at.slice(), to };
-    const pieces = this.#pieces.cut(range.from);
-    const head = headOf(pieces);
-    const known = this.#engine.head(tablet);
-    assert(
-      known?.storageId !== head.storageId,
-      "tablet-store/disjoint-ranges: a split that is durable is not applied again",
-      { tablet },
-    );
-    const isKnown = child.isKnown || known !== undefined;
-    this.#splitRows(child, isKnown ? undefined : new TabletKeys(head.storageId, tablet));
     const half = Math.floor(this.#sizeBytes / 2);
-    const { extras } = this.#pieces.first.live;
-    let tombstone: RangeTombstone | undefined;
-    if (isKnown) {
-      tombstone = this.#engine.createTombstone(pieces.flatMap((piece) => piece.keys.keyedSpans(piece.range)));
-      for (const write of tombstone.writes) extras.push(write);
-    } else {
-      const value = encodeHead({ ...head, range, horizon: this.#horizon, sizeBytes: this.#sizeBytes - half, meta });
-      extras.push({ type: "put", key: headKey(tablet), value });
-    }
+    const pending = writeChild(child, this, {
+      engine: this.#engine,
+      pieces: this.#pieces,
+      range,
+      sizeBytes: this.#sizeBytes - half,
+      manifest: clippedManifest(this.#manifests.live, range),
+    });
     this.#sizeBytes = half;
     this.#gc.restart(); // a write of the current step precedes all writes of the child
-    this.#splits.push({ tablet, tombstone, onDurable: isKnown ? undefined : onDurable });
-    if (!isKnown) this.#pendingChildren.add(tablet);
-    this.#view = this.#newView();
-  }
-
-  /** Moves records and rejections to where they belong. `childKeys` undefined: the child has its own. */
-  #splitRows({ side }: TabletSplit, childKeys: TabletKeys | undefined): void {
-    for (const space of ["record", "rejection"] as const) {
-      for (const [name, bytes] of [...this.rows(space)]) {
-        const where = side(space, name, bytes);
-        if (where === "child") this.setRow(space, name, undefined);
-        if (where === "parent" || childKeys === undefined) continue;
-        this.#pieces.first.live.extras.push({ type: "put", key: childKeys.row(space, name), value: bytes.slice() });
-      }
-    }
+    this.#splits.push(pending);
+    if (pending.onDurable !== undefined) this.#pendingChildren.add(tablet);
+    this.#manifests.noteRewrite(range); // a merge may bring these keys back, in another piece
+    this.#manifests.replace(clippedManifest(this.#manifests.live, { from, to: range.from }));
   }
 
   contentBytes(bytesMax: number): number {
-    return contentBytesOf(this.#view, bytesMax);
+    return contentBytesOf(stateViewOf(this.#view, this.#manifests.live), bytesMax);
   }
 
   pack(): Uint8Array {
-    return packTablet(this.#view, this.#kernels);
+    return packTablet(stateViewOf(this.#view, this.#manifests.live), this.#kernels);
   }
 
   /** tablet-store/merged-piece */
@@ -487,21 +591,9 @@ export class TabletStore implements MergeableTablet {
     if (to === undefined || compareBytes(to, content.range.from) !== 0) return undefined;
     const keys = new TabletKeys(this.#engine.newStorageId(), this.tablet);
     const piece = new TabletPiece(keys, content.range, TIMESTAMP_ZERO);
-    const others: MergedRow[] = [];
-    for (const row of content.rows) {
-      switch (row.type) {
-        case "version":
-          piece.live.putVersion(this.#latin1(row.key), row.key, olderVersionOf(row.stored, row.timestamp));
-          this.#sizeBytes += row.key.length + TIMESTAMP_BYTES + row.stored.length;
-          break;
-        case "intent":
-          piece.live.setRow("intent", this.#latin1(row.key), row.key, row.bytes);
-          break;
-        case "record":
-        case "rejection":
-          others.push({ space: row.type, key: row.key, bytes: row.bytes });
-      }
-    }
+    const others = piece.fill(content.rows, this.#latin1);
+    for (const row of content.rows)
+      if (row.type === "version") this.#sizeBytes += row.key.length + TIMESTAMP_BYTES + row.stored.length;
     this.#pieces.append(piece);
     this.#view = this.#newView();
     return others;
@@ -511,14 +603,17 @@ export class TabletStore implements MergeableTablet {
   async destroy(): Promise<void> {
     assert(!this.#isSaving, "a tablet is not destroyed during a checkpoint");
     this.#phase = "destroyed";
+    await this.#stopCompaction();
     const { spans } = this.#saved;
     const installed = this.#installed;
     this.#installed = undefined;
     if (installed !== undefined) this.#engine.scheduleDeletion(installed.tombstone);
-    if (spans === undefined) return;
+    if (spans === undefined) return this.#manifests.unpin();
     const tombstone = this.#engine.createTombstone(installed?.oldSpans ?? spans);
     await this.#engine.write([{ type: "delete", key: headKey(this.tablet) }, ...tombstone.writes]);
     this.#engine.scheduleDeletion(tombstone);
+    this.#engine.segments.setUsed(this.tablet, []);
+    this.#manifests.unpin();
   }
 
   // Garbage collection
@@ -530,10 +625,14 @@ export class TabletStore implements MergeableTablet {
     this.#view = this.#newView();
   }
 
-  /** Removes a bounded part of the obsolete versions. Returns true if there is more to do now. One call at a time. */
+  /** One bounded step of compaction or GC. Returns true if there is more to do now. One call at a time. */
   async gcStep(): Promise<boolean> {
     this.#requireReady();
-    const { removedBytes, hasMore } = await this.#gc.step(this.#pieces.all, this.#saved.horizon);
+    const compacting = this.#compaction.step();
+    if (compacting !== undefined && (await compacting)) return this.#phase === "ready";
+    if (this.#phase !== "ready") return false;
+    const { committed } = this.#compaction.saved?.manifest ?? EMPTY_MANIFEST;
+    const { removedBytes, hasMore } = await this.#gc.step(this.#pieces.all, this.#saved.horizon, committed);
     this.#sizeBytes = Math.max(0, this.#sizeBytes - removedBytes);
     return hasMore && this.#phase === "ready";
   }
@@ -544,7 +643,11 @@ export class TabletStore implements MergeableTablet {
   async digest(range?: KeyRange): Promise<TabletDigest> {
     const { view, close } = this.#freeze();
     try {
-      return await digestOf(view, { range, kernels: this.#kernels, pause: this.#pause });
+      return await digestOf(stateViewOf(view, this.#visibleManifest), {
+        range,
+        kernels: this.#kernels,
+        pause: this.#pause,
+      });
     } finally {
       close();
     }
@@ -552,12 +655,12 @@ export class TabletStore implements MergeableTablet {
 
   /** Measures the content and finds its middle key. Corrects `sizeBytes`, if nothing was written meanwhile. */
   async measure(): Promise<Measure> {
-    const { view, close } = this.#freeze();
+    const { view, close } = this.#freeze(EMPTY_MANIFEST);
     // The view omits the time-sliced write in progress.
     const before = this.#before === undefined ? this.#sizeBytes : undefined;
     try {
-      const measure = await measureOf(view, this.#pause);
-      if (this.#sizeBytes === before && this.#phase === "ready") this.#sizeBytes = measure.bytes;
+      const { entryBytes, ...measure } = await measureOf(view, this.#visibleManifest, this.#pause);
+      if (this.#sizeBytes === before && this.#phase === "ready") this.#sizeBytes = entryBytes;
       return measure;
     } finally {
       close();

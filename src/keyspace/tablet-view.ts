@@ -72,9 +72,10 @@ export interface ContentView extends VersionReader {
   rows(space: RowSpace, range?: KeyRange): Iterable<readonly [key: Uint8Array, bytes: Uint8Array]>;
   /**
    * All versions that a read at or above the horizon can see, in key order, the newest of a key first. Equal for equal
-   * states, wherever the rows are and whatever garbage there is (tablet-state/logical-reads).
+   * states, wherever the rows are and whatever garbage there is (tablet-state/logical-reads). An undefined element
+   * means that much garbage was skipped, and that the caller should yield to the event loop.
    */
-  versions(range: KeyRange): Iterable<VersionRow>;
+  versions(range: KeyRange): Iterable<VersionRow | undefined>;
 }
 
 export class TabletView implements ContentView {

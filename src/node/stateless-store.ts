@@ -4,15 +4,13 @@ import { AlthingError, hasCode } from "../base/errors.ts";
 import { Store } from "../coordination/store/store.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
-import type { Engine } from "../storage/engine/engine.ts";
-
-const EMPTY = { get: () => undefined, range: () => [] } as const;
+import { EMPTY_READER, type Engine } from "../storage/engine/engine.ts";
 
 /** An empty engine that rejects every write. */
 export const noEngine: Engine = {
-  ...EMPTY,
+  ...EMPTY_READER,
   write: () => Promise.reject(new AlthingError("CLOSED", "Cannot write: this node stores no state")),
-  snapshot: () => ({ ...EMPTY, close: () => undefined }),
+  snapshot: () => ({ ...EMPTY_READER, close: () => undefined }),
   size: () => ({ fileBytes: 0, usedBytes: 0 }),
   reusableBytes: () => 0,
   close: () => Promise.resolve(),

@@ -28,8 +28,8 @@ export const keyspaceMutants: readonly Mutant[] = [
     edits: [
       {
         file: store,
-        find: "await this.#gc.step(this.#pieces.all, this.#saved.horizon);",
-        replace: "await this.#gc.step(this.#pieces.all, this.#horizon);",
+        find: "await this.#gc.step(this.#pieces.all, this.#saved.horizon, committed);",
+        replace: "await this.#gc.step(this.#pieces.all, this.#horizon, committed);",
       },
     ],
     why: "versions are removed that commands read again after a crash",
@@ -75,9 +75,9 @@ export const keyspaceMutants: readonly Mutant[] = [
     edits: [
       {
         file: store,
-        find: "    this.#splits.push({ tablet, tombstone, onDurable: isKnown ? undefined : onDurable });",
+        find: "    this.#splits.push(pending);",
         replace:
-          "    this.#splits.push({ tablet, tombstone, onDurable: () => undefined });\n    void Promise.resolve().then(onDurable);",
+          "    this.#splits.push({ ...pending, onDurable: () => undefined });\n    void Promise.resolve().then(child.onDurable);",
       },
     ],
     why: "after a crash its keys are still its parent's, and what it had written is gone",
@@ -89,9 +89,9 @@ export const keyspaceMutants: readonly Mutant[] = [
     edits: [
       {
         file: store,
-        find: "const install = new SnapshotInstallation(keys, engine);",
+        find: "const install = new SnapshotInstallation(",
         replace:
-          "const early = engine.createTombstone(oldSpans);\n    await engine.write(early.writes);\n    engine.scheduleDeletion(early);\n    const install = new SnapshotInstallation(keys, engine);",
+          "const early = engine.createTombstone(oldSpans);\n    await engine.write(early.writes);\n    engine.scheduleDeletion(early);\n    const install = new SnapshotInstallation(",
       },
     ],
     why: "a crash before the checkpoint leaves neither the old copy nor the new one",
@@ -103,9 +103,9 @@ export const keyspaceMutants: readonly Mutant[] = [
     edits: [
       {
         file: stream,
-        find: 'for (const row of view.versions(range ?? view.range)) yield { type: "version", ...row };',
+        find: "for (const row of view.versions(range ?? view.range))",
         replace:
-          'let last = "none";\n  for (const row of view.versions(range ?? view.range)) {\n    if (last !== String(row.key)) yield { type: "version", ...row };\n    last = String(row.key);\n  }',
+          "const seen = new Set<string>();\n  for (const row of view.versions(range ?? view.range)) if (!seen.has(String(row?.key)) && seen.add(String(row?.key)))",
       },
     ],
     why: "a tablet takes its neighbour over with the newest version of each key alone",

@@ -8,9 +8,11 @@
  */
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { DurableState, MachineSnapshot } from "../../group/state-machine.ts";
-import type { KeyRange } from "../../keyspace/key-range.ts";
+import { intersectRanges, type KeyRange, rangesOverlap } from "../../keyspace/key-range.ts";
+import type { KeyCursor, ProvisionalRun, RunAddition, RunWriter } from "../../keyspace/runs/provisional-run.ts";
+import type { TabletSplit } from "../../keyspace/tablet-split.ts";
 import type { MergedRow, RowSpace, Version, VersionScanOptions } from "../../keyspace/tablet-state.ts";
-import type { TabletSplit, TabletStore } from "../../keyspace/tablet-store.ts";
+import type { TabletStore } from "../../keyspace/tablet-store.ts";
 import type { TabletBackend } from "../../txn/tablet/tablet-machine.ts";
 
 export class SurvivingTablet implements TabletBackend {
@@ -80,6 +82,40 @@ export class SurvivingTablet implements TabletBackend {
 
   raiseHorizon(horizon: Timestamp): void {
     this.store.raiseHorizon(horizon);
+  }
+
+  clearRange(range: KeyRange): void {
+    const within = intersectRanges(range, this.#range);
+    if (within !== undefined) this.store.clearRange(within);
+  }
+
+  get runs(): readonly ProvisionalRun[] {
+    return this.store.runs.filter(({ span }) => rangesOverlap(span, this.#range));
+  }
+
+  runCursor(owner: string, range: KeyRange, reverse?: boolean): KeyCursor {
+    return this.store.runCursor(owner, intersectRanges(range, this.#range) ?? { ...range, to: range.from }, reverse);
+  }
+
+  addToRun(owner: string, addition: RunAddition): boolean {
+    const range = intersectRanges(addition.range, this.#range);
+    return range !== undefined && this.store.addToRun(owner, { ...addition, range });
+  }
+
+  setRunMeta(owner: string, meta: Uint8Array): void {
+    this.store.setRunMeta(owner, meta);
+  }
+
+  discardFromRun(owner: string, discard: Parameters<RunWriter["discardFromRun"]>[1]): void {
+    this.store.discardFromRun(owner, discard);
+  }
+
+  commitRun(owner: string, at: Timestamp): void {
+    this.store.commitRun(owner, at);
+  }
+
+  abortRun(owner: string): void {
+    this.store.abortRun(owner);
   }
 
   contentBytes(bytesMax: number): number {

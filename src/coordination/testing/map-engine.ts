@@ -2,7 +2,14 @@
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import type { Engine, EngineRange, EngineReader, EngineSnapshot, EngineWrite } from "../../storage/engine/engine.ts";
+import {
+  type Engine,
+  type EngineRange,
+  type EngineReader,
+  type EngineSnapshot,
+  type EngineWrite,
+  partOf,
+} from "../../storage/engine/engine.ts";
 import { type MapView, SortedMap } from "../../storage/engine/sorted-map.ts";
 
 export class MapEngine implements Engine {
@@ -32,6 +39,12 @@ export class MapEngine implements Engine {
     return this.#reader(this.#map).range(range);
   }
 
+  readPart(key: Uint8Array, offset: number, length: number): Uint8Array {
+    this.reads++;
+    this.#checkIntact(key);
+    return partOf(this.#map.get(this.#kernels.latin1(key))?.value, offset, length);
+  }
+
   async write(writes: readonly EngineWrite[]): Promise<void> {
     assert(!this.#writing, "one write at a time");
     this.#writing = true;
@@ -59,13 +72,14 @@ export class MapEngine implements Engine {
   snapshot(): EngineSnapshot {
     let view: MapView | undefined = this.#map.view();
     this.openSnapshots++;
-    const open = (): EngineReader => {
+    const open = (): Omit<EngineReader, "readPart"> => {
       assert(view !== undefined, "a closed snapshot cannot be read");
       return this.#reader(view);
     };
     return {
       get: (key) => open().get(key),
       range: (range) => open().range(range),
+      readPart: (key, offset, length) => this.readPart(key, offset, length),
       close: () => {
         if (view !== undefined) this.openSnapshots--;
         view = undefined;
@@ -90,7 +104,7 @@ export class MapEngine implements Engine {
       throw new AlthingError("DATA_CORRUPT", "Cannot read from memory: a value fails its checksum");
   }
 
-  #reader(map: MapView): EngineReader {
+  #reader(map: MapView): Omit<EngineReader, "readPart"> {
     const latin1 = (bytes: Uint8Array): string => this.#kernels.latin1(bytes);
     const checkIntact = (key: Uint8Array): void => this.#checkIntact(key);
     return {

@@ -16,9 +16,17 @@
 import { mkdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { SliceMeter } from "../../base/slices.ts";
-import type { Engine, EngineOpener, EngineRange, EngineSnapshot, EngineWrite } from "../../storage/engine/engine.ts";
+import {
+  type Engine,
+  type EngineOpener,
+  type EngineRange,
+  type EngineSnapshot,
+  type EngineWrite,
+  partOf,
+} from "../../storage/engine/engine.ts";
 import { diskError } from "../disk-error.ts";
 import { packInSlices } from "./lmdb-batch.ts";
 import { lmdbError } from "./lmdb-error.ts";
@@ -28,6 +36,7 @@ import { LmdbSnapshot, readRange, readValue } from "./lmdb-read.ts";
 import { LmdbReader } from "./lmdb-reader.ts";
 import { verifyLmdb, verifyModeOf } from "./lmdb-verify.ts";
 import { LmdbWriter } from "./lmdb-writer.ts";
+import { ValueFiles } from "./value-files.ts";
 
 export interface LmdbOptions {
   /** Environments up to this size are fully verified when opened. Default 64 MiB, about half a second. */
@@ -39,6 +48,10 @@ export interface LmdbOptions {
 }
 
 const VERIFY_BYTES_MAX = 64 * 1024 * 1024;
+/** Smaller large values stay in the tree. */
+const FILE_BYTES_MIN = 32 * 1024;
+/** With less free disk space, large values use the free pages of the tree, which the node counts as available. */
+const SCARCE_BYTES = 128 * 1024 * 1024;
 /** lmdb/reader-slots. */
 const VIEWS_MAX = READERS_MAX / 2;
 
@@ -75,6 +88,12 @@ async function openStore(directory: string): Promise<LmdbStore> {
   }
 }
 
+type Delete = Extract<EngineWrite, { readonly type: "delete" }>;
+type Put = Extract<EngineWrite, { readonly type: "put" }>;
+
+const isForFile = (write: EngineWrite): boolean =>
+  write.type === "put" && write.isLarge === true && write.value.length >= FILE_BYTES_MIN;
+
 /** Packs a batch. A large one yields to the event loop, so that heartbeats are not delayed. */
 async function pack(writes: readonly EngineWrite[]): Promise<Uint8Array<ArrayBuffer>> {
   const meter = new SliceMeter();
@@ -89,6 +108,7 @@ export class LmdbEngine implements Engine {
   readonly #directory: string;
   readonly #store: LmdbStore;
   readonly #writer: LmdbWriter;
+  readonly #files: ValueFiles;
   /** Undefined: this engine has no reader threads. */
   readonly startReader?: () => LmdbReader;
   /** Threads that may still have the environment open. */
@@ -112,6 +132,7 @@ export class LmdbEngine implements Engine {
     this.#store = store;
     this.#writer = writer;
     this.#current = store.useReadTransaction();
+    this.#files = new ValueFiles(directory, (key) => this.get(key) !== undefined);
     const { readerModule, readerHeapMbMax } = options;
     if (readerModule !== undefined) this.startReader = () => this.#startReader(readerModule, readerHeapMbMax);
   }
@@ -153,6 +174,12 @@ export class LmdbEngine implements Engine {
     return readRange(this.#store, this.#current, range, this.#directory, () => this.#state === "open");
   }
 
+  readPart(key: Uint8Array, offset: number, length: number): Uint8Array {
+    this.#check();
+    const part = this.#files.has(key) ? this.#files.read(key, offset, length) : undefined;
+    return part ?? new Uint8Array(partOf(this.get(key), offset, length));
+  }
+
   async write(writes: readonly EngineWrite[]): Promise<void> {
     this.#check();
     assert(!this.#writing, "one write at a time");
@@ -168,6 +195,8 @@ export class LmdbEngine implements Engine {
     try {
       await written;
       this.#advance();
+      const deleted = writes.filter((write): write is Delete => write.type === "delete" && write.isLarge === true);
+      if (deleted.length > 0) await this.#files.remove(deleted.map(({ key }) => key)); // value-files/file-first
     } catch (error) {
       if (error instanceof AlthingError && error.code !== "DISK_FULL") this.#failure = error;
       throw error;
@@ -178,7 +207,21 @@ export class LmdbEngine implements Engine {
   }
 
   async #packAndWrite(writes: readonly EngineWrite[]): Promise<void> {
-    await this.#writer.write(await pack(writes));
+    const values = writes.filter((write): write is Put => isForFile(write));
+    if (values.length === 0) return await this.#writer.write(await pack(writes));
+    const bytes = values.reduce((sum, { value }) => sum + value.length, 0);
+    const isScarce = (await this.#files.freeBytes()) < SCARCE_BYTES + bytes;
+    if (isScarce && this.#state === "open" && this.reusableBytes() >= bytes)
+      return await this.#writer.write(await pack(writes));
+    try {
+      await this.#files.write(values); // value-files/file-first
+      const marked = writes.map((write) => (isForFile(write) ? { ...write, value: EMPTY_BYTES } : write));
+      await this.#writer.write(await pack(marked));
+    } catch (error) {
+      // After another error the transaction may have committed.
+      if (hasCode(error, "DISK_FULL")) await this.#files.remove(values.map(({ key }) => key));
+      throw error;
+    }
   }
 
   snapshot(): EngineSnapshot {
@@ -192,7 +235,7 @@ export class LmdbEngine implements Engine {
     this.#views.set(view, count + 1);
     // The engine's own transaction shows the last completed write. LMDB counts its users.
     view.use();
-    const snapshot = new LmdbSnapshot(this.#store, view, this.#directory, () => {
+    const snapshot = new LmdbSnapshot(this.#store, view, this.#directory, this.#files, () => {
       this.#snapshots.delete(snapshot);
       this.#releaseView(view);
     });
@@ -216,9 +259,11 @@ export class LmdbEngine implements Engine {
 
   size(): { readonly fileBytes: number; readonly usedBytes: number } {
     this.#check();
+    const { bytes } = this.#files;
     const stats = this.#store.getStats();
     const usedPages = stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
-    return { fileBytes: statSync(join(this.#directory, "data.mdb")).size, usedBytes: usedPages * stats.pageSize };
+    const treeBytes = statSync(join(this.#directory, "data.mdb")).size;
+    return { fileBytes: treeBytes + bytes, usedBytes: usedPages * stats.pageSize + bytes };
   }
 
   /** LMDB reuses deleted pages and never shrinks. A quarter is not counted: large values need contiguous pages. */
@@ -239,6 +284,7 @@ export class LmdbEngine implements Engine {
     for (const reader of this.#readers) reader.end();
     await Promise.all([...this.#readers].map((reader) => reader.exited)); // the directory may be removed or reopened
     for (const snapshot of this.#snapshots) snapshot.close();
+    this.#files.close();
     this.#current.done();
     await this.#store.close();
     openDirectories.delete(this.#directory);

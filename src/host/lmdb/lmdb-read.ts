@@ -1,11 +1,12 @@
 /** Reads an LMDB environment in one transaction. Results are verified by checksum and belong to the caller. */
 import { assert } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
-import type { EngineRange, EngineSnapshot } from "../../storage/engine/engine.ts";
+import { type EngineRange, type EngineSnapshot, partOf } from "../../storage/engine/engine.ts";
 import { KEY_BYTES_MAX } from "./lmdb-batch.ts";
 import { lmdbReadError } from "./lmdb-error.ts";
 import { copyOf, type LmdbRange, type LmdbStore, type LmdbTransaction } from "./lmdb-native.ts";
 import { verifyStored } from "./lmdb-value.ts";
+import type { ValueFileReader } from "./value-files.ts";
 
 /** Throws DATA_CORRUPT for a value that fails its checksum. The result is valid until the next call. */
 function viewValue(
@@ -89,11 +90,19 @@ export class LmdbSnapshot implements EngineSnapshot {
   readonly #store: LmdbStore;
   readonly #transaction: LmdbTransaction;
   readonly #directory: string;
+  readonly #files: ValueFileReader;
   readonly #onClose: () => void;
   #open = true;
 
   /** The caller has called `transaction.use()` for this snapshot. */
-  constructor(store: LmdbStore, transaction: LmdbTransaction, directory: string, onClose: () => void) {
+  constructor(
+    store: LmdbStore,
+    transaction: LmdbTransaction,
+    directory: string,
+    files: ValueFileReader,
+    onClose: () => void,
+  ) {
+    this.#files = files;
     this.#store = store;
     this.#transaction = transaction;
     this.#directory = directory;
@@ -108,6 +117,10 @@ export class LmdbSnapshot implements EngineSnapshot {
   range(range: EngineRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {
     assert(this.#open, "a closed snapshot is not used", { directory: this.#directory });
     return readRange(this.#store, this.#transaction, range, this.#directory, () => this.#open);
+  }
+
+  readPart(key: Uint8Array, offset: number, length: number): Uint8Array {
+    return this.#files.read(key, offset, length) ?? new Uint8Array(partOf(this.view(key), offset, length));
   }
 
   close(): void {

@@ -11,6 +11,7 @@ import { nodeKernels } from "../node-kernels.ts";
 import { type LmdbStore, openLmdb } from "./lmdb-native.ts";
 import { LmdbSnapshot } from "./lmdb-read.ts";
 import { READY } from "./lmdb-reader.ts";
+import { ValueFileReader } from "./value-files.ts";
 
 /** About 20 ms. Each slice wakes the node's thread once. */
 const SLICE_UNITS = 4 * 1024 * 1024;
@@ -88,10 +89,12 @@ function garbageCollector(): (done: () => void) => void {
 
 function openView(store: LmdbStore, directory: string): EngineSnapshot {
   store.resetReadTxn(); // otherwise the package may reuse an older transaction of this thread
-  const snapshot = new LmdbSnapshot(store, store.useReadTransaction(), directory, () => undefined);
+  const files = new ValueFileReader(directory); // an open file keeps its disk space, so none outlives the view
+  const snapshot = new LmdbSnapshot(store, store.useReadTransaction(), directory, files, () => files.close());
   return {
     get: (key) => snapshot.view(key), // `ReaderContext.rows` promises no more
     range: (range) => snapshot.range(range),
+    readPart: (key, offset, length) => snapshot.readPart(key, offset, length),
     close: () => snapshot.close(),
   };
 }

@@ -8,6 +8,7 @@ import { compareBytes } from "../../base/bytes.ts";
 import { Slab } from "../../base/slab.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, EVERY_KEY, type KeyRange } from "../key-range.ts";
+import type { KeyCursor, ProvisionalRun, RunAddition, RunWriter } from "../runs/provisional-run.ts";
 import { olderVersionOf, storeVersion, withoutTimestamp } from "../stored-version.ts";
 import {
   type MergeableTablet,
@@ -19,6 +20,7 @@ import {
 } from "../tablet-state.ts";
 import { contentBytesOf, packTablet, unpackTablet } from "../tablet-stream.ts";
 import type { VersionRow } from "../tablet-view.ts";
+import { NaiveRuns } from "./naive-runs.ts";
 
 interface KeyVersions {
   readonly key: Uint8Array;
@@ -36,6 +38,7 @@ export class NaiveTablet implements MergeableTablet {
     record: new Map(),
     rejection: new Map(),
   };
+  #runs = new NaiveRuns();
 
   constructor(range: KeyRange = EVERY_KEY) {
     this.range = range;
@@ -113,6 +116,43 @@ export class NaiveTablet implements MergeableTablet {
     if (horizon > this.horizon) this.horizon = horizon;
   }
 
+  clearRange(range: KeyRange): void {
+    for (const key of this.#within(range)) {
+      const versions = this.#keys.get(nameOf(key))?.versions;
+      for (const at of versions?.keys() ?? []) if (at <= this.horizon) versions?.delete(at);
+      if (versions?.size === 0) this.#keys.delete(nameOf(key));
+    }
+  }
+
+  get runs(): readonly ProvisionalRun[] {
+    return this.#runs.all;
+  }
+
+  runCursor(owner: string, range: KeyRange, reverse = false): KeyCursor {
+    return this.#runs.cursor(owner, range, reverse);
+  }
+
+  addToRun(owner: string, addition: RunAddition): boolean {
+    return this.#runs.add(owner, addition, this.range);
+  }
+
+  setRunMeta(owner: string, meta: Uint8Array): void {
+    this.#runs.setMeta(owner, meta);
+  }
+
+  discardFromRun(owner: string, discard: Parameters<RunWriter["discardFromRun"]>[1]): void {
+    this.#runs.discard(owner, discard);
+  }
+
+  commitRun(owner: string, at: Timestamp): void {
+    assert(at > this.horizon, "nothing is put at or below the horizon", at);
+    for (const { key, value } of this.#runs.end(owner)) this.#put(key, { timestamp: at, value });
+  }
+
+  abortRun(owner: string): void {
+    this.#runs.end(owner);
+  }
+
   /** The versions visible to reads at or above the horizon, newest first for each key. */
   *versions(range: KeyRange): Iterable<VersionRow> {
     const slab = new Slab();
@@ -154,6 +194,7 @@ export class NaiveTablet implements MergeableTablet {
   copy(): NaiveTablet {
     const copy = new NaiveTablet(this.range);
     copy.horizon = this.horizon;
+    copy.#runs = this.#runs.within(this.range);
     for (const [name, { key, versions }] of this.#keys) copy.#keys.set(name, { key, versions: new Map(versions) });
     for (const space of ["intent", "record", "rejection"] as const) {
       for (const [name, row] of this.#rows[space]) copy.#rows[space].set(name, row);
@@ -178,6 +219,8 @@ export class NaiveTablet implements MergeableTablet {
       }
     }
     this.range = { from: this.range.from, to: at };
+    child.#runs = this.#runs.within(child.range);
+    this.#runs = this.#runs.within(this.range);
     return child;
   }
 

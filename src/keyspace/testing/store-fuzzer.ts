@@ -1,21 +1,27 @@
 /**
  * Random operations on a node with tablets: commands, checkpoints and snapshots at random moments, crashes, splits,
- * merges and garbage collection. After many of them each store is compared with its naive twin.
+ * merges, provisional runs, cleared ranges, compaction and garbage collection. Commands also run while a step of
+ * compaction is in progress. After many operations each store is compared with its naive twin.
  */
 import { assert } from "../../base/assert.ts";
-import { ByteReader, compareBytes, hexOf } from "../../base/bytes.ts";
+import { ByteReader, compareBytes, concatBytes, hexOf } from "../../base/bytes.ts";
 import { groupId } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
+import type { Clock } from "../../ports/clock.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { Engine } from "../../storage/engine/engine.ts";
 import { MemoryEngine } from "../../storage/engine/memory-engine.ts";
 import { CrashDisk } from "../../storage/wal/testing/crash-disk.ts";
 import { type ExportedRange, openExportedRange } from "../exported-range.ts";
-import { EVERY_KEY, equalRanges, singleKeyRange } from "../key-range.ts";
+import { containsKey, EVERY_KEY, equalRanges, singleKeyRange } from "../key-range.ts";
+import type { CompactionLimits } from "../runs/compaction-limits.ts";
+import type { RowBatch } from "../runs/row-batch.ts";
+import { segmentListSpan } from "../stored-keys.ts";
 import type { RowSpace, TabletState, Version } from "../tablet-state.ts";
 import type { NaiveTablet } from "./naive-tablet.ts";
+import { RunCommands, readRuns } from "./run-commands.ts";
 import { type Replica, TabletNode } from "./tablet-node.ts";
 
 const STEPS = 150;
@@ -34,7 +40,18 @@ export const keys: readonly Uint8Array[] = [
 ].map((key) => new Uint8Array(key));
 const spaces: readonly RowSpace[] = ["intent", "record", "rejection"];
 
+/** A pause of the store lasts a few microtasks, so that a run does not depend on the event loop. */
+export const fuzzClock: Clock = Object.assign(new ManualClock(), { afterIteration: queueMicrotask });
+
 const valueOf = (prng: Prng): Uint8Array => new Uint8Array(prng.pick([0, 1, 20, 20, 300])).fill(prng.below(256));
+
+/** Limits with which a few rows are compacted, down to one row per block and per segment. */
+export const tinyLimits = (prng: Prng): CompactionLimits => ({
+  segmentBytes: prng.pick([1, 200, 20_000]),
+  blockBytes: prng.pick([1, 100, 8_192]),
+  foldBytesMin: prng.pick([1, 100]),
+  mergeWidth: prng.between(2, 4),
+});
 
 const textOf = (rows: Iterable<readonly [Uint8Array, Version]>, excluded: ReadonlySet<string>): string =>
   [...rows]
@@ -56,6 +73,10 @@ export class StoreFuzzer {
   readonly #reopen: () => Promise<Engine>;
   /** True if the run mostly collects garbage and crashes during collection. */
   readonly #isGcHeavy: boolean;
+  /** Undefined: this run has no provisional runs and clears no ranges. */
+  readonly #runs: RunCommands | undefined;
+  /** Timestamps are unique, so nothing else is written at these. */
+  readonly #runCommits = new Set<number>();
   #now = 100;
   #tablets = 1;
   /** Ranges that were exported, and that their thread has not read yet. */
@@ -68,6 +89,7 @@ export class StoreFuzzer {
 
   constructor(node: TabletNode, prng: Prng, reopen: () => Promise<Engine>) {
     this.#isGcHeavy = prng.chance(0.5);
+    this.#runs = prng.chance(0.7) ? new RunCommands(prng, keys, () => valueOf(prng)) : undefined;
     this.node = node;
     this.#prng = prng;
     this.#reopen = reopen;
@@ -77,7 +99,7 @@ export class StoreFuzzer {
     const prng = this.#prng;
     const replica = prng.pick(this.node.replicas);
     const roll = this.#isGcHeavy && prng.chance(0.4) ? prng.pick(gcHeavyRolls) : prng.below(100);
-    if (roll < 49) this.#put(replica);
+    if (roll < 49) this.#write(replica);
     else if (roll < 64) this.#setRow(replica);
     else if (roll < 67) this.node.execute(replica, { type: "collect", horizon: this.#horizon(replica) });
     else if (roll < 70) this.#split(replica);
@@ -88,8 +110,11 @@ export class StoreFuzzer {
     else if (roll < 90) await this.#waitMicrotasks(prng.below(6));
     else if (roll < 94) await this.#gcStep(replica);
     else if (roll < 96) await this.node.sharedEngine.gcStep();
-    else if (roll < 98) await this.node.reinstall(replica, { cut: prng.between(1, 4_000), isSaved: prng.chance(0.7) });
-    else if (roll < 99) {
+    else if (roll < 98) {
+      const { sharedEngine } = this.node;
+      await this.node.reinstall(replica, { cut: prng.between(1, 4_000), isSaved: prng.chance(0.7) });
+      if (this.node.sharedEngine !== sharedEngine) this.#exported = []; // it has crashed
+    } else if (roll < 99) {
       this.#exported = [];
       await this.node.crash(this.#reopen);
     }
@@ -104,11 +129,13 @@ export class StoreFuzzer {
   #exportRange({ store, naive }: Replica): void {
     this.#exported = this.#exported.filter(({ exported }) => exported.isStillValid()).slice(-4);
     for (const { exported, rows, excluded } of this.#exported) {
-      const found = openExportedRange(new ByteReader(exported.bytes), this.node.engine, (key) =>
-        nodeKernels.latin1(key),
-      );
-      const seen = textOf(found, excluded);
+      const opened = openExportedRange(new ByteReader(exported.bytes), this.node.engine, nodeKernels);
+      const seen = textOf(opened.rows(), excluded);
       assert(seen === rows, "a reader thread sees what the tablet would return", { seen, rows });
+      assertSame(
+        rowsOfBatches(opened.batches()),
+        [...opened.rows()].flatMap(([key, { value }]) => (value ? [[key, value]] : [])),
+      );
     }
     if (store === undefined || this.#now % 3 !== 0) return;
     const at = timestamp(Math.max(naive.horizon, this.#now - (this.#now % 4)));
@@ -118,10 +145,39 @@ export class StoreFuzzer {
     this.#exported.push({ exported, at, excluded, rows: textOf(naive.scan(exported.range, { at }), excluded) });
   }
 
-  async #gcStep({ store }: Replica): Promise<void> {
-    const step = store?.gcStep();
-    if (this.#prng.chance(0.5)) this.#put(this.node.replicas[0] ?? this.#prng.pick(this.node.replicas));
-    await step;
+  /** Some steps, with commands, checkpoints and reads at random points within each. */
+  async #gcStep(replica: Replica): Promise<void> {
+    const prng = this.#prng;
+    for (let steps = prng.between(1, 6); steps > 0 && replica.store !== undefined; steps--) {
+      let isRunning = true;
+      const step = replica.store.gcStep().finally(() => {
+        isRunning = false;
+      });
+      for (let left = prng.below(6); left > 0 && isRunning; left--) {
+        const roll = prng.below(10);
+        if (roll < 4) this.#write(prng.chance(0.7) ? replica : prng.pick(this.node.replicas));
+        else if (roll < 6) void this.node.checkpoint(replica);
+        else if (roll < 7 && prng.chance(0.3)) this.#split(replica);
+        compare(replica, prng);
+        await this.#waitMicrotasks(prng.below(25));
+      }
+      if (!(await step)) return;
+    }
+  }
+
+  #write(replica: Replica): void {
+    const runs = this.#runs;
+    if (runs === undefined || this.#prng.chance(0.5)) return this.#put(replica);
+    if (this.#prng.chance(0.05)) {
+      const range = runs.range();
+      return this.node.execute(replica, { type: "change", apply: (state) => state.clearRange(range) });
+    }
+    const apply = runs.next(replica.naive, () => {
+      this.#runCommits.add(++this.#now);
+      this.node.seen.committedRuns++;
+      return this.#now;
+    });
+    this.node.execute(replica, { type: "change", apply });
   }
 
   #put(replica: Replica): void {
@@ -130,6 +186,8 @@ export class StoreFuzzer {
     const held = keys.filter((key) => naive.range.to === undefined || compareBytes(key, naive.range.to) < 0);
     const key = prng.pick(held.filter((each) => compareBytes(each, naive.range.from) >= 0));
     const at = prng.chance(0.8) ? ++this.#now : Math.max(naive.horizon + 1, this.#now - prng.below(15));
+    if (at > this.#now) this.#now = at;
+    if (this.#runCommits.has(at)) return;
     if (prng.chance(0.3)) {
       const time = timestamp(naive.horizon + prng.below(20));
       this.node.execute(replica, { type: "read", key, at: time, found: naive.get(key, time)?.timestamp });
@@ -168,6 +226,8 @@ export class StoreFuzzer {
     const { to } = left.naive.range;
     const right = this.node.replicas.find(({ naive }) => to !== undefined && compareBytes(naive.range.from, to) === 0);
     if (right === undefined) return;
+    for (const { owner } of right.naive.runs)
+      this.node.execute(right, { type: "change", apply: (state) => state.abortRun(owner) });
     const horizon = timestamp(Math.max(left.naive.horizon, right.naive.horizon));
     for (const replica of [left, right]) this.node.execute(replica, { type: "collect", horizon });
     this.node.join(left, right);
@@ -192,6 +252,7 @@ export function compare({ store, naive }: Replica, prng: Prng): void {
   const from = prng.pick(keys);
   const to = prng.chance(0.3) ? undefined : prng.pick(keys);
   const range = prng.chance(0.3) ? EVERY_KEY : { from, to };
+  const seekKey = prng.pick(keys);
   const query = (state: TabletState): unknown => [
     [...state.scan(range, { at })],
     [...state.scan(range, { at, reverse: true, limit: 3 })],
@@ -200,6 +261,7 @@ export function compare({ store, naive }: Replica, prng: Prng): void {
     [...state.rows("intent", range)],
     [...state.rows("record")],
     [...state.rows("rejection", range)],
+    readRuns(state, range, seekKey),
   ];
   assertSame(query(store), query(naive));
   for (const key of keys) {
@@ -213,6 +275,21 @@ export function compare({ store, naive }: Replica, prng: Prng): void {
     const newest = naive.latest(key);
     if (newest !== undefined) assertSame(store.latest(key, newest.timestamp), newest);
   }
+}
+
+/** The rows of a scan in batches. Each batch must resume after its last row. */
+function rowsOfBatches(batches: Iterable<RowBatch>): Uint8Array[][] {
+  const rows: Uint8Array[][] = [];
+  let resumeKey: Uint8Array = new Uint8Array(0);
+  for (const batch of batches) {
+    for (let i = 0; i < batch.count; i++) {
+      const key = batch.key(i);
+      assert(compareBytes(resumeKey, key) <= 0 && compareBytes(key, batch.resumeKey()) < 0, "a row within its batch");
+      rows.push([key, batch.bytes.slice(batch.valueStarts[i], batch.valueEnds[i])]);
+    }
+    resumeKey = batch.resumeKey();
+  }
+  return rows;
 }
 
 function assertSame(found: unknown, expected: unknown): void {
@@ -239,17 +316,41 @@ export async function assertClean(node: TabletNode): Promise<void> {
   for (const { store, naive } of node.replicas) {
     if (store === undefined) continue;
     const snapshot = store.snapshot();
-    for await (const chunk of snapshot.chunks()) rows += chunk.length > 0 ? 0 : 1;
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of snapshot.chunks()) chunks.push(chunk);
     snapshot.close();
+    assertSame(concatBytes(chunks), naive.pack());
     const { rows: count } = await store.digest();
     const deletions = keys.filter(
       (key) => inRange(naive, key) && naive.latest(key)?.value === undefined && naive.latest(key) !== undefined,
     );
     rows += count + deletions.length + 1; // a newest version that is a deletion is stored twice; plus the head
   }
-  const stored = [...node.engine.range({ from: new Uint8Array(0), to: undefined })].length;
-  assert(stored === rows, "nothing is left but what can be read", { stored, rows });
+  const stored = (): number => [...node.engine.range({ from: new Uint8Array(0), to: undefined })].length;
   assert(node.sharedEngine.tombstoneCount === 0, "the ranges of all tombstones are deleted");
+  const used = new Set(node.sharedEngine.tablets().flatMap(({ segments }) => segments));
+  assert([...node.engine.range(segmentListSpan)].length === used.size, "every segment belongs to a tablet");
+  if (used.size === 0 && node.replicas.every(({ naive }) => naive.runs.length === 0))
+    assert(stored() === rows, "nothing is left but what can be read", { stored: stored(), rows });
+}
+
+/** After all runs have ended and all keys are deleted or cleared, no version and no segment is left in the engine. */
+export async function assertEmptiable(node: TabletNode, prng: Prng): Promise<void> {
+  const at = timestamp(Math.max(...node.replicas.map(({ store }) => store?.newest ?? 0)) + 1_000);
+  for (const replica of node.replicas) {
+    const isCleared = prng.chance(0.5);
+    const apply = (state: TabletState): void => {
+      for (const { owner } of state.runs) state.abortRun(owner);
+      for (const key of isCleared ? [] : keys.filter((each) => containsKey(state.range, each)))
+        state.putVersion(key, { timestamp: at, value: undefined });
+      state.raiseHorizon(at);
+      if (isCleared) state.clearRange(EVERY_KEY);
+    };
+    node.execute(replica, { type: "change", apply });
+  }
+  await node.clean();
+  await assertClean(node);
+  assert(node.sharedEngine.segments.count === 0, "no segment is left");
 }
 
 const inRange = ({ range }: NaiveTablet, key: Uint8Array): boolean =>
@@ -260,7 +361,11 @@ export async function fuzzOnce(seed: number): Promise<TabletNode["seen"]> {
   const prng = new Prng(seed);
   const disk = new CrashDisk();
   const open = (): Promise<Engine> => MemoryEngine.open({ disk: disk.boot(), kernels: nodeKernels }, "data");
-  const node = new TabletNode(await open(), { kernels: nodeKernels, clock: new ManualClock() });
+  const node = new TabletNode(await open(), {
+    kernels: nodeKernels,
+    clock: fuzzClock,
+    compaction: prng.chance(0.8) ? tinyLimits(prng) : undefined,
+  });
   const fuzzer = new StoreFuzzer(node, prng, () => {
     disk.crash(prng);
     return open();
@@ -268,5 +373,6 @@ export async function fuzzOnce(seed: number): Promise<TabletNode["seen"]> {
   for (let i = 0; i < STEPS; i++) await fuzzer.step();
   await assertClean(node);
   for (const replica of node.replicas) compare(replica, prng);
+  await assertEmptiable(node, prng);
   return node.seen;
 }

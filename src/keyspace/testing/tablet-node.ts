@@ -11,8 +11,9 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Engine } from "../../storage/engine/engine.ts";
 import { EVERY_KEY } from "../key-range.ts";
+import type { CompactionLimits } from "../runs/compaction-limits.ts";
 import { SharedEngine } from "../shared-engine.ts";
-import type { RowSpace, Version } from "../tablet-state.ts";
+import type { RowSpace, TabletState, Version } from "../tablet-state.ts";
 import { TabletStore } from "../tablet-store.ts";
 import { NaiveTablet } from "./naive-tablet.ts";
 
@@ -22,6 +23,8 @@ export type Command =
   | { readonly type: "collect"; readonly horizon: Timestamp }
   | { readonly type: "split"; readonly at: Uint8Array; readonly child: GroupId }
   | { readonly type: "join"; readonly packed: Uint8Array }
+  /** A change of a provisional run, or a cleared range. */
+  | { readonly type: "change"; readonly apply: (state: TabletState) => void }
   /** A command whose result depends on the state. Each time that it is applied it must get the same result. */
   | { readonly type: "read"; readonly key: Uint8Array; readonly at: Timestamp; readonly found: Timestamp | undefined };
 
@@ -46,12 +49,17 @@ export class TabletNode {
   readonly #merged: Replica[] = [];
   readonly #kernels: Kernels;
   readonly #clock: Clock;
+  readonly #compaction: CompactionLimits | undefined;
   #engine: Engine;
   sharedEngine: SharedEngine;
   /** Counts what happened, so that a test can check that it did. */
-  readonly seen = { checkpoints: 0, replayed: 0, splits: 0, joins: 0, removed: 0 };
+  readonly seen = { checkpoints: 0, replayed: 0, splits: 0, joins: 0, removed: 0, committedRuns: 0, compactions: 0 };
 
-  constructor(engine: Engine, options: { readonly kernels: Kernels; readonly clock: Clock }) {
+  constructor(
+    engine: Engine,
+    options: { readonly kernels: Kernels; readonly clock: Clock; readonly compaction?: CompactionLimits | undefined },
+  ) {
+    this.#compaction = options.compaction;
     this.#kernels = options.kernels;
     this.#clock = options.clock;
     this.#engine = engine;
@@ -85,6 +93,7 @@ export class TabletNode {
       sharedEngine: this.sharedEngine,
       kernels: this.#kernels,
       clock: this.#clock,
+      compaction: this.#compaction,
     });
   }
 
@@ -99,6 +108,7 @@ export class TabletNode {
     } else if (command.type === "put") naive.putVersion(command.key, command.version);
     else if (command.type === "row") naive.setRow(command.space, command.key, command.bytes);
     else if (command.type === "collect") naive.raiseHorizon(command.horizon);
+    else if (command.type === "change") command.apply(naive);
     replica.log.push(command);
     this.#catchUp(replica);
   }
@@ -142,6 +152,8 @@ export class TabletNode {
         return store.setRow(command.space, command.key, command.bytes);
       case "collect":
         return store.raiseHorizon(command.horizon);
+      case "change":
+        return command.apply(store);
       case "read": {
         const found = store.get(command.key, command.at)?.timestamp;
         return assert(found === command.found, "a command finds what it found before", {
@@ -208,6 +220,7 @@ export class TabletNode {
       replica.checkpoint = undefined;
       replica.store = undefined;
     }
+    this.seen.compactions += this.sharedEngine.segments.compacted.steps;
     this.#engine = await reopen();
     this.sharedEngine = new SharedEngine(this.#engine);
     const onDisk = new Set(this.sharedEngine.tablets().map(({ tablet }) => tablet));
@@ -233,6 +246,7 @@ export class TabletNode {
     for (let left = this.#merged.length; left > 0; left--) await this.destroyMerged();
     for (const { store } of this.replicas) while ((await store?.gcStep()) === true) this.seen.removed++;
     while (await this.sharedEngine.gcStep()) this.seen.removed++;
+    this.seen.compactions += this.sharedEngine.segments.compacted.steps;
   }
 }
 

@@ -1,8 +1,8 @@
 /**
- * Runs garbage collection on this node's disk, in bounded steps, one tablet at a time.
- * Owns    the schedule. Leaves which versions are removed to `keyspace/gc-pass.ts`, and the rows of destroyed
- *         replicas to `keyspace/shared-engine.ts`.
- * Source  the compactions of Chang et al. 2006 (Bigtable), section 5.4; here there are no files to compact.
+ * Runs compaction and garbage collection on this node's disk, in bounded steps. The tablets take turns.
+ * Owns    the schedule. Leaves which versions are removed to `keyspace/gc-pass.ts` and `keyspace/runs/`, and the rows
+ *         of destroyed replicas to `keyspace/shared-engine.ts`.
+ * Source  the compactions of Chang et al. 2006 (Bigtable), section 5.4.
  */
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { TabletEngine } from "./tablet-engine.ts";
@@ -17,14 +17,21 @@ export interface GcWorkerOptions {
   readonly isSpaceNeeded: () => boolean;
 }
 
+interface Collector {
+  readonly isReady?: boolean;
+  /** Removes some rows, and returns whether more remain. */
+  gcStep(): Promise<boolean>;
+}
+
 const PAUSE_MS = 5;
 const URGENT_MS = 1_000;
 
 export class GcWorker {
   readonly #options: GcWorkerOptions;
   readonly #task: BackgroundTask;
-  /** The rest of the current round. Each function removes some rows, and returns whether more remain. */
-  #round: (() => Promise<boolean>)[] = [];
+  /** Those that may have more work in the current round, the next one first. */
+  readonly #round = new Set<Collector>();
+  #isWoken = false;
 
   constructor(options: GcWorkerOptions) {
     this.#options = options;
@@ -34,7 +41,7 @@ export class GcWorker {
       step: () => this.#step(),
       intervalMs: () => (isSpaceNeeded() ? Math.min(everyMs, URGENT_MS) : everyMs),
       busyDelayMs: PAUSE_MS,
-      backlog: () => this.#round.length,
+      backlog: () => this.#round.size,
     });
   }
 
@@ -44,27 +51,36 @@ export class GcWorker {
 
   /** Called while a disk is full. Starts the next round early. */
   expedite(): void {
-    if (this.#round.length === 0) this.#task.wake(URGENT_MS);
+    if (this.#round.size === 0) this.#task.wake(URGENT_MS);
+  }
+
+  /** Gives every tablet another turn soon. */
+  wake(): void {
+    this.#isWoken = true;
+    this.#task.wake(PAUSE_MS);
   }
 
   async #step(): Promise<StepResult> {
     const { engine, replicas } = this.#options;
     const { opened } = engine;
-    if (this.#round.length === 0 && opened !== undefined) {
-      const tablets = [...replicas()].map(
-        ({ store }) =>
-          async () =>
-            store.isReady && (await store.gcStep()),
-      );
-      this.#round = [...tablets, () => opened.gcStep()].reverse();
+    const round = this.#round;
+    if ((round.size === 0 || this.#isWoken) && opened !== undefined) {
+      for (const { store } of replicas()) round.add(store);
+      round.add(opened);
     }
-    for (let collect = this.#round.at(-1); collect !== undefined; collect = this.#round.at(-1)) {
+    this.#isWoken = false;
+    for (const collector of round) {
+      if (this.#task.signal.aborted) break;
       try {
-        if (this.#task.signal.aborted || (await collect())) return "busy";
+        const hasMore = collector.isReady !== false && (await collector.gcStep());
+        round.delete(collector);
+        if (!hasMore) continue;
+        round.add(collector);
+        return "busy";
       } catch (error) {
+        round.delete(collector);
         this.#task.reportError(error); // a full disk or damage; the other tablets are still collected
       }
-      this.#round.pop();
     }
     return "idle";
   }

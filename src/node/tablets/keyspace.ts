@@ -20,6 +20,7 @@ import { type Database, openDatabase } from "../../database/database.ts";
 import { SnapshotHolds } from "../../database/held-snapshot.ts";
 import { noMajorityError } from "../../group/members/majority.ts";
 import { PeerCalls } from "../../group/peers/node-calls.ts";
+import { compactionLimitsFor } from "../../keyspace/runs/compaction-limits.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { bootstrapUpdate, nextTablet, TabletMap } from "../../keyspace/tablet-map.ts";
 import type { EngineOpener } from "../../storage/engine/engine.ts";
@@ -154,6 +155,7 @@ export class Keyspace {
       hasLostLog: runtime.hasLostLog,
       isAlone: () => this.#holdsOnlyCopy(),
       hasSpaceForDeleted: (bytes) => this.#space.hasSpaceForDeleted(bytes),
+      onSegmentWork: () => this.#gcWorker.wake(),
       fail,
     });
     this.#engine = engine;
@@ -214,6 +216,7 @@ export class Keyspace {
       incarnation: runtime.identity.incarnation,
       host,
       engine,
+      compaction: compactionLimitsFor(config.limits.dirtyBytesMax),
       map,
       isMergedAway: (tablet) => this.#isMergedAway(tablet),
       serve: (replica) => new TabletService(replica, shared),

@@ -31,6 +31,8 @@ export interface TabletEngineOptions {
   /** This node has the only replica of some tablet. */
   readonly isAlone: () => boolean;
   readonly hasSpaceForDeleted: (bytes: number) => boolean;
+  /** Called when there may be segments to compact or to delete. */
+  readonly onSegmentWork: () => void;
   /** Stops the node. */
   readonly fail: (error: AlthingError) => void;
 }
@@ -100,6 +102,7 @@ export class TabletEngine implements DamageSource {
       try {
         engine = await engines.open(TABLET_ENGINE_DIRECTORY);
         const shared = new SharedEngine(engine, (error) => this.#damaged(error), this.#options.hasSpaceForDeleted);
+        shared.segments.onWork = this.#options.onSegmentWork;
         this.#engine = engine;
         this.opened = shared;
         this.readers = engine.startReader && new ReaderLane(engine.startReader, this.#ports);

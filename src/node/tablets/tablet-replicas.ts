@@ -26,6 +26,7 @@ import type { GroupId, Incarnation, NodeId } from "../../base/ids.ts";
 import type { Configuration } from "../../consensus/contract/configuration.ts";
 import type { Group } from "../../group/group.ts";
 import { containsKey, EVERY_KEY, type KeyRange } from "../../keyspace/key-range.ts";
+import type { CompactionLimits } from "../../keyspace/runs/compaction-limits.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import { TabletStore } from "../../keyspace/tablet-store.ts";
@@ -59,6 +60,7 @@ export interface TabletReplicasOptions<Service extends ReplicaService> {
   readonly incarnation: Incarnation;
   readonly host: GroupHost;
   readonly engine: TabletEngine;
+  readonly compaction: CompactionLimits;
   readonly map: () => TabletMap;
   /** Whether the tablet was merged into its neighbour, according to the directory as this node knows it. */
   readonly isMergedAway: (tablet: GroupId) => boolean;
@@ -341,9 +343,9 @@ export class TabletReplicas<Service extends ReplicaService> {
   }
 
   async #newStore(tablet: GroupId, range: KeyRange): Promise<TabletStore> {
-    const { engine, ports } = this.#options;
+    const { engine, ports, compaction } = this.#options;
     const sharedEngine = await engine.open();
-    return new TabletStore({ tablet, range, sharedEngine, kernels: ports.kernels, clock: ports.clock });
+    return new TabletStore({ tablet, range, sharedEngine, kernels: ports.kernels, clock: ports.clock, compaction });
   }
 
   /** replicas/when-destroyed: the log first, then the rows. */

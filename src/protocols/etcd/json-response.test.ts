@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { runToEnd, SLICE_UNITS, SliceMeter } from "../../base/slices.ts";
 import { type KeyValue, RangeResponse, TxnResponse } from "../../coordination/messages.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
+import { EMPTY_READER } from "../../storage/engine/engine.ts";
 import { jsonInSlices, rangeJsonWork, UNSLICED_BYTES_MAX } from "./json-response.ts";
 import { toJson } from "./proto-json.ts";
 
@@ -19,7 +20,7 @@ const range = fc.record({ header, kvs: fc.array(keyValue, { maxLength: 6 }), mor
 
 /** The work of the reader thread, which reads no rows. */
 function inThread(pieces: readonly Uint8Array[]): string {
-  const rows = { get: () => undefined, range: () => [] };
+  const rows = EMPTY_READER;
   const output = rangeJsonWork(pieces, { rows, kernels: nodeKernels, meter: new SliceMeter(1) });
   return Buffer.concat([...output].filter((piece) => piece !== undefined)).toString();
 }

@@ -4,11 +4,16 @@
  * simulator). Every stored value has a CRC-32 of key and value, because LMDB does not notice flipped bits. A wrong
  * checksum throws DATA_CORRUPT, and the replica is rebuilt from another node.
  */
+import { AlthingError } from "../../base/errors.ts";
 import type { ReaderThread } from "./reader-thread.ts";
 
 export type EngineWrite =
-  | { readonly type: "put"; readonly key: Uint8Array; readonly value: Uint8Array }
-  | { readonly type: "delete"; readonly key: Uint8Array }
+  /**
+   * `isLarge`: the value is not empty, is written once, is read only with `readPart`, and is removed only by a `delete`
+   * with `isLarge`. An engine may store it in a file of its own, whose space returns to the file system.
+   */
+  | { readonly type: "put"; readonly key: Uint8Array; readonly value: Uint8Array; readonly isLarge?: boolean }
+  | { readonly type: "delete"; readonly key: Uint8Array; readonly isLarge?: boolean }
   /** All keys in [from, to). */
   | { readonly type: "delete-range"; readonly from: Uint8Array; readonly to: Uint8Array };
 
@@ -26,6 +31,24 @@ export interface EngineReader {
   get(key: Uint8Array): Uint8Array | undefined;
   /** In key order, or backwards with `reverse`. Rows are consistent only if the caller does not await in between. */
   range(range: EngineRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]>;
+  /**
+   * A part of a large value. The bytes must not be modified, and may not be verified: the value has its own checksums.
+   * A snapshot does not preserve large values. Throws DATA_CORRUPT if the value or the part does not exist.
+   */
+  readPart(key: Uint8Array, offset: number, length: number): Uint8Array;
+}
+
+/** A reader of an engine without rows. */
+export const EMPTY_READER: EngineReader = {
+  get: () => undefined,
+  range: () => [],
+  readPart: (_, offset, length) => partOf(undefined, offset, length),
+};
+
+/** `readPart` for an engine that has the whole value. */
+export function partOf(value: Uint8Array | undefined, offset: number, length: number): Uint8Array {
+  if (value !== undefined && offset + length <= value.length) return value.subarray(offset, offset + length);
+  throw new AlthingError("DATA_CORRUPT", "Cannot read from the storage engine: a large value is missing or truncated");
 }
 
 export interface EngineSnapshot extends EngineReader {

@@ -16,7 +16,14 @@ import type { Disk } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { BatchLog } from "./batch-log.ts";
-import type { Engine, EngineOpener, EngineRange, EngineSnapshot, EngineWrite } from "./engine.ts";
+import {
+  type Engine,
+  type EngineOpener,
+  type EngineRange,
+  type EngineSnapshot,
+  type EngineWrite,
+  partOf,
+} from "./engine.ts";
 import { type MapView, SortedMap } from "./sorted-map.ts";
 
 const LOG_NAME = "engine.log";
@@ -96,6 +103,11 @@ export class MemoryEngine implements Engine {
     return readRange(this.#map, this.#kernels, range);
   }
 
+  readPart(key: Uint8Array, offset: number, length: number): Uint8Array {
+    this.#checkOpen();
+    return partOf(this.#map.get(this.#kernels.latin1(key))?.value, offset, length);
+  }
+
   async write(writes: readonly EngineWrite[]): Promise<void> {
     this.#checkOpen();
     assert(this.#state.type !== "writing", "one write at a time");
@@ -126,6 +138,7 @@ export class MemoryEngine implements Engine {
     return {
       get: (key) => open().get(this.#kernels.latin1(key))?.value.slice(),
       range: (range) => readRange(open(), this.#kernels, range),
+      readPart: (key, offset, length) => this.readPart(key, offset, length),
       close: () => {
         view = undefined;
       },

@@ -76,7 +76,7 @@ export function rowProgramWorks(open: OpenProgram): ReaderWorks {
     const { kernels, meter } = context;
     const input = new ByteReader(head);
     const limit = input.varint();
-    const rows = openExportedRange(new ByteReader(range), context.rows, (bytes) => kernels.latin1(bytes));
+    const rows = openExportedRange(new ByteReader(range), context.rows, kernels).rows();
     const response = yield* computeRows(() => open(input.raw(input.remaining), kernels), rows, limit, meter);
     yield encodeResponse(response);
   };

@@ -15,8 +15,8 @@
 import { ByteReader, BytesError, ByteWriter, equalBytes } from "../../base/bytes.ts";
 import { putTimestamp, TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
+import type { TabletSplit } from "../../keyspace/tablet-split.ts";
 import type { MergedRow, TabletState } from "../../keyspace/tablet-state.ts";
-import type { TabletSplit } from "../../keyspace/tablet-store.ts";
 import type { Attempt, Decision, RecordState, TransactionId } from "../tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId, transactionOfRow, transactionRow } from "../transaction-id.ts";
 import { putKeys } from "../wire-parts.ts";

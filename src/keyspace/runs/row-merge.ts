@@ -1,0 +1,178 @@
+/**
+ * Merges layers of segments: visits their keys in order, each with its rows from all layers. The rows of a committed
+ * run appear as versions, so readers need not know about runs.
+ */
+import { assert } from "../../base/assert.ts";
+import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { Slab } from "../../base/slab.ts";
+import { EVERY_KEY, isEmptyRange, type KeyRange } from "../key-range.ts";
+import { type Block, KIND_BITS, KIND_MASK, RowKind } from "./block.ts";
+import { type Discards, includes, NO_DISCARDS } from "./discards.ts";
+import { compareKeys, LayerCursor } from "./layer-cursor.ts";
+import type { CursorRow, KeyCursor } from "./provisional-run.ts";
+import type { Segment } from "./segment.ts";
+import { type Layer, partsOf, SegmentList, type SegmentPart } from "./segment-list.ts";
+import { copy } from "./segment-writer.ts";
+
+export class MergedRow implements CursorRow {
+  kind: RowKind = RowKind.put;
+  tag = 0;
+  stamp = 0;
+  /** Decides between rows with equal stamps: the highest one counts. */
+  rank = 0;
+  bytes: Uint8Array = EMPTY_BYTES;
+  start = 0;
+  end = 0;
+}
+
+/** The rows of one key, in descending order of their stamps and with one row per stamp. It reuses its objects. */
+export class KeyRows {
+  readonly rows: MergedRow[] = [];
+  count = 0;
+
+  /** Returns the object to fill, or undefined if a row with the same stamp takes precedence. */
+  insert(stamp: number, rank: number): MergedRow | undefined {
+    const { rows, count } = this;
+    let at = count;
+    while (at > 0 && (rows[at - 1] as MergedRow).stamp <= stamp) at--; // below `count`; also below
+    let row = rows[at] as MergedRow;
+    if (at < count && row.stamp === stamp) {
+      if (row.rank >= rank) return undefined;
+    } else {
+      row = rows[count] ?? new MergedRow();
+      for (let i = count; i > at; i--) rows[i] = rows[i - 1] as MergedRow;
+      rows[at] = row;
+      this.count = count + 1;
+    }
+    row.stamp = stamp;
+    row.rank = rank;
+    return row;
+  }
+
+  /** Adds a row of a block. `discards` are those of an open run; a committed part has its own. */
+  addStored(part: SegmentPart, block: Block, index: number, discards: Discards): void {
+    const { commit } = part;
+    const { removed, demoted } = commit?.discards ?? discards;
+    const sequence = block.stamp(index) + part.firstSequence;
+    if (removed.length > 0 && includes(removed, sequence)) return;
+    const isDemoted = demoted.length > 0 && includes(demoted, sequence);
+    const flags = block.flags(index);
+    const kind = isDemoted ? RowKind.lock : ((flags & KIND_MASK) as RowKind); // as it was written
+    if (commit !== undefined && kind === RowKind.lock) return;
+    // provisional-run/last-write
+    const row = commit === undefined ? this.insert(sequence, 0) : this.insert(commit.at, sequence);
+    if (row === undefined) return;
+    row.kind = kind;
+    row.tag = flags >>> KIND_BITS;
+    row.bytes = block.bytes;
+    row.start = block.offset(index);
+    row.end = isDemoted ? row.start : block.offset(index + 1);
+  }
+}
+
+/** Copied keys are short-lived. */
+const keys = new Slab(8 * 1024);
+
+export function copyKey(bytes: Uint8Array, length: number): Uint8Array {
+  const key = keys.allocate(length);
+  copy(bytes, 0, length, key, 0);
+  return key;
+}
+
+export class RowMerge extends KeyRows implements KeyCursor {
+  isValid = false;
+  keyBytes: Uint8Array = EMPTY_BYTES;
+  keyLength = 0;
+  /** The cursors that are not exhausted, in the order of their keys. */
+  active: LayerCursor[] = [];
+  /** How many of them are at the current key. */
+  tied = 0;
+  readonly #all: readonly LayerCursor[];
+  readonly #direction: number;
+  readonly #discards: Discards;
+
+  /** All parts of `layers` overlap `range`. */
+  constructor(layers: readonly Layer[], range: KeyRange, isReverse = false, discards: Discards = NO_DISCARDS) {
+    super();
+    this.#all = isEmptyRange(range) ? [] : layers.map((layer) => new LayerCursor(layer, range, isReverse));
+    this.#direction = isReverse ? -1 : 1;
+    this.#discards = discards;
+    this.#sort();
+  }
+
+  key(): Uint8Array {
+    return copyKey(this.keyBytes, this.keyLength);
+  }
+
+  /** Compares the current key with `key`, in the direction of the cursor. */
+  compareWith(key: Uint8Array): number {
+    return this.#direction * compareKeys(this.keyBytes, this.keyLength, key, key.length);
+  }
+
+  next(): void {
+    for (let i = this.tied - 1; i >= 0; i--) {
+      (this.active[i] as LayerCursor).next(); // below `tied`
+      this.#sink(i);
+    }
+    this.#gather();
+  }
+
+  /** Moves the first cursor to `row` of its block. No other cursor may have a key before that row. */
+  skipTo(row: number): void {
+    this.active[0]?.moveTo(row);
+    this.#sink(0);
+    this.#gather();
+  }
+
+  seek(key: Uint8Array): void {
+    assert(this.#direction > 0, "a reverse cursor does not seek");
+    for (const cursor of this.#all) cursor.seek(key);
+    this.#sort();
+  }
+
+  #sort(): void {
+    this.active = [...this.#all];
+    for (let i = this.active.length - 1; i >= 0; i--) this.#sink(i);
+    this.#gather();
+  }
+
+  /** Moves a cursor to its position among the later ones, which are in order. */
+  #sink(from: number): void {
+    const { active } = this;
+    const cursor = active[from] as LayerCursor; // the callers pass positions of cursors; also below
+    if (!cursor.isValid) {
+      active.splice(from, 1);
+      return;
+    }
+    const direction = this.#direction;
+    let at = from;
+    for (; at + 1 < active.length; at++) {
+      const other = active[at + 1] as LayerCursor;
+      if (direction * compareKeys(cursor.keyBytes, cursor.keyLength, other.keyBytes, other.keyLength) <= 0) break;
+      active[at] = other;
+    }
+    active[at] = cursor;
+  }
+
+  #gather(): void {
+    const { active } = this;
+    this.count = 0;
+    this.tied = 0;
+    this.isValid = active.length > 0;
+    if (!this.isValid) return;
+    const { keyBytes, keyLength } = active[0] as LayerCursor;
+    this.keyBytes = keyBytes;
+    this.keyLength = keyLength;
+    for (const cursor of active) {
+      if (this.tied > 0 && compareKeys(keyBytes, keyLength, cursor.keyBytes, cursor.keyLength) !== 0) break;
+      this.tied++;
+      for (let i = cursor.first; i < cursor.end; i++) this.addStored(cursor.part, cursor.block, i, this.#discards);
+    }
+  }
+}
+
+/** A cursor over one segment, for example from `openSegment`. The rows have their stamps as they were written. */
+export function segmentCursor(segment: Segment, range: KeyRange = EVERY_KEY, reverse = false): KeyCursor {
+  const parts = partsOf(segment, range, { firstSequence: 0, level: 0, commit: undefined });
+  return new RowMerge(new SegmentList(parts).layers, range, reverse);
+}

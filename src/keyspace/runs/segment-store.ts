@@ -1,0 +1,158 @@
+/**
+ * The segments of all tablets of a node: their ids, their rows in the engine, and the deletion of those that no tablet
+ * uses. After a split two tablets use the same segment, so no tablet deletes one itself.
+ *
+ * segment-store/unused-only. A segment is deleted only if no durable head lists it, it is not pinned for a head that is
+ *     still to be written, and every reader that began while it was in use has ended.
+ *
+ * A crash may leave segments that no head lists. The first sweep after the start deletes them.
+ */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
+import type { AlthingError } from "../../base/errors.ts";
+import type { GroupId } from "../../base/ids.ts";
+import type { Kernels } from "../../ports/kernels.ts";
+import type { EngineReader, EngineWrite } from "../../storage/engine/engine.ts";
+import { nodeKeyNumber, segmentKey, segmentListKey, segmentListSpan } from "../stored-keys.ts";
+import type { TabletHead } from "../tablet-head.ts";
+import { BlockCache } from "./block-cache.ts";
+import { Segment, type SegmentSource } from "./segment.ts";
+
+const BLOCK_CACHE_BYTES = 64 * 1024 * 1024;
+/** The segments that one step deletes. */
+const SWEPT_MAX = 64;
+
+export interface SegmentStorePort extends Pick<EngineReader, "range" | "readPart"> {
+  write(writes: readonly EngineWrite[]): Promise<void>;
+  corrupted(error: AlthingError): unknown;
+}
+
+export class SegmentStore implements SegmentSource {
+  readonly blockCache: BlockCache = new BlockCache(BLOCK_CACHE_BYTES);
+  /** Called when a tablet may have segments to compact, or segments may have become unused. */
+  onWork: (() => void) | undefined;
+  /** Totals since the start, for metrics. */
+  readonly compacted = { steps: 0, bytes: 0 };
+  readonly #port: SegmentStorePort;
+  #lastId = 0;
+  /** The segments in the engine. */
+  readonly #stored = new Set<number>();
+  /** The segments of each durable head. */
+  readonly #used = new Map<GroupId, readonly number[]>();
+  readonly #pinned = new Set<number>();
+  /** The unused segments, each with the number of the sweep that found it. */
+  readonly #unused = new Map<number, number>();
+  #sweeps = 0;
+  #mayHaveUnused = true;
+  /** The open readers, each with the number of sweeps before it. */
+  readonly #holds = new Set<{ readonly sweeps: number }>();
+
+  constructor(port: SegmentStorePort, heads: readonly TabletHead[]) {
+    this.#port = port;
+    for (const { tablet, segments } of heads) this.#used.set(tablet, segments);
+    for (const [key] of port.range(segmentListSpan)) {
+      this.#lastId = nodeKeyNumber(key);
+      this.#stored.add(this.#lastId);
+    }
+  }
+
+  get count(): number {
+    return this.#stored.size;
+  }
+
+  /** A new segment, which takes over `bytes`. */
+  create(bytes: Uint8Array, kernels: Pick<Kernels, "crc32">): Segment {
+    return new Segment({ id: ++this.#lastId, length: bytes.length, kernels, source: this, bytes });
+  }
+
+  open(id: number, length: number, kernels: Pick<Kernels, "crc32">): Segment {
+    return new Segment({ id, length, kernels, source: this, bytes: undefined });
+  }
+
+  readSegment(id: number, offset: number, length: number): Uint8Array {
+    return this.#port.readPart(segmentKey(id), offset, length);
+  }
+
+  corrupted(error: AlthingError): unknown {
+    return this.#port.corrupted(error);
+  }
+
+  /** The writes for those of `segments` that are unsaved. Once they are durable, the caller calls `markSaved`. */
+  writesOf(segments: Iterable<Segment>): EngineWrite[] {
+    const writes: EngineWrite[] = [];
+    for (const { id, unsaved } of segments) {
+      if (unsaved === undefined) continue;
+      writes.push({ type: "put", key: segmentKey(id), value: unsaved, isLarge: true });
+      writes.push({ type: "put", key: segmentListKey(id), value: EMPTY_BYTES });
+    }
+    return writes;
+  }
+
+  /** In the same synchronous step the caller records the heads that list the segments, unless it has pinned them. */
+  markSaved(segments: Iterable<Segment>): void {
+    for (const segment of segments) {
+      segment.markSaved();
+      this.#stored.add(segment.id);
+    }
+  }
+
+  /** Writes a segment that no head lists yet. It stays until `unpin`. */
+  async savePinned(segment: Segment): Promise<void> {
+    await this.#port.write(this.writesOf([segment]));
+    this.#pinned.add(segment.id);
+    this.markSaved([segment]);
+  }
+
+  unpin(segments: readonly Segment[]): void {
+    for (const { id } of segments) this.#pinned.delete(id);
+    if (segments.length > 0) this.#changed();
+  }
+
+  /** Records that the tablet's durable head lists these segments. */
+  setUsed(tablet: GroupId, ids: readonly number[]): void {
+    const before = this.#used.get(tablet) ?? [];
+    if (ids.length === 0) this.#used.delete(tablet);
+    else this.#used.set(tablet, ids);
+    if (ids.length !== before.length || ids.some((id, i) => id !== before[i])) this.#changed();
+  }
+
+  /** Keeps all segments that are in use now, until the returned function is called. */
+  hold(): () => void {
+    const hold = { sweeps: this.#sweeps };
+    this.#holds.add(hold);
+    return () => void this.#holds.delete(hold);
+  }
+
+  /** Deletes some unused segments. Returns true if it did. One call at a time. */
+  async sweep(): Promise<boolean> {
+    if (this.#mayHaveUnused) this.#findUnused();
+    let oldestHold = Number.POSITIVE_INFINITY;
+    for (const { sweeps } of this.#holds) oldestHold = Math.min(oldestHold, sweeps);
+    // segment-store/unused-only
+    const ids = [...this.#unused].flatMap(([id, found]) => (found <= oldestHold ? [id] : [])).slice(0, SWEPT_MAX);
+    if (ids.length === 0) return false;
+    await this.#port.write(
+      ids.flatMap((id): EngineWrite[] => [
+        { type: "delete", key: segmentKey(id), isLarge: true },
+        { type: "delete", key: segmentListKey(id) },
+      ]),
+    );
+    for (const id of ids) {
+      this.#unused.delete(id);
+      this.#stored.delete(id);
+    }
+    return true;
+  }
+
+  #findUnused(): void {
+    this.#mayHaveUnused = false;
+    this.#sweeps++;
+    const used = new Set([...this.#used.values()].flat());
+    for (const id of this.#stored)
+      if (!used.has(id) && !this.#pinned.has(id) && !this.#unused.has(id)) this.#unused.set(id, this.#sweeps);
+  }
+
+  #changed(): void {
+    this.#mayHaveUnused = true;
+    this.onWork?.();
+  }
+}

@@ -1,0 +1,231 @@
+/**
+ * A segment: an immutable, sorted sequence of blocks with an index. Its bytes are in memory until a checkpoint has
+ * written them, and are read from the engine afterwards. `segment-writer.ts` has the format.
+ * Source  the SSTable of Chang et al. 2006 (Bigtable), section 4; ADR 89.
+ *
+ * segment/checksummed-blocks. No block and no index is used before its checksum is verified. The checksum of a block is
+ *     in the index, so a block at the wrong position is detected too.
+ */
+import { assert } from "../../base/assert.ts";
+import { ByteReader, BytesError } from "../../base/bytes.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
+import type { Kernels } from "../../ports/kernels.ts";
+import type { KeyRange } from "../key-range.ts";
+import { Block } from "./block.ts";
+import type { BlockCache } from "./block-cache.ts";
+
+/** Where stored segments are read. */
+export interface SegmentSource {
+  /** Throws DATA_CORRUPT if the bytes do not exist. */
+  readSegment(id: number, offset: number, length: number): Uint8Array;
+  /** Reports a failed checksum, and returns the error to throw. */
+  corrupted(error: AlthingError): unknown;
+  readonly blockCache: BlockCache | undefined;
+}
+
+export interface SegmentOptions {
+  /** Unique on this node. */
+  readonly id: number;
+  readonly length: number;
+  readonly kernels: Pick<Kernels, "crc32">;
+  /** Undefined: the segment is never stored. */
+  readonly source: SegmentSource | undefined;
+  /** Undefined: it is stored already. */
+  readonly bytes: Uint8Array | undefined;
+}
+
+export interface SegmentSummary {
+  readonly rows: number;
+  /** Deletions, locks, and rows below another row of their key. */
+  readonly obsoleteRows: number;
+  readonly lowestStamp: number;
+  readonly highestStamp: number;
+  /** Disjoint, ascending ranges that contain all keys. */
+  readonly spans: readonly (KeyRange & { readonly to: Uint8Array })[];
+}
+
+interface Index extends SegmentSummary {
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+  readonly blocks: number;
+}
+
+const FOOTER_BYTES = 8;
+const ENTRY_BYTES = 16;
+/** The fields of a block's entry in the index. */
+const END = 0;
+const CRC = 4;
+const ROWS = 8;
+const SEPARATOR_END = 12;
+
+export class Segment {
+  readonly id: number;
+  readonly length: number;
+  readonly #kernels: Pick<Kernels, "crc32">;
+  readonly #source: SegmentSource | undefined;
+  #bytes: Uint8Array | undefined;
+  #loaded: Index | undefined;
+
+  constructor({ id, length, kernels, source, bytes }: SegmentOptions) {
+    this.id = id;
+    this.length = length;
+    this.#kernels = kernels;
+    this.#source = source;
+    this.#bytes = bytes;
+  }
+
+  /** The bytes, as long as the engine does not have them. */
+  get unsaved(): Uint8Array | undefined {
+    return this.#bytes;
+  }
+
+  /** Called once the engine has the bytes. */
+  markSaved(): void {
+    assert(this.#source !== undefined, "a saved segment has a source");
+    this.#bytes = undefined;
+  }
+
+  /** This and all other reads throw DATA_CORRUPT. */
+  get summary(): SegmentSummary {
+    return this.#index;
+  }
+
+  get blockCount(): number {
+    return this.#index.blocks;
+  }
+
+  /** The only block that can have `key`. */
+  blockOf(key: Uint8Array): number {
+    const index = this.#index;
+    const { bytes, blocks } = index;
+    const separatorsAt = 4 + ENTRY_BYTES * blocks;
+    let low = 0;
+    for (let high = blocks - 1; low < high; ) {
+      const middle = (low + high + 1) >>> 1;
+      const end = separatorsAt + field(index, middle, SEPARATOR_END);
+      let at = separatorsAt + field(index, middle - 1, SEPARATOR_END);
+      let i = 0;
+      while (at < end && i < key.length && bytes[at] === key[i]) {
+        at++;
+        i++;
+      }
+      if (at === end || (i < key.length && (bytes[at] as number) < (key[i] as number))) low = middle;
+      else high = middle - 1;
+    }
+    return low;
+  }
+
+  /** A key that is greater than the keys of all earlier blocks, and not greater than those of this block. */
+  separator(block: number): Uint8Array {
+    const index = this.#index;
+    const at = 4 + ENTRY_BYTES * index.blocks;
+    return index.bytes.subarray(at + field(index, block - 1, SEPARATOR_END), at + field(index, block, SEPARATOR_END));
+  }
+
+  /** The size of the blocks that can have keys of `range`. */
+  sizeOf({ from, to }: KeyRange): { readonly bytes: number; readonly rows: number } {
+    const index = this.#index;
+    const before = this.blockOf(from) - 1;
+    const last = to === undefined ? index.blocks - 1 : this.blockOf(to);
+    return {
+      bytes: field(index, last, END) - field(index, before, END),
+      rows: field(index, last, ROWS) - field(index, before, ROWS),
+    };
+  }
+
+  /** One block, through the cache. */
+  block(number: number): Block {
+    const cache = this.#bytes === undefined ? this.#source?.blockCache : undefined;
+    const cached = cache?.get(this.id, number);
+    if (cached !== undefined) return cached;
+    const [block] = this.blocks(number, number + 1);
+    assert(block !== undefined, "a block of the segment");
+    cache?.offer(this.id, number, block);
+    return block;
+  }
+
+  /** The blocks in [first, end), with one read and without the cache. */
+  blocks(first: number, end: number): Block[] {
+    const index = this.#index;
+    const offset = field(index, first - 1, END);
+    const bytes = this.#read(offset, field(index, end - 1, END) - offset);
+    const blocks: Block[] = [];
+    for (let i = first; i < end; i++) {
+      const part = bytes.subarray(field(index, i - 1, END) - offset, field(index, i, END) - offset);
+      // segment/checksummed-blocks
+      if (this.#kernels.crc32(part) !== field(index, i, CRC)) throw this.#corrupt(`block ${i} fails its checksum`);
+      blocks.push(new Block(part));
+    }
+    return blocks;
+  }
+
+  get #index(): Index {
+    this.#loaded ??= this.#loadIndex();
+    return this.#loaded;
+  }
+
+  #loadIndex(): Index {
+    try {
+      const footerAt = this.length - FOOTER_BYTES;
+      if (footerAt < 0) throw new BytesError("no footer");
+      const footer = new ByteReader(this.#read(footerAt, FOOTER_BYTES));
+      const length = footer.u32();
+      if (length > footerAt) throw new BytesError("the index is longer than the segment");
+      // A copy, because a view would keep the whole segment in memory.
+      const bytes = new Uint8Array(this.#read(footerAt - length, length));
+      if (this.#kernels.crc32(bytes) !== footer.u32()) throw new BytesError("the checksum does not match");
+      return decodeIndex(bytes);
+    } catch (error) {
+      if (!(error instanceof BytesError)) throw error;
+      throw this.#corrupt(`its index is damaged (${error.message})`);
+    }
+  }
+
+  #read(offset: number, length: number): Uint8Array {
+    if (this.#bytes !== undefined) return this.#bytes.subarray(offset, offset + length);
+    assert(this.#source !== undefined, "a segment has bytes or a source");
+    return this.#source.readSegment(this.id, offset, length);
+  }
+
+  #corrupt(reason: string): unknown {
+    const error = new AlthingError("DATA_CORRUPT", `Cannot read segment ${this.id} of a tablet: ${reason}`);
+    return this.#source === undefined ? error : this.#source.corrupted(error);
+  }
+}
+
+/** A field of a block's entry. Before the first block all are 0. */
+function field({ view }: Pick<Index, "view">, block: number, offset: number): number {
+  return block < 0 ? 0 : view.getUint32(4 + ENTRY_BYTES * block + offset, true);
+}
+
+function decodeIndex(bytes: Uint8Array): Index {
+  const input = new ByteReader(bytes);
+  const blocks = input.u32();
+  if (blocks === 0) throw new BytesError("no blocks");
+  input.raw(ENTRY_BYTES * blocks);
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  input.raw(field({ view }, blocks - 1, SEPARATOR_END));
+  const [lowestStamp, highestStamp, obsoleteRows] = [input.u53(), input.u53(), input.varint()];
+  const spans: { from: Uint8Array; to: Uint8Array }[] = [];
+  for (let left = input.varint(); left > 0; left--) spans.push({ from: input.bytes(), to: input.bytes() });
+  input.end();
+  const rows = field({ view }, blocks - 1, ROWS);
+  return { bytes, view, blocks, rows, obsoleteRows, lowestStamp, highestStamp, spans };
+}
+
+/** Opens the output of `SegmentWriter` without copying it. Its reads throw DATA_CORRUPT. */
+export function openSegment(bytes: Uint8Array, kernels: Pick<Kernels, "crc32">): Segment {
+  return new Segment({ id: 0, length: bytes.length, kernels, source: undefined, bytes });
+}
+
+/** Whether `bytes` are a segment whose index and blocks all pass their checksums. */
+export function isIntactSegment(bytes: Uint8Array, kernels: Pick<Kernels, "crc32">): boolean {
+  try {
+    const segment = openSegment(bytes, kernels);
+    segment.blocks(0, segment.blockCount);
+    return true;
+  } catch (error) {
+    if (hasCode(error, "DATA_CORRUPT") || error instanceof BytesError) return false;
+    throw error;
+  }
+}
