@@ -152,13 +152,19 @@ export function transactionMetrics(
   ];
 }
 
-export function readMetrics({ fresh, proofs }: ReadCounts): readonly SampledMetric[] {
+export function readMetrics({ fresh, proofs, follower }: ReadCounts): readonly SampledMetric[] {
   return [
     {
       name: "althing_fresh_reads_total",
       type: "counter",
       help: "Reads that this node sent with their timestamp request: served in that round trip, or declined.",
       samples: Object.entries(fresh).map(([outcome, value]) => ({ labels: { outcome }, value })),
+    },
+    {
+      name: "althing_follower_reads_total",
+      type: "counter",
+      help: "Reads at a stale snapshot: served by a replica of this node (local), or sent to the leader (missed).",
+      samples: Object.entries(follower).map(([outcome, value]) => ({ labels: { outcome }, value })),
     },
     {
       name: "althing_leadership_proofs_total",

@@ -138,7 +138,8 @@ export type TabletRequest =
     }
   /**
    * A scan whose rows are processed by a pushed-down program at the tablet (`tablet/row-programs.ts`). `limit` applies
-   * to the rows of the response. The response is `computed`, or `done` if the program did not run.
+   * to the rows of the response. The response is `computed`, or `done` if the program did not run. An empty program
+   * only settles the range: after `done`, its content at `at` is final (`tablet/closed-timestamp.ts`).
    */
   | {
       readonly type: "compute";

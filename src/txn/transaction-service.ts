@@ -58,6 +58,8 @@ export interface TransactionService {
    * supported.
    */
   watch?(call: KeyWatchCall, signal?: AbortSignal): Promise<readonly Uint8Array[] | undefined>;
+  /** Absent: every read takes a new timestamp. */
+  readonly staleSnapshots?: StaleSnapshots;
   /** True while new rows are rejected because a disk is full. Absent: this service cannot determine it. */
   isFull?(): boolean;
   /**
@@ -83,6 +85,17 @@ export interface LeaseUse {
   readonly lease: Lease;
   readonly lock?: Uint8Array | undefined;
   readonly read?: Uint8Array | undefined;
+}
+
+/** Follower reads. A read at such a snapshot (its `at`) is usually served by this node's replica, without a message. */
+export interface StaleSnapshots {
+  /**
+   * A timestamp of at least `notBefore` that includes every commit acknowledged more than `maxAgeMs` milliseconds ago.
+   * `notBefore` comes from `newest`. undefined: there is none at the moment, and the caller takes a new timestamp.
+   */
+  within(maxAgeMs: number, notBefore: Timestamp): Timestamp | undefined;
+  /** A timestamp that includes all snapshots and commits of this gateway so far. */
+  newest(): Timestamp;
 }
 
 /** `at`: the timestamp of an earlier read of the same statement. Default: a new one. */

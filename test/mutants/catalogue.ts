@@ -20,6 +20,7 @@ import { raftElections } from "./raft-elections.ts";
 import { raftLog } from "./raft-log.ts";
 import { raftMembers } from "./raft-members.ts";
 import { raftReads } from "./raft-reads.ts";
+import { readMutants } from "./reads.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
@@ -39,6 +40,7 @@ export const mutants: readonly Mutant[] = [
   ...walMutants,
   ...oracleMutants,
   ...txnMutants,
+  ...readMutants,
   ...lockAndBatchMutants,
   ...plannerMutants,
   ...keyspaceMutants,

@@ -62,7 +62,11 @@ describe("undocumentedMetrics()", () => {
   for (const { name, type } of [
     ...requestMetrics(new Traffic()),
     ...counted,
-    ...readMetrics({ fresh: { served: 0, declined: 0 }, proofs: { lease: 0, call: 0, round: 0 } }),
+    ...readMetrics({
+      fresh: { served: 0, declined: 0 },
+      follower: { local: 0, missed: 0 },
+      proofs: { lease: 0, call: 0, round: 0 },
+    }),
     ...taskMetrics([]),
     ...sqlMetrics(MemoryPool.unlimited(), { synchronous: 0, suspended: 0, fromTemplate: 0 }),
     ...catalogLeaseMetrics({ acquired: 0, returned: 0, lost: 0, expired: 0 }),

@@ -22,18 +22,23 @@ import { type BatchResult, decodeBatch, encodeBatchResult, type FreshReadBatch }
 import { type Claim, isConfirmed, type LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
 import type { TabletService } from "./tablet-service.ts";
 
+export interface ServedTablet extends Pick<TabletService, "readInTerm"> {
+  readonly replica: { readonly group: ProvableGroup };
+  readonly server: Pick<TabletService["server"], "recordProof">;
+}
+
 export interface FreshReadServerOptions {
   readonly calls: NodeCalls;
   readonly oracle: Pick<TimestampOracle, "takeUnproved">;
   readonly meta: ProvableGroup;
   readonly proofs: LeadershipProofs;
-  readonly replicaOf: (tablet: GroupId) => TabletService | undefined;
+  readonly replicaOf: (tablet: GroupId) => ServedTablet | undefined;
   /** A batch serves no further request once its responses have this size. */
   readonly bytesMax: number;
 }
 
 interface TabletClaim extends Claim {
-  readonly service: TabletService;
+  readonly service: ServedTablet;
   /** The proof is the sender's term, so this node cannot rely on it. */
   readonly isBySender: boolean;
 }

@@ -38,6 +38,7 @@ import type {
 import { defaultTxnLimits } from "../../txn/txn-limits.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { AdminService } from "./admin-service.ts";
+import { FollowerSnapshots } from "./follower-snapshots.ts";
 import { FreshReadClient } from "./fresh-read-client.ts";
 import { FRESH_READ_BYTES, FreshReadServer } from "./fresh-read-server.ts";
 import { type FullNodes, RowDiskSpace, rejectingWrites } from "./full-disk.ts";
@@ -92,6 +93,7 @@ export interface KeyspaceOptions extends KeyspaceTuning {
 /** For metrics. */
 export interface ReadCounts {
   readonly fresh: Readonly<FreshReadClient["counts"]>;
+  readonly follower: Readonly<FollowerSnapshots["counts"]>;
   readonly proofs: Readonly<LeadershipProofs["counts"]>;
 }
 
@@ -109,6 +111,7 @@ export class Keyspace {
   readonly #engine: TabletEngine;
   readonly #replicas: TabletReplicas<TabletService>;
   readonly #gateway: Gateway;
+  readonly #followerSnapshots: FollowerSnapshots;
   readonly #holds: SnapshotHolds;
   readonly #space: RowDiskSpace;
   readonly #gcController: GcController;
@@ -172,7 +175,9 @@ export class Keyspace {
     const { freshReadBytes: bytesMax = FRESH_READ_BYTES } = options;
     const server = new FreshReadServer({ calls, oracle, meta, proofs, replicaOf, bytesMax });
     const freshReads = scope.own(new FreshReadClient({ nodeId, clock, calls, meta, server, replicaOf }));
-    this.readCounts = { fresh: freshReads.counts, proofs: proofs.counts };
+    const followerSnapshots = new FollowerSnapshots({ clock, timestamps });
+    this.#followerSnapshots = followerSnapshots;
+    this.readCounts = { fresh: freshReads.counts, proofs: proofs.counts, follower: followerSnapshots.counts };
     const router = new TabletRouter({
       freshReads,
       nodeId,
@@ -208,6 +213,7 @@ export class Keyspace {
       readers: () => engine.readers,
       txn: limits,
       placement: new LeaderPlacement({ nodeId, clock, meta, workMax: controller.oracleWorkPerSecond }),
+      followerSnapshots,
       limits: controller,
     };
     this.#replicas = new TabletReplicas({
@@ -272,6 +278,14 @@ export class Keyspace {
       },
       readNow: (read) => gateway.readNow(read),
       readOnce: (keys, at) => (this.#map.isBootstrapped ? gateway.readOnce(keys, at) : Promise.resolve(undefined)),
+      staleSnapshots: {
+        within: (maxAgeMs, notBefore) => {
+          const at = this.#followerSnapshots.within(maxAgeMs, notBefore);
+          if (at !== undefined) gateway.noteTimestamp(at);
+          return at;
+        },
+        newest: () => gateway.newestTimestamp,
+      },
       isFull: () => this.#fullNodes.full().length > 0,
       takeTimestamps: (count) => gateway.takeTimestamps(count),
       watch: async (call, signal) => (this.#map.isBootstrapped ? await gateway.watch(call, signal) : undefined),

@@ -38,6 +38,7 @@ class Cluster {
           return () => undefined;
         },
         termUnder: () => 0,
+        handleClosed: () => undefined,
         readNow: () => undefined,
         lockNow: () => undefined,
         leader: undefined,

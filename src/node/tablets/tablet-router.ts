@@ -40,6 +40,8 @@ export interface LocalTablet {
   /** This replica's term if it follows `leader`, otherwise 0 (tablet-server/follower-confirms). */
   termUnder(leader: NodeId): number;
   handle(request: TabletRequest, timeoutMs: number, done: Done, confirmation?: TermConfirmation): () => void;
+  /** Follower reads. Undefined: nothing was done. */
+  handleClosed(request: TabletRequest, timeoutMs: number, done: Done): (() => void) | undefined;
   readNow(request: ReadRequest): TabletResponse | undefined;
   lockNow(request: LockingRequest): TabletResponse | undefined;
 }
@@ -98,7 +100,10 @@ export class TabletRouter implements TabletLink {
     }
     const { descriptor } = known.at(key);
     const { tablet, replicas } = descriptor;
-    const target = this.#leaders.get(tablet) ?? this.#options.local(tablet)?.leader ?? replicas[0];
+    const replica = this.#options.local(tablet);
+    const cancel = replica?.handleClosed(request, timeoutMs, done);
+    if (cancel !== undefined) return cancel;
+    const target = this.#leaders.get(tablet) ?? replica?.leader ?? replicas[0];
     if (target === undefined) {
       clock.afterIteration(() => done(NO_LEADER));
       return noop;

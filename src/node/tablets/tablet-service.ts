@@ -16,6 +16,7 @@ import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { ReaderLane } from "../../storage/engine/reader-lane.ts";
 import type { RecoveryDriver } from "../../txn/recovery/recovery-driver.ts";
+import { ClosedTimestamp } from "../../txn/tablet/closed-timestamp.ts";
 import { computeInThread } from "../../txn/tablet/row-programs.ts";
 import { TabletServer } from "../../txn/tablet/tablet-server.ts";
 import type { TabletLink } from "../../txn/tablet-link.ts";
@@ -27,6 +28,7 @@ import type {
   TabletResponse,
 } from "../../txn/tablet-protocol.ts";
 import type { TxnLimits } from "../../txn/txn-limits.ts";
+import type { FollowerSnapshots } from "./follower-snapshots.ts";
 import type { TabletLeaderInfo } from "./keyspace-admin.ts";
 import { type LeaderPlacement, workOf } from "./leader-placement.ts";
 import { termUnder } from "./leadership-proofs.ts";
@@ -48,10 +50,15 @@ export interface SharedTabletServices {
   readonly recoveries: RecoveryDriver;
   readonly calls: TabletCallClient;
   readonly placement: LeaderPlacement;
+  readonly followerSnapshots: FollowerSnapshots;
   readonly readers: () => ReaderLane | undefined;
   readonly txn: TxnLimits;
   readonly limits: TabletControllerLimits;
 }
+
+type Done = (response: TabletResponse) => void;
+
+const noop = (): void => undefined;
 
 export class TabletService {
   readonly replica: TabletReplica;
@@ -59,6 +66,7 @@ export class TabletService {
   readonly load: TabletLoad;
   readonly #shared: SharedTabletServices;
   readonly #controller: TabletController;
+  readonly #closedTimestamp: ClosedTimestamp;
 
   constructor(replica: TabletReplica, shared: SharedTabletServices) {
     const { ports, timestamps, link, recoveries, txn } = shared;
@@ -66,6 +74,7 @@ export class TabletService {
     this.#shared = shared;
     this.load = new TabletLoad(ports.clock);
     this.server = new TabletServer({ ...ports, ...replica, timestamps, link, recoveries, limits: txn });
+    this.#closedTimestamp = new ClosedTimestamp({ ...replica, link, kernels: ports.kernels, limits: txn });
     const { load, server } = this;
     this.#controller = new TabletController({ ...shared, replica, server, load });
   }
@@ -75,6 +84,8 @@ export class TabletService {
   }
 
   readNow(request: ReadRequest): TabletResponse | undefined {
+    const stale = this.#shared.followerSnapshots.readNow(this.#closedTimestamp, request, false);
+    if (stale !== undefined) return stale;
     const response = this.server.readNow(request);
     // A split cannot spread the load of a tablet with one replica.
     if (response !== undefined && this.replica.group.members.length > 1) this.#served(request);
@@ -105,8 +116,26 @@ export class TabletService {
     confirmation?: TermConfirmation,
   ): () => void {
     this.#served(request);
-    if (request.type === "compute") return this.#compute(request, timeoutMs, done, confirmation);
-    return this.server.handle(request, timeoutMs, done, confirmation);
+    if (request.type !== "compute" || request.program.length === 0)
+      return this.server.handle(request, timeoutMs, done, confirmation);
+    return this.#compute(request, timeoutMs, done, (settled) =>
+      this.server.handle(request, timeoutMs, settled, confirmation),
+    );
+  }
+
+  /** As `handle` on any replica, for a read at a closed timestamp. Undefined: the request has to go to the leader. */
+  handleClosed(request: TabletRequest, timeoutMs: number, done: Done): (() => void) | undefined {
+    const { followerSnapshots, ports } = this.#shared;
+    const isProgram = request.type === "compute" && request.program.length > 0;
+    if (!isProgram && request.type !== "read" && request.type !== "scan" && request.type !== "scan-ranges")
+      return undefined;
+    const response = followerSnapshots.readNow(this.#closedTimestamp, request, true);
+    if (response === undefined) return undefined;
+    const respond = (to: Done): (() => void) => {
+      ports.clock.afterIteration(() => to(response)); // a scan must yield between its pages
+      return noop;
+    };
+    return request.type === "compute" ? this.#compute(request, timeoutMs, done, respond) : respond(done);
   }
 
   #served(request: TabletRequest): void {
@@ -134,12 +163,12 @@ export class TabletService {
     return this.#shared.placement.admit(this.replica.tablet, work);
   }
 
-  /** The leader settles the range and responds `done`. Then the row program runs, if this node has a thread for it. */
+  /** `settle` responds `done` when the range is final. Then the row program runs, if this node has a thread for it. */
   #compute(
     request: ComputeRequest,
     timeoutMs: number,
     done: (response: TabletResponse) => void,
-    confirmation: TermConfirmation | undefined,
+    settle: (settled: Done) => () => void,
   ): () => void {
     let timer: Timer | undefined;
     let isNeeded = true;
@@ -155,7 +184,7 @@ export class TabletService {
       const exportRange = (part: ExportRequest): ExportedRange | undefined => this.replica.store.exportRange(part);
       void computeInThread(readers, request, exportRange, () => isNeeded).then(end);
     };
-    const cancel = this.server.handle(request, timeoutMs, onSettled, confirmation);
+    const cancel = settle(onSettled);
     return () => {
       end(undefined);
       cancel();
@@ -180,6 +209,7 @@ export class TabletService {
   }
 
   async close(): Promise<void> {
+    this.#shared.followerSnapshots.forget(this.#closedTimestamp);
     await this.#controller.close();
     this.server.close();
   }

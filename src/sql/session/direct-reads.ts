@@ -8,6 +8,7 @@
  *     version, its rows are discarded.
  */
 import { isCoreError } from "../../base/errors.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
 import type { ReadResponse, TransactionService } from "../../txn/transaction-service.ts";
 import type { CatalogLease } from "../catalog/catalog-lease.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
@@ -41,6 +42,8 @@ export class DirectReads implements StatementReads {
   readonly #service: TransactionService;
   readonly #header: CatalogHeaderRow;
   #version = 0;
+  /** The snapshot of a follower read. Undefined: the query takes a new one. */
+  #staleAt: Timestamp | undefined;
   /** The running query has sent its read to another node, or waits for a proof of leadership. */
   #isWaiting = false;
 
@@ -58,8 +61,10 @@ export class DirectReads implements StatementReads {
     catalog: CatalogVersion,
     environment: SqlEnvironment,
     parameters: readonly SqlValue[],
+    staleAt: Timestamp | undefined,
   ): MaybePromise<readonly SqlRow[] | undefined> {
     this.#version = catalog.version;
+    this.#staleAt = staleAt;
     this.#isWaiting = false;
     try {
       const rows = plan.run({ environment, parameters, reads: this, memoryBytesMax: 0, check: bailOut }).next();
@@ -74,12 +79,13 @@ export class DirectReads implements StatementReads {
   /** direct-read/one-snapshot */
   get(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
     const service = this.#service;
-    const lease = this.#header.lease(this.#version);
+    const [at, held] = [this.#staleAt, this.#header.lease(this.#version)];
+    const lease = at === undefined || held?.covers(at) === true ? held : undefined; // it may be newer than the snapshot
     const all = lease === undefined ? [...keys, this.#header.key] : keys;
-    const result = service.readNow?.({ type: "read", keys: all });
+    const result = service.readNow?.({ type: "read", keys: all, at });
     if (result !== undefined || service.readOnce === undefined) return this.#valuesOf(keys, result, lease);
     this.#isWaiting = true;
-    return service.readOnce(all).then((later) => this.#valuesOf(keys, later, lease));
+    return service.readOnce(all, at).then((later) => this.#valuesOf(keys, later, lease));
   }
 
   #valuesOf(

@@ -51,6 +51,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows, collected } from "./buffered-rows.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { executeDdl } from "./execute-ddl.ts";
+import { FollowerReads } from "./follower-reads.ts";
 import { TemplatePlans } from "./template-plans.ts";
 
 /** A simple query has no description. */
@@ -68,6 +69,7 @@ export class StatementRunner implements StatementServices {
   readonly #plans: StatementPlans;
   readonly #templates: TemplatePlans;
   readonly #direct: DirectReads;
+  readonly #followerReads: FollowerReads;
   readonly #catalogQueries: CatalogQueries;
   readonly #described = new DescribedPlan();
 
@@ -78,6 +80,7 @@ export class StatementRunner implements StatementServices {
     this.constraints = new ConstraintChecks(this.setup);
     this.#catalogQueries = new CatalogQueries(session, this.setup);
     this.#templates = new TemplatePlans(session, this.setup, this.#catalogQueries);
+    this.#followerReads = new FollowerReads(session.services.transactions);
     this.#direct = new DirectReads(session.services.transactions, this.setup.header);
   }
 
@@ -174,6 +177,7 @@ export class StatementRunner implements StatementServices {
           throw afterWrites(error);
         if (error instanceof CatalogOutdated) yield* awaited(this.setup.current(block));
         else if (!(error instanceof RowChanged)) session.rollBack();
+        this.#followerReads.catchUp(); // a stale snapshot may be older than the catalog
         session.check();
       }
     }
@@ -257,6 +261,10 @@ export class StatementRunner implements StatementServices {
     assert(planned.type !== "other", "only queries and changes come here");
     if (described !== undefined && !hasSameColumns(described.columns, planned.plan.columns)) throw resultTypeChanged();
     const execution = this.setup.execution(block, catalog, parameters);
+    const isPlainQuery = planned.type === "query" && !planned.plan.isWriting && block.level === "read-committed";
+    const mayBeStale = isPlainQuery && (isSingleStatement || block.isReadOnly) && !block.transaction.hasWritten;
+    const staleAt = this.#followerReads.snapshot(this.session.settings, mayBeStale);
+    if (staleAt !== undefined) execution.statement.readAt(staleAt);
     if (planned.type === "query")
       return yield* this.#query(planned.plan, execution, isSingleStatement, options.rowsRequested);
     if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
@@ -285,7 +293,8 @@ export class StatementRunner implements StatementServices {
     const environment = this.setup.environment(undefined, catalog);
     const parameters = read(description, environment);
     if (parameters.length !== description.parameterTypes.length) return undefined;
-    const rows = this.#direct.rows(plan, catalog, environment, parameters);
+    const staleAt = this.#followerReads.snapshot(settings, true);
+    const rows = this.#direct.rows(plan, catalog, environment, parameters, staleAt);
     if (services.counts !== undefined && rows !== undefined)
       services.counts[rows instanceof Promise ? "suspended" : "synchronous"]++;
     return andThen(rows, (all) => (all === undefined ? undefined : { columns: plan.columns, rows: all, environment }));
@@ -394,7 +403,11 @@ export class StatementRunner implements StatementServices {
       yield* awaited(services.notifications.write(this.session, block.transaction, notifications.all()));
     const fenced = this.session.advisoryLocks.fence(block);
     if (fenced !== undefined) yield* awaited(fenced);
-    yield* awaited(block.transaction.commit());
+    try {
+      yield* awaited(block.transaction.commit());
+    } finally {
+      if (block.transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown
+    }
     const { draft } = block.state;
     if (draft !== undefined) services.store.cacheVersion(database.oid, draft.catalog.with(draft.committedVersion, []));
   }

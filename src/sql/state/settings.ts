@@ -70,6 +70,12 @@ export const serverVersion = "15.0";
 
 /** The settings that Althing uses, and those that clients routinely set at startup but that have no effect here. */
 const definitions: readonly Definition[] = [
+  define(
+    "althing.max_staleness",
+    integer(0, 60_000, "ms"),
+    "0",
+    "Queries may read data this old from the local replica; 0: never.",
+  ),
   define("application_name", text, "", "The application name that the client reports.", reported),
   define("bytea_output", choice("hex", "escape"), "hex", "How bytea is written."),
   define("check_function_bodies", boolean, "on"),

@@ -229,6 +229,12 @@ export class SqlStatement implements StatementWrites {
     return result.page;
   }
 
+  /** Sets the snapshot of a query whose transaction has not written. Called before its first read. */
+  readAt(at: Timestamp): void {
+    assert(this.#snapshot === undefined, "sql-txn/statement-snapshot: a statement has one snapshot");
+    this.#snapshot = { at, written: 0 };
+  }
+
   /** The statement has read something, so it can lock. */
   get hasSnapshot(): boolean {
     return this.#snapshot !== undefined;

@@ -16,7 +16,7 @@
  * gateway/bounded-scans. Synchronous scans are limited per event-loop iteration, so that they do not starve heartbeats.
  */
 import { AlthingError } from "../../base/errors.ts";
-import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage } from "../deadlock.ts";
 import type { SendEffect } from "../retried-request.ts";
@@ -185,8 +185,18 @@ export class Gateway implements TransactionService {
     return readOnce(this.#options, keys, at, this.#received);
   }
 
-  readonly #received = (at: Timestamp): void => {
+  /** No snapshot or commit of this gateway has a higher timestamp. */
+  get newestTimestamp(): Timestamp {
+    return this.#newest;
+  }
+
+  /** The oracle has issued `at` to this node, so statements may read at it. */
+  noteTimestamp(at: Timestamp): void {
     if (at > this.#newest) this.#newest = at;
+  }
+
+  readonly #received = (at: Timestamp): void => {
+    this.noteTimestamp(at);
     this.#respondedMs = this.#options.clock.monotonicMs();
   };
 
@@ -276,14 +286,14 @@ export class Gateway implements TransactionService {
   #takeTimestamps(transaction: GatewayTransaction, count: number, request: number): void {
     const now = this.#closing === undefined ? this.#options.timestamps.takeNow?.(count) : undefined;
     if (now !== undefined) {
-      this.#newest = now;
+      this.#newest = timestamp(now + count - 1);
       return transaction.timestampTaken(request, now);
     }
     const unregistered = transaction.hasId ? 0 : 1;
     this.#unregistered += unregistered;
     const taken = (first: Timestamp, prefetched?: PrefetchedReads): void => {
       this.#unregistered -= unregistered;
-      this.#received(first);
+      this.#received(timestamp(first + count - 1));
       // A transaction without an id has sent nothing, even if it waits for the timestamp of its commit.
       const isLate = this.#isClosed || (this.#closing !== undefined && !transaction.isCommitting);
       if (isLate) transaction.end(closed());

@@ -269,7 +269,7 @@ export class TabletLeader {
   // Reading
 
   /** Serves a read synchronously. Returns undefined if it has to wait. */
-  readNow(request: ReadRequest): TabletResponse | undefined {
+  readNow(request: ReadRequest | RequestOf<"compute">): TabletResponse | undefined {
     if (this.#priority.isGranted) return undefined;
     if (this.#phase !== "open" || requestError(request, this.#limits) !== undefined) return undefined;
     const found = evaluateRead(this.#memory, request);

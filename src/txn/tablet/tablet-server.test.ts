@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { groupId, type NodeId, term } from "../../base/ids.ts";
+import { groupId, type NodeId, nodeId, term } from "../../base/ids.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { consensusEngines } from "../../config/node-config.ts";
 import { encodeBootstrapMeta } from "../../group/replica.ts";
@@ -13,10 +13,11 @@ import type { SimClient } from "../../sim/sim-client.ts";
 import { runSimulation, type SimulationResult } from "../../sim/simulate.ts";
 import { upperLayerEngines } from "../../sim/testing/engines.ts";
 import type { DeadlockMessage } from "../deadlock.ts";
-import type { TabletRequest, TabletResponse, TabletWork, TransactionId } from "../tablet-protocol.ts";
+import type { ReadRequest, TabletRequest, TabletResponse, TabletWork, TransactionId } from "../tablet-protocol.ts";
 import { TabletCluster, type TabletClusterNode, type TabletClusterOptions } from "../testing/tablet-cluster.ts";
 import { transactionId } from "../transaction-id.ts";
 import { decodeCommand, encodeCommand } from "./tablet-command-codec.ts";
+import type { TabletServer } from "./tablet-server.ts";
 
 const calm = { datagram: undefined, resetChance: 0, corruptChance: 0 } as const;
 const NO_WORK: TabletWork = { writes: [], locks: [], absent: [], reads: [], snapshot: TIMESTAMP_ZERO };
@@ -230,6 +231,61 @@ describe.each(upperLayerEngines)("TabletServer on %s", (consensus) => {
       { consensus, durationMs: 14_000, faults: [{ type: "pause", atMs: 2_500, node: 1, forMs: 6_000 }] },
     );
   });
+});
+
+describe("TabletServer: reads without a round, at a leader that is cut off", () => {
+  const cuts = [2, 3, 4, 5].flatMap((other) => [[1, other] as const, [other, 1] as const]);
+
+  /** Node 1 has served `before`. Then `check` runs on it, while it still leads but no round can succeed. */
+  async function cutOff(
+    nodes: number,
+    check: (parts: { server: TabletServer; term: number; before: ReadRequest; teller: Teller }) => Promise<void>,
+  ): Promise<void> {
+    const faults: Fault[] = [
+      { type: "partition", shape: "isolate", atMs: 2_500, cuts: cuts.slice(0, 2 * nodes - 2), forMs: 2_000 },
+    ];
+    await story(
+      async (teller) => {
+        await teller.lead(1);
+        await teller.put("a", "1");
+        await teller.until(2_400);
+        const before = { type: "read", at: teller.now(), keys: [utf8("a")], transaction: undefined } as const;
+        await teller.call(1, "a", before);
+        await teller.until(2_510);
+        await teller.on(1, async (node) => {
+          const { server, group } = node.replica("a");
+          await check({ server, term: group.term, before, teller });
+        });
+      },
+      { nodes, faults },
+    );
+  }
+
+  const confirmed = (server: TabletServer, request: TabletRequest, term: number): Promise<string> =>
+    new Promise((resolve) => void server.handle(request, 100, ({ type }) => resolve(type), { from: nodeId(2), term }));
+
+  test("tablet-server/proved-timestamp: a proof covers its timestamp, but no later one and no validation", async () => {
+    await cutOff(3, async ({ server, before, teller }) => {
+      expect(server.readNow(before)?.type).toBe("values");
+      expect(await confirmed(server, before, 0)).toBe("values");
+      expect(server.readNow({ ...before, at: teller.now() })).toBeUndefined();
+      const validate = { type: "validate", transaction: teller.begin(), at: before.at, work: NO_WORK } as const;
+      expect(await confirmed(server, validate, 0)).toBe("unavailable");
+    });
+  });
+
+  test.each([
+    { nodes: 3, ahead: 0, response: "values" },
+    { nodes: 3, ahead: 1, response: "unavailable" },
+    { nodes: 5, ahead: 0, response: "unavailable" },
+  ])(
+    "tablet-server/follower-confirms: of $nodes nodes, a follower that is $ahead terms ahead gets $response",
+    async ({ nodes, ahead, response }) => {
+      await cutOff(nodes, async ({ server, term, teller }) => {
+        expect(await confirmed(server, teller.readOf("a"), term + ahead)).toBe(response);
+      });
+    },
+  );
 });
 
 describe("TabletServer: watches", () => {

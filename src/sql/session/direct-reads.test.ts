@@ -1,0 +1,112 @@
+/** Prepared reads by key that need another node, and the snapshots of follower reads. */
+import { describe, expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
+import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import type { StaleSnapshots } from "../../txn/transaction-service.ts";
+import { MemoryServer } from "./testing/memory-server.ts";
+
+const TABLE = "create table t (id int primary key, n int); insert into t values (1, 5)";
+
+describe("executeDirect() on a node that does not lead", () => {
+  async function setUp(setting = "select") {
+    const server = new MemoryServer();
+    const client = await server.connect();
+    const { session } = client;
+    await client.run(TABLE);
+    await client.run(setting);
+    await server.until(session.prepare("p", "select n / $1 from t where id = 1", []));
+    await session.bind("", "p", [1]);
+    await server.until(session.execute("", 0, true));
+    await server.until(session.sync());
+    const { link } = server.cluster;
+    link.readsNow = false;
+    const read = async (divisor = 1) => await session.executeDirect("p", () => [divisor]);
+    return { server, session, link, read };
+  }
+
+  test("returns the rows, and leaves the query's errors and a tablet's failure to the regular path", async () => {
+    const { server, link, read } = await setUp();
+    expect(await server.until(read())).toMatchObject({ rows: [[5]] });
+    expect(await server.until(read(0))).toBeUndefined();
+    link.onSend = () => "lost";
+    expect(await server.until(read())).toBeUndefined();
+  });
+
+  test("fails with the oracle's error", async () => {
+    const { server, link, read } = await setUp();
+    link.oracleError = new AlthingError("GROUP_NO_LEADER", "Cannot get a timestamp: no leader responded in time");
+    await expect(server.until(read())).rejects.toBe(link.oracleError);
+  });
+
+  test("ends at a cancel request, and the next read is not affected", async () => {
+    const { server, session, read } = await setUp();
+    const cancelled = read();
+    server.server.cancel(session.processId, session.cancelKey);
+    await expect(cancelled).rejects.toMatchObject({ sqlState: "57014" });
+    expect(await server.until(read())).toMatchObject({ rows: [[5]] });
+  });
+
+  test("ends at statement_timeout", async () => {
+    const { server, link, read } = await setUp("set statement_timeout = 100");
+    link.onSend = () => "lost";
+    await expect(server.until(read())).rejects.toMatchObject({ sqlState: "57014" });
+  });
+});
+
+describe("althing.max_staleness", () => {
+  /** The node's snapshot is from just after the table was filled. Another session has since set `n` to 6. */
+  async function setUp() {
+    const server = new MemoryServer();
+    const gateway = server.cluster.newGateway();
+    let snapshot: Timestamp = TIMESTAMP_ZERO;
+    const staleSnapshots: StaleSnapshots = {
+      within: (_maxAgeMs, notBefore) => (snapshot > notBefore ? snapshot : notBefore),
+      newest: () => gateway.newestTimestamp,
+    };
+    const node = server.newServer(2, { transactions: Object.assign(gateway, { staleSnapshots }) });
+    const [writer, reader] = [await server.connect(node), await server.connect(node)];
+    await writer.run(TABLE);
+    snapshot = gateway.newestTimestamp;
+    await writer.run("update t set n = 6");
+    await reader.run("set althing.max_staleness = '1s'");
+    const read = async (): Promise<string | undefined> => (await reader.run("select n from t"))[0];
+    return { writer, reader, read };
+  }
+
+  test("applies to single queries and READ ONLY transactions", async () => {
+    const { reader, read } = await setUp();
+    expect(await read()).toBe("5");
+    expect(await reader.run("begin read only; select n from t where id = 1; commit")).toEqual(["BEGIN", "5", "COMMIT"]);
+  });
+
+  test.each([
+    "select n from t for update",
+    "with u as (update t set n = n returning n) select n from u",
+    "begin; select n from t",
+    "begin isolation level repeatable read read only; select n from t",
+    "set althing.max_staleness = 0; select n from t",
+  ])("does not apply to %s, and no later query is older (follower-reads/session-order)", async (text) => {
+    const { reader, read } = await setUp();
+    expect((await reader.run(text)).at(-1)).toBe("6");
+    await reader.run("rollback; set althing.max_staleness = '1s'");
+    expect(await read()).toBe("6");
+  });
+
+  test("does not hide a schema change that the node knows", async () => {
+    const { writer, reader } = await setUp();
+    await writer.run("alter table t add column m int default 9");
+    expect(await reader.run("select n, m from t")).toEqual(["6|9"]);
+  });
+
+  test("reads at the session's commit, and not at a later one (follower-reads/session-order)", async () => {
+    const { writer, reader, read } = await setUp();
+    await reader.run("update t set n = 7");
+    await writer.run("update t set n = 8");
+    expect(await read()).toBe("7");
+  });
+
+  test("is rejected above a minute", async () => {
+    const { reader } = await setUp();
+    expect(await reader.run("set althing.max_staleness = '2min'")).toEqual([expect.stringMatching(/^22023/)]);
+  });
+});
