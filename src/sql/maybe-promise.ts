@@ -44,7 +44,7 @@ async function resume<T>(coroutine: Coroutine<T>, first: Promise<unknown>): Prom
   }
 }
 
-function rejected(error: unknown): Promise<never> {
+export function rejected(error: unknown): Promise<never> {
   return new Promise(() => {
     throw error;
   });

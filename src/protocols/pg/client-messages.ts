@@ -7,6 +7,7 @@
 import { freeChunk, freeMemory } from "../../base/exclusive-memory.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
+import { formatOf } from "./server-messages.ts";
 
 export type ClientMessage =
   | { readonly type: "query"; readonly text: string }
@@ -17,7 +18,8 @@ export type ClientMessage =
       readonly statement: string;
       /** 0 text, 1 binary: one for all, one for each, or none for text. */
       readonly parameterFormats: readonly number[];
-      readonly parameters: readonly (Uint8Array | null)[];
+      /** A short ASCII value in text format is a string. */
+      readonly parameters: readonly (Uint8Array | string | null)[];
       readonly resultFormats: readonly number[];
     }
   | { readonly type: "describe" | "close"; readonly kind: "statement" | "portal"; readonly name: string }
@@ -43,8 +45,12 @@ const MESSAGE_BYTES_MAX = 128 * 1024 * 1024;
 const SHORT_BYTES_MAX = 10_000;
 /** A message of this size is freed as soon as it is parsed. The garbage collector would let ten of them accumulate. */
 const HUGE_BYTES = 1024 * 1024;
+/** Up to this length a loop is faster than a view of the bytes and a decoder. V8 keeps such strings flat. */
+const SHORT_TEXT_BYTES = 12;
 const longTypeCodes = "QPBdF";
 const typeCodes = `${longTypeCodes}DCESHXcfp`;
+const NO_NUMBERS: readonly number[] = [];
+const SYNC: ClientMessage = { type: "sync" };
 
 const protocolError = (message: string): SqlError => new SqlError("08P01", message);
 
@@ -77,7 +83,7 @@ export class MessageReader {
     this.#from += bytes;
     this.#length -= bytes;
     if (this.#length > 0) return;
-    this.#chunks = [];
+    while (this.#chunks.length > 0) this.#chunks.pop(); // keeps the capacity
     this.#from = 0;
   }
 
@@ -121,7 +127,7 @@ export class MessageReader {
   }
 
   #joined(): Buffer {
-    const [first] = this.#chunks;
+    const first = this.#chunks[0];
     if (first !== undefined && this.#chunks.length === 1) return first;
     if (first !== undefined) this.#chunks[0] = first.subarray(this.#from);
     const isHuge = this.#messageBytes >= HUGE_BYTES && this.#length >= this.#messageBytes;
@@ -153,10 +159,35 @@ class Fields {
 
   text(): string {
     const from = this.#at;
-    const end = this.#bytes[from] === 0 ? from : this.#bytes.indexOf(0, from);
+    const bytes = this.#bytes;
+    let end = from;
+    while (end - from <= SHORT_TEXT_BYTES && end < this.#end && bytes[end] !== 0) end++;
+    if (bytes[end] !== 0) end = bytes.indexOf(0, end);
     if (end < 0 || end >= this.#end) throw protocolError("invalid string in message");
     this.#at = end + 1;
-    return end === from ? "" : textOfBytes(this.#bytes.subarray(from, end));
+    return this.#shortText(from, end) ?? textOfBytes(bytes.subarray(from, end));
+  }
+
+  /** Returns undefined unless the bytes are few, and are ASCII characters other than NUL. */
+  #shortText(from: number, end: number): string | undefined {
+    if (end - from > SHORT_TEXT_BYTES) return undefined;
+    const bytes = this.#bytes;
+    let text = "";
+    for (let at = from; at < end; at++) {
+      const byte = bytes[at] as number; // the caller has checked the length
+      if (byte === 0 || byte >= 0x80) return undefined;
+      text += String.fromCharCode(byte);
+    }
+    return text;
+  }
+
+  /** A parameter of Bind. Other text is validated when the statement is bound. */
+  value(length: number, isText: boolean): Uint8Array | string {
+    const from = this.#at;
+    const text = isText && length >= 0 && from + length <= this.#end ? this.#shortText(from, from + length) : undefined;
+    if (text === undefined) return this.raw(length);
+    this.#at += length;
+    return text;
   }
 
   u8(): number {
@@ -193,7 +224,7 @@ class Fields {
 
   numbers(): readonly number[] {
     const count = this.u16();
-    if (count === 0) return [];
+    if (count === 0) return NO_NUMBERS;
     const numbers: number[] = [];
     for (let i = 0; i < count; i++) numbers.push(this.u16());
     return numbers;
@@ -217,12 +248,9 @@ function decodeFields(code: string, fields: Fields): ClientMessage {
     case "P": {
       const name = fields.text();
       const text = fields.text();
-      return {
-        type: "parse",
-        name,
-        text,
-        parameterTypes: Array.from({ length: fields.u16() }, () => fields.i32() >>> 0),
-      };
+      const parameterTypes: number[] = [];
+      for (let count = fields.u16(); count > 0; count--) parameterTypes.push(fields.i32() >>> 0);
+      return { type: "parse", name, text, parameterTypes };
     }
     case "B":
       return decodeBind(fields);
@@ -240,7 +268,7 @@ function decodeFields(code: string, fields: Fields): ClientMessage {
     case "E":
       return { type: "execute", portal: fields.text(), rowsMax: Math.max(0, fields.i32()) };
     case "S":
-      return { type: "sync" };
+      return SYNC;
     case "H":
       return { type: "flush" };
     case "X":
@@ -263,10 +291,10 @@ function decodeBind(fields: Fields): ClientMessage {
   const statement = fields.text();
   const parameterFormats = fields.numbers();
   const count = fields.u16();
-  const parameters: (Uint8Array | null)[] = [];
+  const parameters: (Uint8Array | string | null)[] = [];
   for (let i = 0; i < count; i++) {
     const length = fields.i32();
-    parameters.push(length === -1 ? null : fields.raw(length));
+    parameters.push(length === -1 ? null : fields.value(length, formatOf(parameterFormats, i) === 0));
   }
   return { type: "bind", portal, statement, parameterFormats, parameters, resultFormats: fields.numbers() };
 }

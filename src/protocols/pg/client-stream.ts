@@ -58,6 +58,8 @@ export class ClientStream {
   /** Callbacks that wait for more input, and for the socket to drain. */
   #wake: (() => void) | undefined;
   #drained: (() => void) | undefined;
+  /** As in `more`. Unset while it runs, because an in-process client may respond synchronously. */
+  #serveNow: (() => boolean) | undefined;
   /** Messages that were read ahead. */
   #lookahead: ClientMessage[] = [];
   /** The bytes that this client has charged to the shared budget, including the message in progress. */
@@ -117,11 +119,15 @@ export class ClientStream {
       this.#socket.pause(); // pg-stream/bounded-input
       if (this.acceptsProbes) this.#probeTimer ??= setInterval(() => this.#probe(), PROBE_MS);
     }
-    this.#wakeUp();
+    const serveNow = this.#serveNow;
+    this.#serveNow = undefined;
+    if (serveNow?.() === true && this.#wake !== undefined && this.reader.pendingBytes === 0) this.#serveNow = serveNow;
+    else this.#wakeUp();
   }
 
   #wakeUp(): void {
     const wake = this.#wake;
+    this.#serveNow = undefined;
     this.#wake = undefined;
     wake?.();
   }
@@ -148,12 +154,19 @@ export class ClientStream {
     }
   }
 
-  /** Like `next`, but synchronous. undefined: call `next`, which handles all other cases. */
-  nextNow(): ClientMessage | undefined {
+  /**
+   * Like `next`, but synchronous. undefined: call `next`, which handles all other cases. `checksTime` may be false for
+   * a bounded number of messages.
+   */
+  nextNow(checksTime = true): ClientMessage | undefined {
     if (this.#isDisconnected) return undefined; // pg-stream/stop-at-disconnect
     this.#releaseProcessed();
     const message = this.peek();
-    if (message === undefined || (message.type === "invalid" && message.isLast) || !this.#load.hasTime())
+    if (
+      message === undefined ||
+      (message.type === "invalid" && message.isLast) ||
+      (checksTime && !this.#load.hasTime())
+    )
       return undefined;
     this.#lookahead.shift();
     return message;
@@ -183,7 +196,7 @@ export class ClientStream {
 
   /** Consumes messages that were returned by `peek`. */
   skip(count: number): void {
-    this.#lookahead.splice(0, count);
+    for (let i = 0; i < count; i++) this.#lookahead.shift();
   }
 
   /** Many clients send each COPY line as a message. Batches those that have already arrived, up to about `bytesMax`. */
@@ -199,8 +212,11 @@ export class ClientStream {
     return chunks.length === 1 ? first : Buffer.concat(chunks);
   }
 
-  /** Resolves when more bytes arrive or the client disconnects. Throws `Fatal`, or rejects with it. */
-  more(timeout?: IdleTimeout): Promise<void> {
+  /**
+   * Resolves when more bytes arrive or the client disconnects. Throws `Fatal`, or rejects with it. `serveNow` is called
+   * first, from the socket's event, and must not throw. If it has served all input and returns true, the wait continues.
+   */
+  more(timeout?: IdleTimeout, serveNow?: () => boolean): Promise<void> {
     if (this.#charged > UNREAD_BYTES_MAX && this.#load.received.isExhausted) {
       throw new Fatal(
         new SqlError("53200", "out of memory for messages", {
@@ -219,6 +235,7 @@ export class ClientStream {
     const arrived = new Promise<void>((resolve) => {
       this.#wake = resolve;
     });
+    this.#serveNow = timeout === undefined ? serveNow : undefined;
     return timeout === undefined ? arrived : this.#within(timeout, arrived);
   }
 

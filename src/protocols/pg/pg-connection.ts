@@ -27,18 +27,23 @@ import type {
   SqlSession,
   StatementDescription,
 } from "../../sql/contract/sql-session.ts";
-import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../../sql/maybe-promise.ts";
+import {
+  andThen,
+  awaited,
+  type Coroutine,
+  type MaybePromise,
+  rejected,
+  runCoroutine,
+} from "../../sql/maybe-promise.ts";
 import { SqlError, transactionFailed } from "../../sql/sql-error.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
-import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
-import { textOfBytes } from "../../sql/values/text-types.ts";
 import type { Traffic } from "../request-metrics.ts";
+import { parametersOf } from "./bind-parameters.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import { ClientStream, Fatal, type IdleTimeout } from "./client-stream.ts";
 import type { PgLoad } from "./pg-load.ts";
 import { ScramExchange } from "./scram-exchange.ts";
-import { formatOf } from "./server-messages.ts";
 import { readStartup, type Startup, settingsOf } from "./startup.ts";
 import { readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
 
@@ -83,6 +88,8 @@ export class PgConnection {
   #hasFailed = false;
   /** pg-wire/skip-until-sync */
   #skipsToSync = false;
+  /** The client has sent Terminate. */
+  #hasTerminated = false;
   /** Notifications are delivered only between transactions. */
   #notifications: SqlNotification[] = [];
   #notificationBytes = 0;
@@ -255,42 +262,87 @@ export class PgConnection {
   }
 
   async #serveMessages(): Promise<void> {
+    const stream = this.#stream;
     const session = this.#session as SqlSession; // the login has opened it
-    for (;;) {
-      let message = this.#stream.nextNow();
-      while (message === undefined && this.#stream.needsMore) {
-        await this.#stream.more(this.#idleTimeout());
-        message = this.#stream.nextNow();
+    let suspended: MaybePromise<void>;
+    // Most messages are served synchronously as they arrive, without waking up this loop.
+    const serveNow = (): boolean => {
+      suspended = this.#serveArrived(session);
+      if (suspended instanceof Promise) return false;
+      return !this.#hasTerminated && stream.needsMore && this.#idleTimeout() === undefined;
+    };
+    while (!this.#hasTerminated) {
+      suspended = undefined;
+      const arrived = stream.nextNow();
+      if (arrived === undefined && stream.needsMore) await stream.more(this.#idleTimeout(), serveNow);
+      else {
+        const message = arrived ?? (await stream.next());
+        if (message === undefined) return;
+        suspended = this.#serveArrived(session, message);
       }
-      message ??= await this.#stream.next();
-      if (this.#isIdle) this.#beganMs = this.#options.traffic?.begin();
-      const isFirst = this.#isIdle;
-      this.#isIdle = false;
-      if (message === undefined || message.type === "terminate") return;
-      if (this.#skipsToSync && message.type !== "sync") continue;
-      try {
-        const done =
-          isFirst && message.type === "parse"
-            ? runCoroutine(this.#parseFirst(message, session))
-            : this.#serveMessage(message, session);
-        if (done instanceof Promise) await done;
-      } catch (error) {
-        // The session is over
-        if (error instanceof Fatal || (error instanceof SqlError && error.sqlState === "57P01")) throw error;
-        session.fail(); // pg-wire/error-fails-txn
-        const sqlError = this.#sqlErrorOf(error);
-        this.#hasFailed ||= isServerError(sqlError);
-        if (message.type === "execute" && isStalePlanError(sqlError)) this.#stream.writer.retractBindComplete();
-        this.#stream.writer.error(sqlError);
-        if (endsWithReady(message)) await this.#ready(session);
-        else {
-          this.#skipsToSync = true;
-          // pg-wire/skip-until-sync: the client may wait for this response before it sends Sync
-          await this.#stream.flush();
-        }
+      while (suspended instanceof Promise) {
+        await suspended;
+        suspended = this.#serveArrived(session);
       }
-      if (this.#stream.writer.isFull) await this.#stream.flushAndYield();
     }
+  }
+
+  /** Serves messages until one has to wait, none is left, or the time slice is over. An error is a rejected promise. */
+  #serveArrived(session: SqlSession, first?: ClientMessage): MaybePromise<void> {
+    const stream = this.#stream;
+    try {
+      for (let message = first ?? stream.nextNow(); message !== undefined; ) {
+        if (message.type === "terminate") {
+          this.#hasTerminated = true;
+          return;
+        }
+        const done = this.#serveOrFail(message, session);
+        if (done instanceof Promise) return done;
+        if (stream.writer.isFull) return stream.flushAndYield();
+        // Reading the clock costs more than most messages, so the Describe and Sync of a statement skip it.
+        const type = this.#isIdle || message.type === "describe" ? undefined : stream.peek()?.type;
+        message = stream.nextNow(type !== "describe" && type !== "sync");
+      }
+    } catch (error) {
+      return rejected(error);
+    }
+  }
+
+  #serveOrFail(message: ClientMessage, session: SqlSession): MaybePromise<void> {
+    const isFirst = this.#isIdle;
+    if (isFirst) this.#beganMs = this.#options.traffic?.begin();
+    this.#isIdle = false;
+    if (this.#skipsToSync && message.type !== "sync") return;
+    try {
+      const done =
+        isFirst && message.type === "parse"
+          ? runCoroutine(this.#parseFirst(message, session))
+          : this.#serveMessage(message, session);
+      return done instanceof Promise ? this.#finish(done, message, session) : undefined;
+    } catch (error) {
+      return this.#finish(rejected(error), message, session);
+    }
+  }
+
+  async #finish(done: Promise<void>, message: ClientMessage, session: SqlSession): Promise<void> {
+    try {
+      await done;
+    } catch (error) {
+      // The session is over
+      if (error instanceof Fatal || (error instanceof SqlError && error.sqlState === "57P01")) throw error;
+      session.fail(); // pg-wire/error-fails-txn
+      const sqlError = this.#sqlErrorOf(error);
+      this.#hasFailed ||= isServerError(sqlError);
+      if (message.type === "execute" && isStalePlanError(sqlError)) this.#stream.writer.retractBindComplete();
+      this.#stream.writer.error(sqlError);
+      if (endsWithReady(message)) await this.#ready(session);
+      else {
+        this.#skipsToSync = true;
+        // pg-wire/skip-until-sync: the client may wait for this response before it sends Sync
+        await this.#stream.flush();
+      }
+    }
+    if (this.#stream.writer.isFull) await this.#stream.flushAndYield();
   }
 
   /** Returns a promise only if it has to wait. */
@@ -550,42 +602,6 @@ const endsWithReady = (message: ClientMessage): boolean =>
   message.type === "query" ||
   message.type === "sync" ||
   (message.type === "invalid" && ["Q", "S", "F"].includes(message.typeCode));
-
-/** Fails with 08P01, 22023, or the error of an invalid value. */
-function parametersOf(
-  { parameters, parameterFormats, resultFormats }: Message<"bind">,
-  { parameterTypes, columns }: StatementDescription,
-  environment: SqlEnvironment,
-): readonly SqlValue[] {
-  checkFormats(parameterFormats, parameters.length, (given, expected) => {
-    return `bind message has ${given} parameter formats but ${expected} parameters`;
-  });
-  checkFormats(resultFormats, columns?.length ?? resultFormats.length, (given, expected) => {
-    return `bind message has ${given} result formats but query has ${expected} columns`;
-  });
-  return parameters.map((bytes, i): SqlValue => {
-    const type = parameterTypes[i];
-    if (bytes === null || type === undefined) return null;
-    if (formatOf(parameterFormats, i) !== 1) return type.parse(textOfBytes(bytes), -1, environment);
-    try {
-      return type.readBinary(bytes, -1, environment);
-    } catch (error) {
-      if (!(error instanceof SqlError) || error.message !== "incorrect binary data format") throw error;
-      throw new SqlError(error.sqlState, `${error.message} in bind parameter ${i + 1}`);
-    }
-  });
-}
-
-/** One for all, one for each, or none. Fails with 08P01 and 22023. */
-function checkFormats(
-  formats: readonly number[],
-  expected: number,
-  message: (given: number, expected: number) => string,
-): void {
-  if (formats.length > 1 && formats.length !== expected) throw new SqlError("08P01", message(formats.length, expected));
-  const unknown = formats.find((format) => format > 1);
-  if (unknown !== undefined) throw new SqlError("22023", `unsupported format code: ${unknown}`);
-}
 
 /**
  * A prepared statement no longer matches its tables. PostgreSQL detects that in Bind, Althing only at the statement's

@@ -19,8 +19,19 @@ const bytesMaxOf = (text: string): number => (text.length < 4_096 ? text.length 
 
 const code = (typeCode: string): number => typeCode.charCodeAt(0);
 
+/** Big-endian, without the argument checks of `writeUInt32BE`. */
+function put32(buffer: Buffer, at: number, value: number): void {
+  buffer[at] = value >>> 24;
+  buffer[at + 1] = value >>> 16;
+  buffer[at + 2] = value >>> 8;
+  buffer[at + 3] = value;
+}
+
 export class MessageWriter {
   #buffer = Buffer.allocUnsafe(INITIAL_BYTES);
+  /** The bytes before this offset have been taken. */
+  #from = 0;
+  /** The end of the written bytes. */
   #length = 0;
   /** The offset of the length field of the message in progress. 0: there is none. */
   #start = 0;
@@ -28,21 +39,24 @@ export class MessageWriter {
   #bound: number | undefined;
 
   get length(): number {
-    return this.#length;
+    return this.#length - this.#from;
   }
 
   /** The caller should flush before it writes more. */
   get isFull(): boolean {
-    return this.#length > FULL_BYTES;
+    return this.length > FULL_BYTES;
   }
 
   /** Returns the bytes written since the last call. The writer does not modify them again. */
   take(): Buffer {
-    const taken = this.#buffer.subarray(0, this.#length);
+    const buffer = this.#buffer;
+    const taken = buffer.subarray(this.#from, this.#length);
     // Most responses have a few dozen bytes, so many share a buffer.
-    const hasSpace = this.#buffer.length <= INITIAL_BYTES && this.#buffer.length - this.#length >= INITIAL_BYTES / 8;
-    this.#buffer = hasSpace ? this.#buffer.subarray(this.#length) : Buffer.allocUnsafe(INITIAL_BYTES);
-    this.#length = 0;
+    if (buffer.length > INITIAL_BYTES || buffer.length - this.#length < INITIAL_BYTES / 8) {
+      this.#buffer = Buffer.allocUnsafe(INITIAL_BYTES);
+      this.#length = 0;
+    }
+    this.#from = this.#length;
     this.#bound = undefined;
     return taken;
   }
@@ -55,7 +69,7 @@ export class MessageWriter {
   #reserve(bytes: number): void {
     if (this.#length + bytes <= this.#buffer.length) return;
     const larger = Buffer.allocUnsafe(Math.max(this.#buffer.length * 2, this.#length + bytes));
-    this.#buffer.copy(larger, 0, 0, this.#length);
+    this.#buffer.copy(larger, this.#from, this.#from, this.#length);
     this.#buffer = larger;
   }
 
@@ -71,7 +85,7 @@ export class MessageWriter {
   }
 
   #end(): void {
-    this.#buffer.writeUInt32BE(this.#length - this.#start, this.#start);
+    put32(this.#buffer, this.#start, this.#length - this.#start);
     this.#start = 0;
   }
 
@@ -84,13 +98,15 @@ export class MessageWriter {
   /** Signed or not: there are up to 65,535 parameters, and types without a length have −1. */
   #i16(value: number): this {
     this.#reserve(2);
-    this.#length = this.#buffer.writeUInt16BE(value & 0xffff, this.#length);
+    this.#buffer[this.#length++] = value >> 8;
+    this.#buffer[this.#length++] = value;
     return this;
   }
 
   #u32(value: number): this {
     this.#reserve(4);
-    this.#length = this.#buffer.writeUInt32BE(value >>> 0, this.#length);
+    put32(this.#buffer, this.#length, value);
+    this.#length += 4;
     return this;
   }
 
@@ -125,7 +141,7 @@ export class MessageWriter {
   #value(text: string): this {
     this.#reserve(bytesMaxOf(text) + 4);
     const bytes = this.#write(text, this.#length + 4);
-    this.#buffer.writeUInt32BE(bytes, this.#length);
+    put32(this.#buffer, this.#length, bytes);
     this.#length += 4 + bytes;
     return this;
   }
@@ -174,7 +190,8 @@ export class MessageWriter {
   /** `formats`: as in Bind. Before that, all are 0. */
   rowDescription(columns: readonly ResultColumn[], formats: readonly number[]): void {
     this.#begin("T").#i16(columns.length);
-    for (const [i, { name, type, typmod, tableOid, columnNumber }] of columns.entries()) {
+    for (let i = 0; i < columns.length; i++) {
+      const { name, type, typmod, tableOid, columnNumber } = columns[i] as ResultColumn; // in bounds
       this.#text(name)
         .#u32(tableOid)
         .#i16(columnNumber)
