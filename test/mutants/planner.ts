@@ -2,6 +2,8 @@
 import type { Mutant } from "./mutant.ts";
 
 const batchedReads = "src/sql/session/batched-reads.test.ts";
+const rewrites = "src/sql/query/plan/rewrites.test.ts";
+const rescan = "src/sql/query/run/hashed-rescan.ts";
 
 export const plannerMutants: readonly Mutant[] = [
   {
@@ -55,5 +57,31 @@ export const plannerMutants: readonly Mutant[] = [
       { file: "src/txn/gateway/lock-sequence.ts", find: "lock.isInDoubt = true", replace: "lock.isInDoubt = false" },
     ],
     why: "after a lost response a statement waits for a lock while it holds later ones",
+  },
+  {
+    name: "decorrelated-count-is-null",
+    engine: "unit",
+    invariant: "hashed-rescan/same-result",
+    test: rewrites,
+    edits: [{ file: rescan, find: "if (unmatched === undefined) return found;", replace: "return found;" }],
+    why: "a correlated count of no rows is null instead of 0",
+  },
+  {
+    name: "decorrelation-raises-errors",
+    engine: "unit",
+    invariant: "hashed-rescan/same-result",
+    test: rewrites,
+    edits: [{ file: rescan, find: 'state.rows = "failed";', replace: "throw error;" }],
+    why: "a row that no outer row matches fails the statement",
+  },
+  {
+    name: "left-join-before-its-inputs",
+    engine: "unit",
+    invariant: "join-graph/after-its-inputs",
+    test: rewrites,
+    edits: [
+      { file: "src/sql/query/plan/join-order.ts", find: "if (!next.after.every(has)) return undefined;", replace: "" },
+    ],
+    why: "a left join is planned before the table that its condition reads",
   },
 ];

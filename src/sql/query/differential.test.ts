@@ -11,6 +11,7 @@ import { Prng } from "../../base/prng.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { createSql, MemoryTables } from "./testing/memory-tables.ts";
 import { checkPartitionedRows } from "./testing/partitioned-rows.ts";
+import { randomJoin, withRandomStatistics } from "./testing/random-joins.ts";
 import { pageTables, randomPage } from "./testing/random-pages.ts";
 import { QueryGenerator, randomTables } from "./testing/random-query.ts";
 import { outcomeOf, runQuery } from "./testing/run-query.ts";
@@ -20,6 +21,7 @@ const isLong = process.env["ALTHING_LONG"] === "1";
 const seeds = only !== undefined ? [Number(only)] : Array.from({ length: isLong ? 400 : 3 }, (_, i) => i + 1);
 const queriesEach = 20;
 const pagesEach = 60;
+const joinsEach = isLong ? 60 : 15;
 
 const asText = Object.fromEntries(Array.from({ length: 5000 }, (_, oid) => [oid, (text: string) => text]));
 const lineOf = (row: readonly (string | null)[]): string => row.map((value) => value ?? "∅").join("|");
@@ -80,6 +82,22 @@ describe("pages and lookups give what PostgreSQL gives", () => {
       const wanted = await theirs(sql, true);
       expect(wanted, sql).toContain(":"); // it has columns, and is no error
       expect(await ours(tables, sql, true), `seed ${seed}, query ${i}: ${sql}`).toBe(wanted);
+    }
+  });
+});
+
+describe("reordered joins and decorrelated subqueries give what PostgreSQL gives", () => {
+  it.each(seeds)("seed %i", async (seed) => {
+    const random = new Prng(seed + 3_000_000);
+    const definitions = pageTables(random);
+    const variants = [0, 1, 2].map(() => new MemoryTables(withRandomStatistics(random, definitions)));
+    await postgres.exec(`DROP SCHEMA public CASCADE; CREATE SCHEMA public; ${createSql(definitions)}`);
+    for (let i = 0; i < joinsEach; i++) {
+      const sql = randomJoin(random);
+      const wanted = await theirs(sql, false);
+      expect(wanted, sql).toContain(":"); // it has columns, and is no error
+      const tables = variants[i % variants.length] as MemoryTables;
+      expect(await ours(tables, sql, false), `seed ${seed}, query ${i}: ${sql}`).toBe(wanted);
     }
   });
 });

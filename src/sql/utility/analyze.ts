@@ -166,11 +166,15 @@ export class TableSample {
     const estimate = once === n ? total : (n * runs.length) / (n - once + (once * n) / total);
     const distinct =
       estimate > total * 0.1 ? -Math.min(1, estimate / total) : Math.round(Math.max(estimate, runs.length));
+    // If the sample has all values of the column, each gets its own frequency.
+    const isComplete = runs.length <= STATISTICS_TARGET && (once === 0 || this.#rows.length === this.#count);
     const frequent = runs
-      .filter(({ count }) => count > 1 && count > (1.25 * n) / runs.length)
+      .filter(({ count }) => isComplete || (count > 1 && count > (1.25 * n) / runs.length))
       .sort((a, b) => b.count - a.count)
       .slice(0, STATISTICS_TARGET);
-    const others = runs.filter((run) => !frequent.includes(run)).map(({ value }) => value);
+    const others = runs.flatMap((run) =>
+      frequent.includes(run) ? [] : new Array<SqlValue>(run.count).fill(run.value),
+    );
     const buckets = Math.min(STATISTICS_TARGET, others.length - 1);
     const histogram =
       buckets < 1

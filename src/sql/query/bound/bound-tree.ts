@@ -65,7 +65,13 @@ export type Expression = Typed &
     /** A binary-compatible cast, which does nothing at run time. */
     | { readonly type: "relabel"; readonly argument: Expression }
     /** `isFilter`: only true matters, so AND also stops at a null, and earlier arguments guard later ones. */
-    | { readonly type: "and" | "or"; readonly args: readonly Expression[]; readonly isFilter?: boolean }
+    | {
+        readonly type: "and" | "or";
+        readonly args: readonly Expression[];
+        readonly isFilter?: boolean;
+        /** Overrides the estimate for an OR whose input is already filtered by predicates that it implies. */
+        readonly selectivity?: number;
+      }
     | { readonly type: "not"; readonly argument: Expression }
     | { readonly type: "is-null"; readonly argument: Expression; readonly isNegated: boolean }
     /** IS [NOT] TRUE, FALSE, UNKNOWN (null). */

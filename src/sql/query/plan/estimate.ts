@@ -1,37 +1,65 @@
 /**
  * Selectivity estimation. Uses statistics, or else heuristics that mostly come from PostgreSQL's selfuncs.h.
  *
- * A plan serves all parameter values, and many tables are never analyzed, so the defaults favor an index. A wrongly
+ * A plan serves all parameter values, and a new table has no statistics, so the defaults favor an index. A wrongly
  * chosen index is a few times slower than a full scan. A wrongly chosen full scan gets slower as the table grows.
  */
-import type { ColumnStatistics, Table } from "../../catalog/relation.ts";
+import type { ColumnStatistics, Table, TableStatistics } from "../../catalog/relation.ts";
+import type { ResolvedCall } from "../../functions/resolved-call.ts";
+import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
+import { constantOf, some } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
-import type { Planning } from "./planning.ts";
+import { boundShare, type ColumnSample, equalShare, matchShare, sampleOf, valueNow } from "./column-sample.ts";
 
 /** Defaults for a table that was never analyzed: its row count, and the rows per value of a leading index column. */
 const defaultRows = 10_000;
 const defaultRowsPerKey = 10;
-/** Tables are not reanalyzed as they grow, so a smaller one counts as this large, without column statistics. */
-const rowsMin = 1_000;
+/** See `forAccessPaths`. */
+export const SMALL_TABLE_ROWS = 1_000;
 const equalitySelectivity = 0.005;
 /** The selectivities of `x > $1` and of `x BETWEEN $1 AND $2`. */
 const openRangeSelectivity = 0.1;
 const closedRangeSelectivity = 0.005;
+/** The selectivity of `x > y` for two columns of one table, which no index serves. */
+const columnsSelectivity = 1 / 3;
 const matchSelectivity = 0.005;
 const defaultSelectivity = 0.25;
 /** A selectivity is never zero, because it is used as a divisor. */
 const minSelectivity = 1e-12;
+const DOMINANT_SHARE = 0.9;
+/** Longer IN lists are estimated from their length. */
+const LISTED_VALUES_MAX = 20;
 
-type Tables = Pick<Planning, "tableOf" | "environment">;
+/** What estimates are computed from. */
+export interface Tables {
+  /** Only for constants. Operators use the environment of their execution. */
+  readonly environment: SqlEnvironment;
+  /** See `forAccessPaths`. */
+  readonly favorsIndexes?: boolean;
+  tableOf(oid: number): Table | undefined;
+  statisticsOf(table: Table): TableStatistics | undefined;
+}
 
-export const rowsOf = (table: Table): number => Math.max(rowsMin, table.statistics?.rowCount ?? defaultRows);
+const smallTable: TableStatistics = { rowCount: SMALL_TABLE_ROWS, bytes: 0, columns: [] };
 
-const statisticsOf = (table: Table | undefined, column: number): ColumnStatistics | undefined =>
-  (table?.statistics?.rowCount ?? 0) < rowsMin
-    ? undefined
-    : table?.statistics?.columns.find(({ number }) => number === column);
+/**
+ * The estimates for choosing an index. A small table counts as 1,000 rows without column statistics here: an index costs
+ * little extra on it, and it may grow a thousandfold within one transaction, before it is analyzed again.
+ */
+export const forAccessPaths = (tables: Tables): Tables => ({
+  environment: tables.environment,
+  favorsIndexes: true,
+  tableOf: (oid) => tables.tableOf(oid),
+  statisticsOf: (table) => {
+    const statistics = tables.statisticsOf(table);
+    return statistics !== undefined && statistics.rowCount < SMALL_TABLE_ROWS ? smallTable : statistics;
+  },
+});
+
+export const tableRows = (table: Table, tables: Tables): number =>
+  Math.max(1, tables.statisticsOf(table)?.rowCount ?? defaultRows);
 
 /** Whether the variable is a stored column that is part of an index key. */
 export function isKeyColumn({ tableOid, columnNumber }: Variable, tables: Pick<Tables, "tableOf">): boolean {
@@ -44,21 +72,106 @@ export function isKeyColumn({ tableOid, columnNumber }: Variable, tables: Pick<T
 export const variableIn = (e: Expression): Variable | undefined =>
   e.type === "variable" ? e.variable : e.type === "relabel" ? variableIn(e.argument) : undefined;
 
-/** The selectivity of an equality, assuming a uniform distribution. Undefined if `e` is not a stored column. */
-function equalSelectivity(e: Expression, tables: Tables): number | undefined {
-  const variable = variableIn(e);
-  const table = variable && tables.tableOf(variable.tableOid);
-  if (table === undefined || variable === undefined) return undefined;
-  const leadingIndexes = table.indexes.filter(
-    ({ key, where }) => key[0]?.column === variable.columnNumber && where === undefined,
-  );
-  if (leadingIndexes.some(({ isUnique, key }) => isUnique && key.length === 1)) return 1 / rowsOf(table);
-  const distinct = statisticsOf(table, variable.columnNumber)?.distinct;
-  if (distinct !== undefined) return 1 / Math.max(1, distinct > 0 ? distinct : -distinct * rowsOf(table));
-  if (variable.type.name === "bool") return 0.5;
-  return leadingIndexes.length > 0
-    ? Math.min(equalitySelectivity, defaultRowsPerKey / rowsOf(table))
+/** A stored column, and how an operand converts its values. */
+interface Column {
+  readonly variable: Variable;
+  readonly table: Table;
+  readonly statistics: ColumnStatistics | undefined;
+  readonly convert: (value: SqlValue) => SqlValue;
+}
+
+/** Looks through implicit casts, which preserve equality and order: `int_column < 1.5` compares numerics. */
+function columnIn(e: Expression, tables: Tables): Column | undefined {
+  if (e.type === "relabel") return columnIn(e.argument, tables);
+  if (e.type === "cast" && e.cast.context === "implicit") {
+    const inner = columnIn(e.argument, tables);
+    return (
+      inner && { ...inner, convert: (value) => e.cast.convert(tables.environment, inner.convert(value), -1, false) }
+    );
+  }
+  const table = e.type === "variable" ? tables.tableOf(e.variable.tableOid) : undefined;
+  if (e.type !== "variable" || table === undefined) return undefined;
+  const { variable } = e;
+  const statistics = tables.statisticsOf(table)?.columns.find(({ number }) => number === variable.columnNumber);
+  return { variable, table, statistics, convert: (value) => value };
+}
+
+const leadingIndexes = ({ table, variable }: Column): Table["indexes"] =>
+  table.indexes.filter(({ key, where }) => key[0]?.column === variable.columnNumber && where === undefined);
+
+function distinctValues(column: Column, tables: Tables): number | undefined {
+  const rows = tableRows(column.table, tables);
+  if (leadingIndexes(column).some(({ isUnique, key }) => isUnique && key.length === 1)) return rows;
+  const distinct = column.statistics?.distinct;
+  if (distinct !== undefined) return Math.max(1, distinct > 0 ? distinct : -distinct * rows);
+  return column.variable.type.name === "bool" ? 2 : undefined;
+}
+
+/** The number of distinct values of an expression in its whole table, if it is a column and that is known. */
+export function distinctOf(e: Expression, tables: Tables): number | undefined {
+  const column = columnIn(e, tables);
+  return column && distinctValues(column, tables);
+}
+
+/** The selectivity of an equality with an unknown value, assuming a uniform distribution. */
+function uniformSelectivity(column: Column, tables: Tables): number {
+  const distinct = distinctValues(column, tables);
+  if (distinct !== undefined) return (1 - (column.statistics?.nullShare ?? 0)) / distinct;
+  return leadingIndexes(column).length > 0
+    ? Math.min(equalitySelectivity, defaultRowsPerKey / tableRows(column.table, tables))
     : equalitySelectivity;
+}
+
+/**
+ * The plan for `state = $1` also serves the rare values, for which the index was probably created. So the index wins
+ * against a full scan, and on a column with one dominant value also against any other index.
+ */
+function parameterSelectivity(column: Column, tables: Tables): number {
+  const isSkewed = (column.statistics?.frequent[0]?.share ?? 0) >= DOMINANT_SHARE;
+  const most = isSkewed ? defaultRowsPerKey / tableRows(column.table, tables) : openRangeSelectivity;
+  return Math.min(uniformSelectivity(column, tables), isKeyColumn(column.variable, tables) ? most : 1);
+}
+
+/** A call with an analyzed column and a constant as its operands. */
+interface SampledCall {
+  readonly column: Column;
+  readonly sample: ColumnSample;
+  readonly constant: Expression & { readonly type: "constant" };
+  readonly test: (value: SqlValue) => boolean;
+}
+
+function sampledCall(call: ResolvedCall, args: readonly Expression[], tables: Tables): SampledCall | undefined {
+  const { environment } = tables;
+  const columns = args.map((arg) => columnIn(arg, tables));
+  const at = columns.findIndex((column) => column !== undefined);
+  const [column, other] = [columns[at], args[1 - at]];
+  if (column?.statistics === undefined || other === undefined) return undefined;
+  const value = valueNow(other, environment);
+  const sample =
+    value === undefined || value === null ? undefined : sampleOf(column.statistics, column.variable.type, environment);
+  if (sample === undefined || value === undefined) return undefined;
+  const test = (stored: SqlValue): boolean => {
+    const own = column.convert(stored);
+    return (at === 0 ? call.evaluate(environment, own, value) : call.evaluate(environment, value, own)) === true;
+  };
+  return { column, sample, test, constant: { type: "constant", value, dataType: other.dataType, typmod: -1 } };
+}
+
+/** `isNegated`: `call` is `<>`, and the result is still that of `=`. */
+function equalSelectivity(call: ResolvedCall, args: readonly Expression[], tables: Tables, isNegated = false): number {
+  const sampled = sampledCall(call, args, tables);
+  if (sampled !== undefined) {
+    const { column, sample, test } = sampled;
+    const distinct = distinctValues(column, tables) ?? 1;
+    const share = equalShare(sample, (value) => test(value) !== isNegated, distinct, tables.environment);
+    if (share !== undefined) return Math.max(share, 1 / tableRows(column.table, tables));
+  }
+  const isParameter =
+    tables.favorsIndexes === true && args.some((arg) => some(arg, ({ type }) => type === "parameter"));
+  const unknown = isParameter ? parameterSelectivity : uniformSelectivity;
+  // with two columns, the one with more distinct values decides
+  const columns = args.flatMap((arg) => columnIn(arg, tables) ?? []);
+  return columns.length === 0 ? equalitySelectivity : Math.min(...columns.map((column) => unknown(column, tables)));
 }
 
 /** `variable > …` or `variable < …`. `selectivity` is its selectivity, or undefined without usable statistics. */
@@ -66,66 +179,94 @@ interface Bound {
   readonly variable: Variable;
   readonly isLower: boolean;
   readonly selectivity: number | undefined;
+  readonly nullShare: number;
+  /** The selectivity of one row: statistics cannot show that a range is empty. */
+  readonly least: number;
 }
 
 function boundOf(condition: Expression, tables: Tables): Bound | undefined {
   if (condition.type !== "call" || !/^[<>]=?$/.test(condition.call.name)) return undefined;
-  const at = condition.args.findIndex((arg) => variableIn(arg) !== undefined);
-  const [column, value] = [condition.args[at], condition.args[1 - at]];
-  const variable = column && variableIn(column);
-  if (variable === undefined || value === undefined) return undefined;
+  const variables = condition.args.map((arg) => columnIn(arg, tables)?.variable ?? variableIn(arg));
+  const at = variables.findIndex((variable) => variable !== undefined);
+  const [variable, other] = [variables[at], variables[1 - at]];
+  if (variable === undefined || (other !== undefined && isSameTable(variable, other))) return undefined;
   const isLower = condition.call.name.startsWith(">") === (at === 0);
-  return { variable, isLower, selectivity: histogramSelectivity(variable, value, isLower, tables) };
+  const sampled = sampledCall(condition.call, condition.args, tables);
+  if (sampled === undefined) return { variable, isLower, selectivity: undefined, nullShare: 0, least: 0 };
+  const { column, sample, test, constant } = sampled;
+  const selectivity = boundShare(
+    sample,
+    test,
+    { value: constant.value, type: constant.dataType, isLower },
+    tables.environment,
+  );
+  const least = 1 / (distinctValues(column, tables) ?? 1);
+  return {
+    variable,
+    isLower,
+    selectivity,
+    nullShare: column.statistics?.nullShare ?? 0,
+    least: Math.min(least, closedRangeSelectivity),
+  };
 }
 
-function histogramSelectivity(
-  variable: Variable,
-  value: Expression,
-  isLower: boolean,
-  tables: Tables,
-): number | undefined {
-  const statistics = statisticsOf(tables.tableOf(variable.tableOid), variable.columnNumber);
-  const type = value.dataType;
-  const isNumber = type.category === "N" && variable.type.category === "N";
-  if (statistics === undefined || value.type !== "constant" || value.value === null) return undefined;
-  if (type.oid !== variable.type.oid && !isNumber) return undefined;
-  const { frequent, histogram, nullShare } = statistics;
-  if (frequent.length + histogram.length === 0) return undefined;
-  spend(frequent.length + histogram.length);
-  const bound: SqlValue = value.value;
-  const order = isNumber
-    ? (text: string): number => Number(text) - Number(type.textOf(bound, tables.environment))
-    : (text: string): number => type.compare(type.parse(text, -1, tables.environment), bound);
-  const isInside = (text: string): boolean => order(text) > 0 === isLower;
-  try {
-    const inside = frequent.reduce((sum, one) => sum + (isInside(one.value) ? one.share : 0), 0);
-    const rest = frequent.reduce((left, { share }) => left - share, 1 - nullShare);
-    return inside + (Math.max(0, rest) * (histogram.filter(isInside).length + 0.5)) / (histogram.length + 1);
-  } catch {
-    return undefined; // the value was formatted with other settings, or truncated
-  }
-}
+const isSameTable = (a: Variable, b: Variable): boolean => a.tableOid === b.tableOid && a.tableName === b.tableName;
 
-/** The selectivity of a conjunction. Two bounds on one column count as a range, not as independent predicates. */
-function andSelectivity(conditions: readonly Expression[], tables: Tables): number {
+/**
+ * The selectivity of a conjunction. Two bounds on one column count as a range, not as independent predicates. So do
+ * equalities on all columns of a unique key.
+ */
+function andSelectivity(all: readonly Expression[], tables: Tables): number {
+  const key = uniqueKeyIn(all, tables);
+  const conditions = key === undefined ? all : all.filter((condition) => !key.conditions.has(condition));
   const open = new Map<number, Bound>();
-  let product = 1;
+  let product = key === undefined ? 1 : 1 / key.rows;
+  const alone = ({ selectivity, least }: Bound): number => Math.max(least, selectivity ?? openRangeSelectivity);
   for (const condition of conditions) {
     const bound = boundOf(condition, tables);
     const other = bound && open.get(bound.variable.id);
-    if (bound === undefined || other?.isLower === bound.isLower) product *= selectivityOf(condition, tables);
+    if (bound === undefined) product *= selectivityOf(condition, tables);
+    else if (other?.isLower === bound.isLower) product *= alone(bound);
     else if (other === undefined) open.set(bound.variable.id, bound);
     else {
       open.delete(bound.variable.id);
-      const between =
+      product *=
         bound.selectivity === undefined || other.selectivity === undefined
-          ? 0
-          : bound.selectivity + other.selectivity - 1;
-      product *= Math.max(closedRangeSelectivity, between);
+          ? closedRangeSelectivity
+          : Math.max(bound.least, bound.selectivity + other.selectivity - 1 + bound.nullShare);
     }
   }
-  for (const { selectivity } of open.values()) product *= selectivity ?? openRangeSelectivity;
+  for (const bound of open.values()) product *= alone(bound);
   return product;
+}
+
+/** Finds equalities that cover a unique key of several columns, as in a join along a composite foreign key. */
+function uniqueKeyIn(
+  conditions: readonly Expression[],
+  tables: Tables,
+): { readonly conditions: ReadonlySet<Expression>; readonly rows: number } | undefined {
+  const sides = conditions.flatMap((condition) =>
+    condition.type === "call" && condition.call.name === "="
+      ? condition.args
+          .flatMap((arg) => (columnIn(arg, tables) ?? []) as Column[])
+          .map((column) => ({ ...column, condition }))
+      : [],
+  );
+  if (sides.length < 2) return undefined;
+  spend(sides.length);
+  let best: ReturnType<typeof uniqueKeyIn>;
+  for (const same of Map.groupBy(sides, ({ variable }) => `${variable.tableOid} ${variable.tableName}`).values()) {
+    const { table } = same[0] as Column; // a group is not empty
+    for (const { isUnique, key, where } of table.indexes) {
+      if (!isUnique || key.length < 2 || where !== undefined) continue;
+      spend(key.length * same.length);
+      const found = key.flatMap(({ column }) => same.find(({ variable }) => variable.columnNumber === column) ?? []);
+      const rows = tableRows(table, tables);
+      if (found.length === key.length && rows > (best?.rows ?? 0))
+        best = { conditions: new Set(found.map(({ condition }) => condition)), rows };
+    }
+  }
+  return best;
 }
 
 /** The selectivity of a predicate, in (0, 1]. */
@@ -140,42 +281,67 @@ function estimateSelectivity(condition: Expression, tables: Tables): number {
     case "and":
       return andSelectivity(condition.args, tables);
     case "or":
-      return 1 - condition.args.reduce((none, arg) => none * (1 - selectivity(arg)), 1);
+      return condition.selectivity ?? 1 - condition.args.reduce((none, arg) => none * (1 - selectivity(arg)), 1);
     case "not":
       return 1 - selectivity(condition.argument);
     case "is":
       if (condition.value !== true) return defaultSelectivity;
       return condition.isNegated ? 1 - selectivity(condition.argument) : selectivity(condition.argument);
     case "is-null": {
-      const variable = variableIn(condition.argument);
-      const known = variable && statisticsOf(tables.tableOf(variable.tableOid), variable.columnNumber);
+      const known = columnIn(condition.argument, tables)?.statistics;
       // `deleted_at IS NULL` holds for nearly all rows, `parent_id IS NULL` for few
       const nulls = known?.nullShare ?? (condition.isNegated ? equalitySelectivity : openRangeSelectivity);
       return condition.isNegated ? 1 - nulls : nulls;
     }
     case "constant":
       return condition.value === true ? 1 : 0;
-    case "variable":
-      return 0.5;
-    case "quantified": {
-      const { array, left, call, isAll } = condition;
-      if (isAll || call.name !== "=") return call.name === "<>" ? 1 - equalitySelectivity : defaultSelectivity;
-      const list = array.type === "constant" && array.value instanceof SqlArray ? array.value.items : undefined;
-      const count = array.type === "array" ? array.args.length : (list?.length ?? 10);
-      return count * (equalSelectivity(left, tables) ?? equalitySelectivity);
+    case "variable": {
+      const statistics = columnIn(condition, tables)?.statistics;
+      const sample = statistics && sampleOf(statistics, condition.dataType, tables.environment);
+      return (sample && equalShare(sample, (value) => value === true, 2, tables.environment)) ?? 0.5;
     }
-    case "call": {
-      const { name } = condition.call;
-      if (name === "=") {
-        // with two columns, the one with more distinct values decides
-        const selectivities = condition.args.flatMap((arg) => equalSelectivity(arg, tables) ?? []);
-        return selectivities.length === 0 ? equalitySelectivity : Math.min(...selectivities);
-      }
-      if (name === "<>") return 1 - equalitySelectivity;
-      if (["<", "<=", ">", ">="].includes(name)) return boundOf(condition, tables)?.selectivity ?? openRangeSelectivity;
-      return name.includes("~") ? matchSelectivity : defaultSelectivity;
-    }
+    case "quantified":
+      return listSelectivity(condition, tables);
+    case "call":
+      return callSelectivity(condition, tables);
     default:
       return defaultSelectivity;
   }
+}
+
+function listSelectivity(
+  { array, left, call, isAll }: Expression & { readonly type: "quantified" },
+  tables: Tables,
+): number {
+  if (call.name !== (isAll ? "<>" : "=")) return call.name === "<>" ? 1 - equalitySelectivity : defaultSelectivity;
+  const type = array.dataType.element ?? left.dataType;
+  const list = array.type === "constant" && array.value instanceof SqlArray ? array.value.items : undefined;
+  const count = array.type === "array" ? array.args.length : (list?.length ?? 10);
+  const items =
+    count > LISTED_VALUES_MAX
+      ? undefined
+      : array.type === "array"
+        ? array.args
+        : list?.map((item) => constantOf(item, type));
+  const share =
+    items?.reduce((sum, item) => sum + equalSelectivity(call, [left, item], tables, isAll), 0) ??
+    count * equalSelectivity(call, array.type === "parameter" ? [left, array] : [left], tables);
+  return isAll ? Math.max(equalitySelectivity, 1 - share) : share;
+}
+
+function callSelectivity(condition: Expression & { readonly type: "call" }, tables: Tables): number {
+  const { call, args } = condition;
+  const { name } = call;
+  if (name === "=") return equalSelectivity(call, args, tables);
+  if (name === "<>") return Math.max(equalitySelectivity, 1 - equalSelectivity(call, args, tables, true));
+  if (/^[<>]=?$/.test(name)) {
+    const bound = boundOf(condition, tables);
+    if (bound !== undefined) return Math.max(bound.least, bound.selectivity ?? openRangeSelectivity);
+    return args.every((arg) => variableIn(arg) !== undefined) ? columnsSelectivity : openRangeSelectivity;
+  }
+  if (!name.includes("~")) return defaultSelectivity;
+  // A regular expression may be too expensive for planning.
+  const sampled = name.includes("~~") ? sampledCall(call, args, tables) : undefined;
+  const share = sampled && matchShare(sampled.sample, sampled.test, tables.environment);
+  return share ?? (name.startsWith("!") ? 1 - matchSelectivity : matchSelectivity);
 }

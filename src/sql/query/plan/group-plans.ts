@@ -78,7 +78,7 @@ export function planAggregate(
   const input = prepareInput(planner, below, expressions, aggregates, frame);
   const keys = node.keys.map(({ expression }) => input.compile(expression));
   const isPlain = node.keys.length === 0;
-  const groups = isPlain ? 1 : Math.max(1, input.operator.info.rows / 10);
+  const groups = Math.min(planner.cardinality.rowsOf(node), input.operator.info.rows);
   const info = planner.describe(
     isPlain ? "Aggregate" : "HashAggregate",
     [input.operator],

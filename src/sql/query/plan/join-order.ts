@@ -1,43 +1,61 @@
 /**
- * Orders inner joins. FROM a, b, c allows any order; the cheapest has the smallest intermediate results.
+ * Orders joins. FROM a, b, c allows any order; the cheapest has the smallest intermediate results.
  * Source  Selinger et al. 1979, section 5: the best plan for a set of tables is built from the best plans for its
  *         subsets.
+ * Leaves  which orders are valid to `join-graph.ts`.
  *
- * Left-deep trees only: one table is added at a time. Up to `exhaustiveMax` tables the search is exhaustive. Beyond
- * that it is greedy: the next table is the one that yields the fewest rows.
+ * One table is added at a time. Up to `exhaustiveMax` steps the search is exhaustive. Beyond that it is greedy: the next
+ * step is the one that yields the fewest rows.
  *
  * An added table is either scanned once, or looked up in an index for each row so far. So in `FROM posts JOIN users …
  * WHERE email = $1`, users comes first. With `ORDER BY posts.created_at LIMIT 20`, posts does, because the join stops
  * after about twenty posts.
  */
+import type { Table } from "../../catalog/relation.ts";
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
-import { conjunction, conjunctsOf, mapSubqueries, variablesIn } from "../bound/expression.ts";
+import { conjunction, conjunctsOf, mapSubqueries, mayFail, readsAny, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
-import { idsOf, mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
-import { isKeyColumn, rowsOf, variableIn } from "./estimate.ts";
+import { idsOf, inputsOf, mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
+import { rowGoalOf } from "./cardinality.ts";
+import { forAccessPaths, isKeyColumn, selectivityOf, tableRows, variableIn } from "./estimate.ts";
+import { hashJoinCost, LOOKUP_COST, outputCost, PAIR_COST, ROW_COST, SUBQUERY_COST, scanCost } from "./join-costs.ts";
+import { type JoinGraph, type JoinStep, joinGraphOf } from "./join-graph.ts";
 import { supportsLookup } from "./join-plans.ts";
-import { type Planning, rowGoalOf } from "./planning.ts";
+import { restrictionOf } from "./or-factors.ts";
+import type { Planning } from "./planning.ts";
+import { pushDown } from "./push-down.ts";
 
 const exhaustiveMax = 8;
-/** Costs in units of one scanned row: a row found through an index, and a row inserted into a hash table. */
-const lookupCost = 5;
-const hashedCost = 0.5;
+const PRODUCT_ROWS_MIN = 100;
+/** A restriction that an OR implies is applied twice, so it has to remove a part of the rows. */
+const RESTRICTION_SELECTIVITY_MAX = 0.9;
 
-interface Relation {
-  readonly node: QueryNode;
+interface Predicate {
+  readonly condition: Expression;
+  /** The steps whose variables it reads. */
+  readonly reads: readonly number[];
+}
+
+interface Step {
+  readonly step: JoinStep;
+  /** join-graph/after-its-inputs */
+  readonly after: readonly number[];
+  /** The predicates that may join it. */
+  readonly predicates: readonly Predicate[];
   readonly ids: ReadonlySet<number>;
   readonly rows: number;
   /** The cost of reading the relation alone. */
   readonly cost: number;
-  /** The predicates that reference one of its variables. */
-  readonly conditions: readonly JoinPredicate[];
+  /** By the positions of the predicates that apply. */
+  readonly joins: Map<string, JoinEstimate>;
 }
 
-interface JoinPredicate {
-  readonly ids: readonly number[];
-  readonly selectivity: number;
-  /** An index of the relation can find the matching rows. */
-  readonly isLookup: boolean;
+interface JoinEstimate {
+  /** Result rows for each row so far. */
+  readonly factor: number;
+  /** The cost of finding the matches of one row in an index. Infinite without one. */
+  readonly lookupCost: number;
+  readonly hasEquality: boolean;
 }
 
 interface RowGoal {
@@ -46,31 +64,30 @@ interface RowGoal {
   readonly key: Variable | "other" | undefined;
 }
 
-/** The best join order for a set of relations, with its row count and cost. */
+/** The best order for a set of steps, with its row count and cost. */
 interface JoinOrder {
   readonly order: readonly number[];
   readonly rows: number;
   readonly cost: number;
 }
 
-type Estimates = Pick<Planning, "selectivityOf" | "tableOf">;
-
-export function orderJoins(node: QueryNode, planning: Estimates, goal?: RowGoal): QueryNode {
+export function orderJoins(node: QueryNode, planning: Planning, goal?: RowGoal): QueryNode {
   const inside = (e: Expression): Expression => mapSubqueries(e, (query) => orderJoins(query, planning));
-  const relations: QueryNode[] = [];
-  const conditions: Expression[] = [];
-  if (node.type !== "join" || !collect(node, relations, conditions) || relations.length < 2) {
+  const graph = joinGraphOf(node);
+  if (graph === undefined) {
     return mapExpressions(
       mapInputs(node, (input) => orderJoins(input, planning, goalFor(input, node, goal))),
       inside,
     );
   }
-  return ordered(
-    relations.map((relation) => orderJoins(relation, planning)),
-    conditions.map(inside),
-    planning,
-    goal,
-  );
+  const isSingle = graph.steps.filter(({ kind }) => kind === "inner").length === 1;
+  const steps = graph.steps.map((step): JoinStep => {
+    if (step.kind === "inner") return { ...step, node: orderJoins(step.node, planning, isSingle ? goal : undefined) };
+    if (step.kind === "filter") return { ...step, condition: inside(step.condition) };
+    return { ...step, node: orderJoins(step.node, planning), condition: step.condition && inside(step.condition) };
+  });
+  const restricted = withRestrictions({ steps, conditions: graph.conditions.map(inside) }, planning);
+  return new JoinSearch(restricted, planning, planning.cardinality.isReliable(node)).tree(goal);
 }
 
 /** Returns undefined if probably all input rows are consumed. */
@@ -92,179 +109,245 @@ function goalFor(input: QueryNode, node: QueryNode, goal: RowGoal | undefined): 
   return isPassed && input === node.input ? goal : undefined;
 }
 
-/** Flattens nested inner joins into inputs and predicates. False if one is lateral, so its position matters. */
-function collect(node: QueryNode, relations: QueryNode[], conditions: Expression[]): boolean {
-  if (node.type !== "join" || node.kind !== "inner") {
-    relations.push(node);
-    return true;
-  }
-  if (node.isLateral) return false;
-  conditions.push(...conjunctsOf(node.condition));
-  return collect(node.left, relations, conditions) && collect(node.right, relations, conditions);
-}
-
-function ordered(
-  nodes: readonly QueryNode[],
-  conditions: readonly Expression[],
-  planning: Estimates,
-  goal: RowGoal | undefined,
-): QueryNode {
-  let remaining = conditions.map((condition) => {
-    return { condition, ids: [...variablesIn(condition)], selectivity: planning.selectivityOf(condition) };
-  });
-  spend(nodes.length * conditions.length);
-  const relations = nodes.map((node): Relation => {
-    const ids = idsOf(variablesOf(node));
-    const referencing = remaining.filter((it) => it.ids.some((id) => ids.has(id)));
-    const hasIndexes = supportsLookup(node);
-    const predicates = referencing.map((it) => ({
-      ...it,
-      isLookup: hasIndexes && comparesKey(it.condition, ids, planning),
-    }));
-    return { node, ids, rows: estimateRows(node, planning), cost: costOf(node, planning), conditions: predicates };
-  });
-  const { order } = bestOrder(relations, planning, goal);
-  const available = new Set<number>();
-  const all = new Set(relations.flatMap(({ ids }) => [...ids]));
-  let tree: QueryNode | undefined;
-  for (const number of order) {
-    const { node, ids } = relations[number] as Relation;
-    for (const id of ids) available.add(id);
-    if (tree === undefined) {
-      tree = node;
-      continue;
+/** Filters each table by what the ORs over several tables imply for it. */
+function withRestrictions({ steps, conditions: original }: JoinGraph, planning: Planning): JoinGraph {
+  const conditions = original.map((condition) => {
+    if (condition.type !== "or" || condition.selectivity !== undefined) return condition;
+    let selectivity = planning.selectivityOf(condition);
+    for (const [i, step] of steps.entries()) {
+      const restriction = step.kind === "inner" ? restrictionOf(condition, idsOf(variablesOf(step.node))) : undefined;
+      const share = restriction === undefined ? 1 : planning.selectivityOf(restriction);
+      if (step.kind !== "inner" || restriction === undefined || share > RESTRICTION_SELECTIVITY_MAX) continue;
+      if (!supportsLookup(step.node)) continue; // anything else is in its final order
+      steps[i] = { ...step, node: pushDown(step.node, [restriction]) };
+      selectivity /= share;
     }
-    const isReady = (it: { readonly ids: readonly number[] }): boolean =>
-      it.ids.every((id) => available.has(id) || !all.has(id));
-    const ready = remaining.filter(isReady).map(({ condition }) => condition);
-    remaining = remaining.filter((it) => !isReady(it));
-    tree = { type: "join", kind: "inner", left: tree, right: node, condition: conjunction(ready), isLateral: false };
-  }
-  const rest = conjunction(remaining.map(({ condition }) => condition));
-  const full = tree as QueryNode; // there are two relations at least
-  return rest === undefined ? full : { type: "filter", input: full, condition: rest };
-}
-
-/** Whether the predicate is a comparison on an indexed column among `ids`. */
-function comparesKey(condition: Expression, ids: ReadonlySet<number>, planning: Estimates): boolean {
-  const isComparison = condition.type === "call" && /^[<>]?=$|^[<>]$/.test(condition.call.name);
-  const sides = isComparison ? condition.args : condition.type === "quantified" ? [condition.left] : [];
-  return sides.some((side) => {
-    const variable = variableIn(side);
-    return variable !== undefined && ids.has(variable.id) && isKeyColumn(variable, planning);
+    return { ...condition, selectivity: Math.min(1, selectivity) };
   });
+  return { steps, conditions };
 }
 
-/** The approximate cost of reading all rows of the node. */
-function costOf(node: QueryNode, planning: Estimates): number {
-  if (node.type === "project" || node.type === "aggregate") return costOf(node.input, planning);
-  if (node.type !== "filter" || node.input.type !== "scan") return estimateRows(node, planning);
-  const ids = idsOf(node.input.columns);
-  const narrowing = conjunction(conjunctsOf(node.condition).filter((e) => comparesKey(e, ids, planning)));
-  const selectivity = narrowing === undefined ? 1 : Math.min(1, lookupCost * planning.selectivityOf(narrowing));
-  return rowsOf(node.input.table) * selectivity;
-}
+class JoinSearch {
+  readonly #planning: Planning;
+  readonly #isReliable: boolean;
+  readonly #steps: readonly Step[];
+  readonly #predicates: readonly Predicate[];
 
-/** A rough number of rows, without planning. */
-function estimateRows(node: QueryNode, planning: Estimates): number {
-  switch (node.type) {
-    case "scan":
-      return rowsOf(node.table);
-    case "filter":
-      return Math.max(1, estimateRows(node.input, planning) * planning.selectivityOf(node.condition));
-    case "one-row":
-      return 1;
-    case "values":
-      return node.rows.length;
-    case "join":
-      return Math.max(estimateRows(node.left, planning), estimateRows(node.right, planning));
-    case "aggregate":
-      return node.keys.length === 0 ? 1 : Math.max(1, estimateRows(node.input, planning) / 10);
-    case "project":
-    case "sort":
-    case "distinct":
-    case "window":
-    case "with":
-    case "lock":
-      return estimateRows(node.input, planning);
-    case "limit":
-      return Math.min(rowGoalOf(node) ?? Number.POSITIVE_INFINITY, estimateRows(node.input, planning));
-    case "set-operation":
-      return estimateRows(node.left, planning) + estimateRows(node.right, planning);
-    case "functions":
-    case "project-set":
-    case "cte-scan":
-    case "recursive-union":
-      return 100;
+  constructor({ steps, conditions }: JoinGraph, planning: Planning, isReliable: boolean) {
+    this.#planning = planning;
+    this.#isReliable = isReliable;
+    const ids = steps.map((step) => idsOf(step.kind === "filter" ? [] : variablesOf(step.node)));
+    const owners = new Map(ids.flatMap((own, i) => [...own].map((id) => [id, i] as const)));
+    const predicateOf = (condition: Expression): Predicate => ({
+      condition,
+      reads: [...new Set([...variablesIn(condition)].flatMap((id) => owners.get(id) ?? []))],
+    });
+    this.#predicates = conditions.map(predicateOf);
+    spend(steps.length * conditions.length);
+    this.#steps = steps.map((step, i): Step => {
+      const own = step.kind === "inner" ? [] : conjunctsOf(step.condition).map(predicateOf);
+      return {
+        step,
+        after: own.flatMap(({ reads }) => reads.filter((other) => other !== i)),
+        predicates: step.kind === "inner" ? this.#predicates.filter(({ reads }) => reads.includes(i)) : own,
+        ids: ids[i] ?? new Set(),
+        rows: step.kind === "filter" ? 1 : planning.cardinality.rowsOf(step.node),
+        cost: step.kind === "filter" ? 0 : this.#readCost(step.node),
+        joins: new Map(),
+      };
+    });
   }
-}
 
-function bestOrder(relations: readonly Relation[], planning: Estimates, goal: RowGoal | undefined): JoinOrder {
-  const search = relations.length <= exhaustiveMax ? exhaustive : greedy;
-  const starts = relations.map(({ rows, cost }, i): JoinOrder => ({ order: [i], rows, cost }));
-  const full = search(relations, starts);
-  if (goal === undefined || goal.key === "other" || goal.count >= full.rows) return full;
-  const { key } = goal;
-  const fraction = goal.count / full.rows;
-  const isInOrder = ({ ids }: Relation): boolean =>
-    key === undefined || (ids.has(key.id) && isKeyColumn(key, planning));
-  const early = starts
-    .filter((_, i) => isInOrder(relations[i] as Relation)) // one start for each
-    .map(({ order, rows, cost }) => ({
+  tree(goal: RowGoal | undefined): QueryNode {
+    const done = new Set<number>();
+    let remaining = this.#predicates;
+    let tree: QueryNode | undefined;
+    for (const number of this.#bestOrder(goal)) {
+      const { step } = this.#steps[number] as Step; // an order has only valid positions
+      done.add(number);
+      if (tree === undefined) {
+        tree = (step as JoinStep & { readonly kind: "inner" }).node; // only such a step starts an order
+        continue;
+      }
+      const { ready = [], later = [] } = Object.groupBy(remaining, ({ reads }) =>
+        reads.every((i) => done.has(i)) ? "ready" : "later",
+      );
+      remaining = later;
+      const conditions = ready.map(({ condition }) => condition);
+      const condition = conjunction([...conditions.filter((e) => !mayFail(e)), ...conditions.filter(mayFail)]);
+      if (step.kind === "filter") tree = { type: "filter", input: tree, condition: step.condition };
+      else {
+        const on = step.kind === "inner" ? condition : step.condition;
+        tree = { type: "join", kind: step.kind, left: tree, right: step.node, condition: on, isLateral: false };
+      }
+      if (step.kind !== "inner" && condition !== undefined) tree = { type: "filter", input: tree, condition };
+    }
+    return tree as QueryNode; // there are two steps at least
+  }
+
+  #bestOrder(goal: RowGoal | undefined): readonly number[] {
+    const steps = this.#steps;
+    // Left joins keep all rows, so their order among each other hardly matters.
+    if (steps.slice(1).every(({ step }) => step.kind === "left")) return [...steps.keys()];
+    const search = (starts: readonly JoinOrder[]): JoinOrder =>
+      steps.length <= exhaustiveMax ? this.#exhaustive(starts) : this.#greedy(starts);
+    const starts = steps.flatMap(({ step, rows, cost }, i) =>
+      step.kind === "inner" ? { order: [i], rows, cost } : [],
+    );
+    const full = search(starts);
+    if (goal === undefined || goal.key === "other" || goal.count >= full.rows) return full.order;
+    const { key } = goal;
+    const fraction = goal.count / full.rows;
+    const isInOrder = ({ order: [first = 0] }: JoinOrder): boolean =>
+      key === undefined || (steps[first]?.ids.has(key.id) === true && isKeyColumn(key, this.#planning));
+    const early = starts.filter(isInOrder).map(({ order, rows, cost }) => ({
       order,
       rows: Math.max(1, rows * fraction),
-      cost: cost * fraction * lookupCost,
+      cost: Math.max(cost / ROW_COST, rows) * fraction * LOOKUP_COST,
     }));
-  const fastStart = early.length === 0 ? full : search(relations, early);
-  return fastStart.cost < full.cost + (key === undefined ? 0 : full.rows) ? fastStart : full;
-}
+    const fastStart = early.length === 0 ? full : search(early);
+    return (fastStart.cost < full.cost + (key === undefined ? 0 : full.rows * ROW_COST) ? fastStart : full).order;
+  }
 
-/** Adds one relation to the join `from`, whose variables are `available`. */
-function joined(from: JoinOrder, available: ReadonlySet<number>, number: number, next: Relation): JoinOrder {
-  spend(3 + next.conditions.length);
-  const between = next.conditions.filter(
-    ({ ids }) => ids.some((id) => available.has(id)) && ids.every((id) => available.has(id) || next.ids.has(id)),
-  );
-  const rows = Math.max(
-    1,
-    between.reduce((product, { selectivity }) => product * selectivity, from.rows * next.rows),
-  );
-  const hashed = next.cost + hashedCost * next.rows;
-  const indexed = between.some(({ isLookup }) => isLookup) ? lookupCost * Math.max(from.rows, rows) : hashed;
-  return { order: [...from.order, number], rows, cost: from.cost + rows + Math.min(hashed, indexed) };
-}
-
-function idsOfAll(relations: readonly Relation[], order: readonly number[]): ReadonlySet<number> {
-  const ids = order.flatMap((number) => [...(relations[number] as Relation).ids]);
-  spend(2 * ids.length);
-  return new Set(ids);
-}
-
-/** `starts`: the relations that may come first. Not empty. */
-function exhaustive(relations: readonly Relation[], starts: readonly JoinOrder[]): JoinOrder {
-  const best = new Map<number, JoinOrder>(starts.map((start) => [1 << (start.order[0] ?? 0), start]));
-  const all = (1 << relations.length) - 1;
-  for (let set = 1; set < all; set++) {
-    const from = best.get(set);
-    if (from === undefined) continue;
-    const available = idsOfAll(relations, from.order);
-    for (const [i, relation] of relations.entries()) {
-      if ((set & (1 << i)) !== 0) continue;
-      const next = joined(from, available, i, relation);
-      const known = best.get(set | (1 << i));
-      if (known === undefined || next.cost < known.cost) best.set(set | (1 << i), next);
+  /** `starts`: the steps that may come first. Not empty. */
+  #exhaustive(starts: readonly JoinOrder[]): JoinOrder {
+    const count = this.#steps.length;
+    const best = new Map<number, JoinOrder>(starts.map((start) => [1 << (start.order[0] ?? 0), start]));
+    const all = (1 << count) - 1;
+    for (let set = 1; set < all; set++) {
+      const from = best.get(set);
+      if (from === undefined) continue;
+      const has = (i: number): boolean => (set & (1 << i)) !== 0;
+      for (let i = 0; i < count; i++) {
+        const next = has(i) ? undefined : this.#joined(from, has, i);
+        const known = best.get(set | (1 << i));
+        if (next !== undefined && (known === undefined || next.cost < known.cost)) best.set(set | (1 << i), next);
+      }
     }
+    return best.get(all) as JoinOrder; // every start reaches the full set, in the order of the query
   }
-  return best.get(all) as JoinOrder; // every start reaches the full set
+
+  #greedy(starts: readonly JoinOrder[]): JoinOrder {
+    const fewer = (a: JoinOrder, b: JoinOrder): JoinOrder => (b.rows < a.rows ? b : a);
+    let best = starts.reduce(fewer);
+    const remaining = new Set(this.#steps.keys());
+    const has = (i: number): boolean => !remaining.has(i);
+    while (remaining.delete(best.order.at(-1) ?? 0) && remaining.size > 0) {
+      const from = best;
+      best = [...remaining].flatMap((i) => this.#joined(from, has, i) ?? []).reduce(fewer);
+    }
+    return best;
+  }
+
+  /** Adds one step to `from`, whose steps are those for which `has` holds. Undefined: it cannot come yet. */
+  #joined(from: JoinOrder, has: (step: number) => boolean, number: number): JoinOrder | undefined {
+    const next = this.#steps[number] as Step; // a valid position
+    spend(3 + next.predicates.length + (from.order.length >> 2));
+    if (!next.after.every(has)) return undefined;
+    const applying = [...next.predicates.keys()].filter((at) =>
+      next.predicates[at]?.reads.every((i) => i === number || has(i)),
+    );
+    const name = applying.join();
+    let estimate = next.joins.get(name);
+    if (estimate === undefined)
+      next.joins.set(
+        name,
+        (estimate = this.#estimate(
+          next,
+          applying.flatMap((at) => next.predicates[at]?.condition ?? []),
+        )),
+      );
+    const rows = Math.max(1, from.rows * estimate.factor);
+    const order = [...from.order, number];
+    if (next.step.kind === "filter") return { order, rows, cost: from.cost + from.rows * SUBQUERY_COST };
+    const isSwapped = next.step.kind === "inner" && from.rows < next.rows;
+    const [build, probe] = isSwapped ? [from.rows, next.rows] : [next.rows, from.rows];
+    const once =
+      next.cost + (estimate.hasEquality ? hashJoinCost(build, probe, this.#isReliable) : build * probe * PAIR_COST);
+    const cost = from.cost + outputCost(rows, this.#isReliable) + Math.min(once, from.rows * estimate.lookupCost);
+    // A Cartesian product with an estimate of one row looks free, but multiplies every later step if that is wrong.
+    return { order, rows, cost: applying.length === 0 ? cost + Math.max(PRODUCT_ROWS_MIN, rows) * LOOKUP_COST : cost };
+  }
+
+  #estimate({ step, ids }: Step, conditions: readonly Expression[]): JoinEstimate {
+    const planning = this.#planning;
+    const lookupCost = Number.POSITIVE_INFINITY;
+    if (step.kind === "filter")
+      return { factor: planning.selectivityOf(step.condition), lookupCost, hasEquality: false };
+    const { kind, node } = step;
+    return {
+      factor: planning.cardinality.joinFactor(kind, node, conjunction(conditions)),
+      lookupCost: supportsLookup(node) ? this.#indexCost(node, conditions, ids) : lookupCost,
+      hasEquality: conditions.some((e) => e.type === "call" && e.call.name === "="),
+    };
+  }
+
+  /** The cost of reading all rows of the node. */
+  #readCost(node: QueryNode): number {
+    const { cardinality } = this.#planning;
+    if (node.type === "project" || node.type === "aggregate") return this.#readCost(node.input);
+    const scan = node.type === "filter" ? node.input : node;
+    if (scan.type !== "scan") return scanCost(cardinality.rowsOf(node), this.#isReliable);
+    const rows = tableRows(scan.table, this.#planning);
+    return Math.min(scanCost(rows, this.#isReliable), this.#indexCost(node, [], new Set()));
+  }
+
+  /**
+   * The cost of the cheapest index scan of a node that `supportsLookup`, with its own filter and the join predicates
+   * `between`. `ids`: the variables of the node.
+   */
+  #indexCost(node: QueryNode, between: readonly Expression[], ids: ReadonlySet<number>): number {
+    const tables = forAccessPaths(this.#planning);
+    const { table, conditions, columnIds } = scanBelow(node);
+    const comparisons = [
+      ...between.flatMap((e) => comparisonOf(e, ids)),
+      ...conditions.flatMap((e) => comparisonOf(e, columnIds)),
+    ];
+    let best = Number.POSITIVE_INFINITY;
+    for (const { key, storage } of table.indexes) {
+      spend(1 + comparisons.length);
+      const used: Expression[] = [];
+      for (const { column } of key) {
+        const found = comparisons.filter(
+          ({ variable }) => variable.tableOid === table.oid && variable.columnNumber === column,
+        );
+        const equality = found.find(({ isEquality }) => isEquality);
+        used.push(...(equality === undefined ? found : [equality]).map(({ condition }) => condition));
+        if (equality === undefined) break;
+      }
+      const narrowing = conjunction(used);
+      if (narrowing === undefined) continue;
+      const rows = Math.max(1, tableRows(table, tables) * selectivityOf(narrowing, tables));
+      best = Math.min(best, LOOKUP_COST + rows * (storage === table.rows.storage ? ROW_COST : ROW_COST + LOOKUP_COST));
+    }
+    return best;
+  }
 }
 
-function greedy(relations: readonly Relation[], starts: readonly JoinOrder[]): JoinOrder {
-  const fewer = (a: JoinOrder, b: JoinOrder): JoinOrder => (b.rows < a.rows ? b : a);
-  let best = starts.reduce(fewer);
-  const remaining = new Set(relations.keys());
-  while (remaining.delete(best.order.at(-1) ?? 0) && remaining.size > 0) {
-    const [from, available] = [best, idsOfAll(relations, best.order)];
-    best = [...remaining].map((i) => joined(from, available, i, relations[i] as Relation)).reduce(fewer);
-  }
-  return best;
+/** The table of a node that satisfies `supportsLookup`, and the filter on its scan. */
+function scanBelow(
+  node: QueryNode,
+  conditions: readonly Expression[] = [],
+): { readonly table: Table; readonly conditions: readonly Expression[]; readonly columnIds: ReadonlySet<number> } {
+  if (node.type === "scan") return { table: node.table, conditions, columnIds: idsOf(node.columns) };
+  return scanBelow(inputsOf(node)[0] as QueryNode, node.type === "filter" ? conjunctsOf(node.condition) : []); // it has one input
+}
+
+/** Recognizes a comparison of a column among `ids` with a value that reads none of them. */
+function comparisonOf(
+  condition: Expression,
+  ids: ReadonlySet<number>,
+): readonly { readonly variable: Variable; readonly isEquality: boolean; readonly condition: Expression }[] {
+  const isComparison = condition.type === "call" && /^[<>]?=$|^[<>]$/.test(condition.call.name);
+  const sides = isComparison
+    ? condition.args
+    : condition.type === "quantified"
+      ? [condition.left, condition.array]
+      : [];
+  const isEquality = "call" in condition && condition.call.name === "=";
+  return sides.flatMap((side, i) => {
+    const [variable, other] = [variableIn(side), sides[1 - i]];
+    const isUsable = variable !== undefined && ids.has(variable.id) && other !== undefined && !readsAny(other, ids);
+    return isUsable ? { variable, isEquality, condition } : [];
+  });
 }

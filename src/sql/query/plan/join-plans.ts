@@ -14,7 +14,7 @@ import {
   variableOf,
   variablesIn,
 } from "../bound/expression.ts";
-import { idsOf, inputsOf, someExpression, variablesOf } from "../bound/query-node.ts";
+import { hasLocks, idsOf, inputsOf, someExpression, variablesOf } from "../bound/query-node.ts";
 import { adaptiveJoin } from "../run/adaptive-join.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import { hashJoin } from "../run/hash-join.ts";
@@ -25,17 +25,18 @@ import { Frame } from "../run/row-layout.ts";
 import { project } from "../run/row-operators.ts";
 import { fillerOf } from "../run/subquery.ts";
 import { widened } from "./cross-type.ts";
+import { hashJoinCost, LOOKUP_COST, PAIR_COST, ROW_COST, scanCost } from "./join-costs.ts";
 import { entriesOf } from "./key-spans.ts";
 import { hiddenVariable, isOrderOf, type Planned, type Planning, type RequiredProperties } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
+import { startCost } from "./scan-plans.ts";
 
-const keyedRowCost = 0.01;
 const TRIED_LEVELS_MAX = 2;
 
 type Join = QueryNode & { readonly type: "join" };
 
 /** An equi-join predicate `left = right`, where each operand reads only its own side. */
-interface Pair {
+export interface Pair {
   readonly left: Expression;
   readonly right: Expression;
   readonly condition: Expression;
@@ -44,6 +45,10 @@ interface Pair {
 }
 
 const titles = { inner: "", left: " Left", right: " Right", full: " Full", semi: " Semi", anti: " Anti" } as const;
+
+const mirroredKinds: Partial<Record<Join["kind"], Join["kind"]>> = { inner: "inner", left: "right", right: "left" };
+/** Inputs of a similar size keep their sides, and so the order of the left one. */
+const SWAP_RATIO = 2;
 
 const loopTitle = (kind: Join["kind"]): string => `Nested Loop${titles[kind]}${kind === "inner" ? "" : " Join"}`;
 
@@ -105,6 +110,14 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
         isOrdered: hasRequiredOrder,
       };
   }
+  // The hash table is built on the right input, so that should be the smaller one.
+  const isSmaller = pairs.length > 0 && !isOrdered && SWAP_RATIO * left.operator.info.rows < right.info.rows;
+  const mirrored = isSmaller && !hasVolatile(node.left) && !hasLocks(node.left) ? mirroredKinds[kind] : undefined;
+  if (mirrored !== undefined) {
+    const swapped = pairs.map((pair) => ({ ...pair, left: pair.right, right: pair.left }));
+    const mirror = { ...node, kind: mirrored, left: node.right, right: node.left };
+    return { operator: joined(planner, mirror, right, left.operator, swapped, rest, required, "hash"), isOrdered };
+  }
   const method = isOrdered ? "ordered-hash" : "hash";
   return { operator: joined(planner, node, left.operator, right, pairs, rest, required, method), isOrdered };
 }
@@ -154,7 +167,7 @@ function isDeeper(node: QueryNode, levels: number): boolean {
   return someExpression(node, (e) => some(e, isDeep));
 }
 
-function pairOf(condition: Expression, left: ReadonlySet<number>, right: ReadonlySet<number>): Pair | undefined {
+export function pairOf(condition: Expression, left: ReadonlySet<number>, right: ReadonlySet<number>): Pair | undefined {
   if (condition.type !== "call" || condition.call.name !== "=" || condition.args.length !== 2 || isAsync(condition))
     return undefined;
   const [a, b] = condition.args as readonly [Expression, Expression];
@@ -170,9 +183,14 @@ function pairOf(condition: Expression, left: ReadonlySet<number>, right: Readonl
 const variablesOfJoin = (kind: Join["kind"], left: Operator, right: Operator): readonly Variable[] =>
   kind === "semi" || kind === "anti" ? left.variables : [...left.variables, ...right.variables];
 
+/** Starts from the rows of the planned left input, which a LIMIT may have reduced. */
+function joinedRows({ cardinality }: Planning, node: Join, left: Operator): number {
+  return (cardinality.rowsOf(node) * left.info.rows) / Math.max(1, Math.round(cardinality.rowsOf(node.left)));
+}
+
 function joined(
   planner: Planning,
-  { kind }: Join,
+  node: Join,
   left: Operator,
   right: Operator,
   pairs: readonly Pair[],
@@ -183,18 +201,12 @@ function joined(
   const all = planner.layoutOf({ variables: [...left.variables, ...right.variables] }, frame);
   const condition = rest && compileAsync(rest, all);
   const product = left.info.rows * right.info.rows;
-  const selectivity = [...pairs.map((pair) => pair.condition), ...conjunctsOf(rest)].reduce(
-    (part, e) => part * planner.selectivityOf(e),
-    1,
-  );
-  const rows =
-    kind === "semi" || kind === "anti"
-      ? left.info.rows / 2
-      : Math.max(kind === "inner" ? 1 : left.info.rows, product * selectivity);
+  const { kind } = node;
+  const rows = joinedRows(planner, node, left);
   const filterLine = rest === undefined ? [] : [["Join Filter", [rest]] as const];
   const base = { kind, left, right, variables: variablesOfJoin(kind, left, right), condition };
   if (pairs.length === 0) {
-    const info = planner.describe(loopTitle(kind), [left, right], rows, product * 0.0005, filterLine);
+    const info = planner.describe(loopTitle(kind), [left, right], rows, product * PAIR_COST, filterLine);
     return nestedLoop({ ...base, info }, undefined);
   }
   const leftLayout = planner.layoutOf(left, frame);
@@ -216,7 +228,7 @@ function joined(
 /** A nested loop that re-executes the right side for each left row. */
 function lateral(
   planner: Planning,
-  { kind }: Join,
+  node: Join,
   left: Operator,
   right: QueryNode,
   condition: Expression | undefined,
@@ -228,7 +240,8 @@ function lateral(
   const inner = planner.plan(right, { needed, frame: inside }).operator;
   const fill = fillerOf(inside, layout, compile);
   const all = planner.layoutOf({ variables: [...left.variables, ...inner.variables] }, frame);
-  const rows = left.info.rows * (kind === "semi" || kind === "anti" ? 0.5 : inner.info.rows);
+  const { kind } = node;
+  const rows = node.isLateral ? left.info.rows * inner.info.rows : joinedRows(planner, node, left);
   const variables = variablesOfJoin(kind, left, inner);
   const info = planner.describe(loopTitle(kind), [left, inner], rows, left.info.rows * inner.info.cost);
   const test = condition && compileAsync(condition, all);
@@ -280,11 +293,18 @@ function planLookupJoin(
   const trial = planner.plan(inside, { needed, frame: new Frame(layout) }).operator;
   const fullScan = planner.plan(node.right, { needed, frame: required.frame }).operator;
   const lefts = Math.min(rowGoal, left.info.rows);
-  const hashCost = fullScan.info.cost + (lefts + fullScan.info.rows) * 0.001;
-  // lookups by key are batched for many left rows
-  const cost = trial.keyed === undefined ? trial.info.cost : keyedRowCost;
+  // Inside a subquery, the join runs many times, and its estimates depend on the outer row.
+  const isReliable = (required.frame?.reads.length ?? 0) === 0 && planner.cardinality.isReliable(node);
+  const sizes = [lefts, fullScan.info.rows];
+  const readCost =
+    fullScan.info.isSequential === true ? scanCost(fullScan.info.cost / ROW_COST, isReliable) : fullScan.info.cost;
+  const hashCost = readCost + hashJoinCost(Math.min(...sizes), Math.max(...sizes), isReliable);
+  const isEquiJoin = conditions.some((e) => e.type === "call" && e.call.name === "=");
+  // lookups are batched for many left rows
+  const cost = trial.info.cost - startCost + LOOKUP_COST;
   // without a usable index the right side is read once, even if one left row is expected: that is only an estimate
-  if (lefts * cost >= hashCost || (trial.keyed === undefined && cost >= fullScan.info.cost)) return undefined;
+  if (trial.keyed === undefined && trial.info.cost >= fullScan.info.cost) return undefined;
+  if (lefts * cost >= (isEquiJoin ? hashCost : readCost + lefts * fullScan.info.rows * PAIR_COST)) return undefined;
   if (hashed === undefined || trial.keyed !== undefined)
     return lateral(planner, node, left, inside, rest, needed, required);
   return adaptiveJoin(left, entriesOf(storagePrefix(tableBelow(node.right).rows.storage)), (lefts) => {

@@ -14,8 +14,9 @@ import type { RowLayout } from "../run/row-layout.ts";
 import { type FirstGroupsSpec, firstGroups, limit } from "../run/row-operators.ts";
 import type { Runtime } from "../run/runtime.ts";
 import type { CompiledSortKey } from "../run/sort.ts";
+import { rowGoalOf } from "./cardinality.ts";
 import { isKeyColumn } from "./estimate.ts";
-import { isOrderOf, type Planned, type Planning, type RequiredProperties, rowGoalOf, withColumns } from "./planning.ts";
+import { isOrderOf, type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
 
 type Node<T extends QueryNode["type"]> = QueryNode & { readonly type: T };
 

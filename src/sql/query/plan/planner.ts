@@ -11,7 +11,7 @@
  *   scan     compares the primary key, which has the order and can stop early, with an index on `age`
  * If the scan chooses the primary key, it returns `isOrdered`, and the plan has no Sort operator.
  */
-import type { StoredExpression, Table } from "../../catalog/relation.ts";
+import type { StoredExpression, Table, TableStatistics } from "../../catalog/relation.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { bindStored } from "../bind/stored-expressions.ts";
@@ -29,6 +29,8 @@ import { distinct, setOperation } from "../run/row-sets.ts";
 import { type CompiledSet, functionScan, projectSet } from "../run/set-functions.ts";
 import { recursiveUnion, sharedScan, withShared, workScan } from "../run/shared-rows.ts";
 import { sort } from "../run/sort.ts";
+import { Cardinality } from "./cardinality.ts";
+import { planCorrelatedAggregate, planCorrelatedScan } from "./decorrelate.ts";
 import { selectivityOf } from "./estimate.ts";
 import { planAggregate, planWindow } from "./group-plans.ts";
 import { planJoin } from "./join-plans.ts";
@@ -42,6 +44,7 @@ export class Planner implements Planning {
   readonly types: SqlTypes;
   readonly slots: Slots = new Slots();
   readonly environment: SqlEnvironment;
+  readonly cardinality: Cardinality = new Cardinality(this);
 
   constructor(context: PlanContext) {
     this.#context = context;
@@ -77,6 +80,10 @@ export class Planner implements Planning {
     return relation?.kind === "table" ? relation : undefined;
   };
 
+  statisticsOf(table: Table): TableStatistics | undefined {
+    return table.statistics;
+  }
+
   selectivityOf(condition: Expression): number {
     return selectivityOf(condition, this);
   }
@@ -107,7 +114,7 @@ export class Planner implements Planning {
       case "join":
         return planJoin(this, node, required);
       case "aggregate":
-        return plain(planAggregate(this, node, required));
+        return plain(planCorrelatedAggregate(this, node, required, (...args) => planAggregate(this, ...args)));
       case "window":
         return plain(planWindow(this, node, required));
       case "sort":
@@ -126,7 +133,7 @@ export class Planner implements Planning {
       case "cte-scan": {
         frame?.markShared();
         const title = `${node.isWorkTable ? "WorkTable" : "CTE"} Scan on ${node.cte.name}`;
-        const info = this.describe(title, [], 100, 1);
+        const info = this.describe(title, [], this.cardinality.rowsOf(node), 1);
         return plain((node.isWorkTable ? workScan : sharedScan)(node.cte, node.variables, info));
       }
       case "recursive-union":
@@ -166,7 +173,12 @@ export class Planner implements Planning {
 
   #filter(node: QueryNode & { readonly type: "filter" }, required: RequiredProperties): Planned {
     const { needed, frame, order, rowGoal } = required;
-    if (node.input.type === "scan") return planFilteredScan(this, node.input, conjunctsOf(node.condition), required);
+    const { input: scan } = node;
+    if (scan.type === "scan") {
+      return planCorrelatedScan(this, node, required, ({ condition }, properties) =>
+        planFilteredScan(this, scan, conjunctsOf(condition), properties),
+      );
+    }
     const input = this.plan(node.input, {
       needed: withColumns(needed, [node.condition]),
       frame,

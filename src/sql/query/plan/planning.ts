@@ -1,6 +1,5 @@
 /** Types and helpers that the parts of the planner share. */
-import type { StoredExpression, Table } from "../../catalog/relation.ts";
-import type { SqlEnvironment } from "../../values/sql-environment.ts";
+import type { StoredExpression } from "../../catalog/relation.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { keyOf, variablesIn } from "../bound/expression.ts";
@@ -8,6 +7,8 @@ import type { GroupingRequest } from "../programs/plan-program.ts";
 import type { Operator, OperatorInfo } from "../run/operator.ts";
 import type { Frame, RowLayout, Slots } from "../run/row-layout.ts";
 import type { Runtime } from "../run/runtime.ts";
+import type { Cardinality } from "./cardinality.ts";
+import type { Tables } from "./estimate.ts";
 
 export interface RequiredProperties {
   /** Variables that the caller reads. */
@@ -29,11 +30,10 @@ export interface Planned {
   readonly isOrdered: boolean;
 }
 
-export interface Planning {
+export interface Planning extends Tables {
   readonly types: SqlTypes;
   readonly slots: Slots;
-  /** Only for constants. Operators use the environment of their execution. */
-  readonly environment: SqlEnvironment;
+  readonly cardinality: Cardinality;
   plan(node: QueryNode, required: RequiredProperties): Planned;
   layoutOf(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): RowLayout;
   filtered(input: Operator, condition: Expression, frame: Frame | undefined): Operator;
@@ -51,7 +51,6 @@ export interface Planning {
     details?: OperatorInfo["details"],
   ): OperatorInfo;
   selectivityOf(condition: Expression): number;
-  tableOf(oid: number): Table | undefined;
   /** Binds an index expression over the columns of one scan. */
   bindStored(stored: StoredExpression, columns: readonly Variable[], tableName: string): Expression;
 }
@@ -69,18 +68,6 @@ export function withColumns(
 /** Creates an internal column that queries cannot reference. */
 export function hiddenVariable(planner: Planning, type: SqlType, typmod: number): Variable {
   return { id: -1_000_000 - planner.slots.allocate(), name: "value", type, typmod, tableOid: 0, columnNumber: 0 };
-}
-
-/** The assumed row count of a non-constant LIMIT: one page of an application. */
-const DEFAULT_LIMIT_ROWS = 100;
-
-/** The expected number of input rows that a LIMIT consumes. Undefined: all. */
-export function rowGoalOf({ count, offset }: QueryNode & { readonly type: "limit" }): number | undefined {
-  const estimate = (e: Expression): number =>
-    e.type === "constant" ? Math.max(0, Number(e.value ?? Number.POSITIVE_INFINITY)) : DEFAULT_LIMIT_ROWS;
-  const rows =
-    count === undefined ? Number.POSITIVE_INFINITY : estimate(count) + (offset === undefined ? 0 : estimate(offset));
-  return Number.isFinite(rows) ? Math.max(1, rows) : undefined;
 }
 
 /** Whether the order `keys` satisfies `requiredOrder`. */

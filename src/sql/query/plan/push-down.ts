@@ -9,7 +9,6 @@
 import type { Expression, JoinKind, QueryNode, Variable } from "../bound/bound-tree.ts";
 import {
   conjunction,
-  conjunctsOf,
   isNullFor,
   isVolatile,
   keyOf,
@@ -22,6 +21,7 @@ import {
   variablesIn,
 } from "../bound/expression.ts";
 import { idsOf, mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
+import { factoredConjuncts } from "./or-factors.ts";
 import { pullUp } from "./pull-up.ts";
 import { asSemiJoin } from "./semi-joins.ts";
 
@@ -32,7 +32,7 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
   const node = pullUp(original);
   switch (node.type) {
     case "filter":
-      return pushDown(node.input, [...conjunctsOf(pushInside(node.condition)), ...conditions]);
+      return pushDown(node.input, [...factoredConjuncts(pushInside(node.condition)), ...conditions]);
     case "project": {
       const computed = new Map(node.outputs.map(({ variable, expression }) => [variable.id, expression]));
       const canMove = (condition: Expression): boolean =>
@@ -170,7 +170,7 @@ function pushIntoJoin(node: QueryNode & { readonly type: "join" }, conditions: C
   const left = idsOf(variablesOf(node.left));
   const right = idsOf(variablesOf(node.right));
   const kind = reduceOuterJoin(node.kind, conditions, left, right);
-  const joinConditions = conjunctsOf(node.condition && pushInside(node.condition));
+  const joinConditions = factoredConjuncts(node.condition && pushInside(node.condition));
 
   if (kind === "inner") {
     const all = [...joinConditions, ...conditions];

@@ -18,8 +18,9 @@ import type { Operator } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { lookup, type RowSpec, scan } from "../run/scan.ts";
-import { rowsOf } from "./estimate.ts";
+import { selectivityOf as estimateSelectivity, forAccessPaths, tableRows } from "./estimate.ts";
 import { implies } from "./implies.ts";
+import { LOOKUP_COST, ROW_COST } from "./join-costs.ts";
 import {
   entriesOf,
   type IndexColumn,
@@ -35,13 +36,10 @@ import { type Planned, type Planning, type RequiredProperties, withColumns } fro
 
 export type Scan = QueryNode & { readonly type: "scan" };
 
-/** Costs are milliseconds, roughly. */
-const rowCost = 0.002;
-/** The cost of fetching a row by the key in an index entry. */
-const rowFetchCost = 0.01;
-const startCost = 0.05;
+/** In the unit of `join-costs.ts`. */
+export const startCost = 0.05;
 
-export const sortingCost = (rows: number): number => rows * Math.log2(rows + 1) * rowCost;
+export const sortingCost = (rows: number): number => rows * Math.log2(rows + 1) * ROW_COST;
 
 interface Path {
   readonly index: StoredIndex;
@@ -125,7 +123,11 @@ export function planScan(
   ];
   const name = `${table.name}${alias === table.name ? "" : ` ${alias}`}`;
   const covered = conditions.filter((e) => best.span.covered.has(e));
-  const rows = condition === undefined ? best.rows : best.rows * planner.selectivityOf(condition);
+  const whole = conjunction([...covered, ...plain]);
+  const rows = Math.min(
+    best.rows,
+    tableRows(table, planner) * (whole === undefined ? 1 : planner.selectivityOf(whole)),
+  );
   const details = [
     ...(covered.length === 0 ? [] : [["Index Cond", covered] as const]),
     ...(condition === undefined ? [] : [["Filter", [condition]] as const]),
@@ -133,7 +135,8 @@ export function planScan(
   ];
   const layout = planner.layoutOf({ variables }, required.frame);
   const compute = condition && compile(condition, layout);
-  const info = planner.describe(titleOf(best, table, name), [], rows, best.cost, details);
+  const isSequential = best.secondary === undefined && best.span.equal.length === 0;
+  const info = { ...planner.describe(titleOf(best, table, name), [], rows, best.cost, details), isSequential };
 
   const guards = plain.filter((e) => isRowIndependent(e, tableIds));
   const bounds = [...best.span.equal, best.span.lower, best.span.upper].flatMap((bound) => bound?.values ?? []);
@@ -238,7 +241,8 @@ function pathOf(
   spend(100);
   const columns = columnsOf(planner, node, index);
   const span = spanOf(columns, conditions, tableIds);
-  const all = rowsOf(node.table);
+  const tables = forAccessPaths(planner);
+  const all = tableRows(node.table, tables);
   const isUnique = secondary === undefined ? index.key.length > 0 : secondary.isUnique;
   const isOne = isUnique && span.equal.length === index.key.length && isSingle(span);
   const narrowing = new Set(
@@ -246,7 +250,7 @@ function pathOf(
   );
   const selectivityOf = (parts: readonly Expression[]): number => {
     const combined = conjunction(parts);
-    return combined === undefined ? 1 : planner.selectivityOf(combined);
+    return combined === undefined ? 1 : estimateSelectivity(combined, tables);
   };
   const rows = isOne ? 1 : Math.max(1, all * selectivityOf([...narrowing]));
   const hasNoTies = isUnique && (secondary === undefined || !mayHaveDuplicateNulls(node.table, secondary, span));
@@ -257,7 +261,7 @@ function pathOf(
   const entriesRead =
     required.rowGoal !== undefined && hasRequiredOrder ? Math.min(rows, required.rowGoal / passing) : rows;
   const sorting = hasRequiredOrder ? 0 : sortingCost(rows * passing);
-  const cost = startCost + entriesRead * (secondary === undefined ? rowCost : rowCost + rowFetchCost);
+  const cost = startCost + entriesRead * (secondary === undefined ? ROW_COST : ROW_COST + LOOKUP_COST);
   return { index, secondary, span, direction, rows, entriesRead, cost, total: cost + sorting };
 }
 

@@ -21,7 +21,7 @@ export function asSemiJoin(left: QueryNode, condition: Expression): Join | undef
     return undefined;
   const outer = idsOf(variablesOf(left));
   const correlated: Expression[] = e.test === undefined ? [] : [...conjunctsOf(e.test)];
-  const right = decorrelate(e.query, outer, correlated, e.kind === "exists");
+  const right = withoutCorrelation(e.query, outer, correlated, e.kind === "exists");
   if (right === undefined || someExpression(right, (part) => readsAny(part, outer))) return undefined;
   // without an equality the join compares all pairs, whereas the subquery may stop early
   if (!correlated.some((part) => part.type === "call" && part.call.name === "=")) return undefined;
@@ -35,7 +35,7 @@ export function asSemiJoin(left: QueryNode, condition: Expression): Join | undef
  * Moves the query's outermost correlated predicates to `correlated`, and returns the rest. `isUnread`: its columns are
  * not used. Returns undefined if that is not possible.
  */
-function decorrelate(
+export function withoutCorrelation(
   node: QueryNode,
   outer: ReadonlySet<number>,
   correlated: Expression[],
@@ -45,14 +45,14 @@ function decorrelate(
   switch (node.type) {
     case "filter": {
       const parts = conjunctsOf(node.condition);
-      const input = decorrelate(node.input, outer, correlated, false);
+      const input = withoutCorrelation(node.input, outer, correlated, false);
       if (input === undefined) return undefined;
       correlated.push(...parts.filter(reads));
       const condition = conjunction(parts.filter((part) => !reads(part)));
       return condition === undefined ? input : { ...node, input, condition };
     }
     case "project": {
-      const input = decorrelate(node.input, outer, correlated, isUnread);
+      const input = withoutCorrelation(node.input, outer, correlated, isUnread);
       if (input === undefined) return undefined;
       // EXISTS ignores the output columns, and the predicates need the input columns
       if (isUnread) return input;
@@ -62,15 +62,15 @@ function decorrelate(
     }
     case "join": {
       if (node.kind !== "inner" || node.isLateral) return node;
-      const left = decorrelate(node.left, outer, correlated, false);
-      const right = left && decorrelate(node.right, outer, correlated, false);
+      const left = withoutCorrelation(node.left, outer, correlated, false);
+      const right = left && withoutCorrelation(node.right, outer, correlated, false);
       if (left === undefined || right === undefined) return undefined;
       const parts = conjunctsOf(node.condition);
       correlated.push(...parts.filter(reads));
       return { ...node, left, right, condition: conjunction(parts.filter((part) => !reads(part))) };
     }
     case "sort":
-      return decorrelate(node.input, outer, correlated, isUnread);
+      return withoutCorrelation(node.input, outer, correlated, isUnread);
     default:
       return node;
   }

@@ -85,6 +85,8 @@ export interface OperatorInfo {
   readonly inputs: readonly Operator[];
   readonly rows: number;
   readonly cost: number;
+  /** Set for a scan of the rows of a table that no equality narrows. */
+  readonly isSequential?: boolean;
 }
 
 /** Starts one execution of a plan. Its temporary files are removed after the last row, after an error, and on close. */

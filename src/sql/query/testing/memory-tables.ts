@@ -6,7 +6,15 @@ import { compareBytes } from "../../../base/bytes.ts";
 import { containsKey, type KeyRange, successor } from "../../../keyspace/key-range.ts";
 import type { RangeScans, RowPage } from "../../../txn/transaction-service.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
-import type { Column, Index, IndexPart, StoredExpression, Table, View } from "../../catalog/relation.ts";
+import type {
+  Column,
+  Index,
+  IndexPart,
+  StoredExpression,
+  Table,
+  TableStatistics,
+  View,
+} from "../../catalog/relation.ts";
 import { indexEntry, numberedRowKey, rowKey } from "../../catalog/table-entries.ts";
 import type { StatementReads, StatementScanOptions, StoredRow } from "../../storage/statement-reads.ts";
 import { encodeRow } from "../../values/row-codec.ts";
@@ -31,6 +39,8 @@ export interface TableDefinition {
   readonly indexes?: readonly (readonly string[])[];
   /** Values as strings; null is NULL. */
   readonly rows: readonly (readonly (string | null)[])[];
+  /** For the planner. They need not be true. */
+  readonly statistics?: TableStatistics;
 }
 
 export interface ViewDefinition {
@@ -144,7 +154,7 @@ export class MemoryTables implements StatementReads {
     } as unknown as Catalog; // while the contract changes
   }
 
-  #table({ name, columns, primaryKey, indexes = [], rows }: TableDefinition, oid: number): Table {
+  #table({ name, columns, primaryKey, indexes = [], rows, statistics }: TableDefinition, oid: number): Table {
     const typed = columns.map(([column, type]) => ({ name: column, ...typeOf(type) }));
     const stored = (sql: string): StoredExpression => ({ sql, searchPath: ["public"] });
     const expressionOf = (sql: string): TableExpression =>
@@ -184,6 +194,7 @@ export class MemoryTables implements StatementReads {
     const others = indexes.map((keys, i) => indexOf(keys, i + 2, false));
     const table: Table = {
       ...plain,
+      ...(statistics === undefined ? {} : { statistics }),
       rows: primary ?? plain.rows,
       indexes: primary === undefined ? others : [primary, ...others],
     };

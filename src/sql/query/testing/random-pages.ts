@@ -6,7 +6,7 @@
 import type { Prng } from "../../../base/prng.ts";
 import type { TableDefinition } from "./memory-tables.ts";
 
-const pick = <T>(random: Prng, items: readonly T[]): T => items[random.below(items.length)] as T;
+export const pick = <T>(random: Prng, items: readonly T[]): T => items[random.below(items.length)] as T;
 
 /** `id` is unique. The others have few values, and nulls. */
 const columns = [
@@ -19,7 +19,7 @@ const columns = [
   ["tz", "timestamptz"],
 ] as const;
 const names = columns.map(([name]) => name);
-const numbers = ["id", "n", "big"];
+export const numbers: readonly string[] = ["id", "n", "big"];
 const times = ["day", "at", "tz"];
 
 function valueOf(random: Prng, column: string): string {
@@ -56,13 +56,13 @@ function literalFor(random: Prng, column: string): string {
   return `${random.below(15) === 0 ? "NULL" : `'${valueOf(random, other)}'`}::${type}`;
 }
 
-function comparison(random: Prng, table: string, column: string = pick(random, names)): string {
+export function comparison(random: Prng, table: string, column: string = pick(random, names)): string {
   const operator = pick(random, ["=", "=", "=", "<", "<=", ">", ">="]);
   const sides = [`${table}.${column}`, literalFor(random, column)];
   return (random.below(5) === 0 ? sides.toReversed() : sides).join(` ${operator} `);
 }
 
-function condition(random: Prng, table: string): string {
+export function condition(random: Prng, table: string): string {
   const [a, b] = [pick(random, names), pick(random, names)];
   const pair = (): string => `(${literalFor(random, a)}, ${literalFor(random, b)})`;
   const one = (column?: string): string => comparison(random, table, column);

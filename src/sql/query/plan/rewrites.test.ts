@@ -1,0 +1,171 @@
+/** Plans that would otherwise cost the product of two tables, and the estimates behind them. Reads are counted. */
+import { beforeAll, describe, expect, it } from "vitest";
+import type { ColumnStatistics } from "../../catalog/relation.ts";
+import { loadParser } from "../../syntax/parse-statement.ts";
+import type { Operator } from "../run/operator.ts";
+import { MemoryTables, type TableDefinition } from "../testing/memory-tables.ts";
+import { outcomeOf, planText, runQuery } from "../testing/run-query.ts";
+
+beforeAll(loadParser);
+
+const THINGS = 60;
+const SALES = 300;
+
+const integers = (...names: readonly string[]): TableDefinition["columns"] => names.map((name) => [name, "integer"]);
+const rowsOf = (count: number, row: (i: number) => readonly (number | null)[]): TableDefinition["rows"] =>
+  Array.from({ length: count }, (_, i) => row(i).map((value) => (value === null ? null : String(value))));
+
+/** Things 50 to 59 have no sales. The sales of thing 7 have the amount 0. */
+const tables = new MemoryTables([
+  { name: "thing", columns: integers("id", "kind"), primaryKey: ["id"], rows: rowsOf(THINGS, (i) => [i, i % 5]) },
+  {
+    name: "sale",
+    columns: integers("id", "thing", "amount"),
+    primaryKey: ["id"],
+    rows: rowsOf(SALES, (i) => [i, i === 0 ? null : i % 50, i % 50 === 7 ? 0 : 1 + (i % 3)]),
+  },
+]);
+
+/** The rows, or the SQLSTATE. */
+async function resultOf(sql: string): Promise<string> {
+  Object.assign(tables.counts, { gets: 0, scanned: 0 });
+  const result = await outcomeOf(() => runQuery(tables, sql));
+  return "rows" in result
+    ? result.rows.map((row) => row.map((value) => value ?? "∅").join("|")).join()
+    : result.sqlState;
+}
+
+const titlesOf = ({ info }: Operator): readonly string[] => [info.title, ...info.inputs.flatMap(titlesOf)];
+const OF_THING = "FROM sale WHERE sale.thing = thing.id";
+
+describe("a correlated subquery without an index scans its table a few times", () => {
+  it.each([
+    [
+      `SELECT (SELECT count(*) ${OF_THING}), (SELECT max(id) ${OF_THING}) FROM thing WHERE id > 47 LIMIT 4`,
+      "6|298,6|299,0|∅,0|∅",
+    ],
+    [`SELECT count(*) FROM thing WHERE kind < (SELECT avg(amount) ${OF_THING})`, "20"],
+    [`SELECT sum((SELECT count(*) ${OF_THING} AND sale.id > thing.id)) FROM thing`, "250"],
+    [`SELECT sum((SELECT id ${OF_THING} ORDER BY id + 0 DESC LIMIT 1)) FROM thing`, "13725"],
+    [`SELECT count(*) FROM thing WHERE kind = 0 OR NOT EXISTS (SELECT ${OF_THING} AND amount > 3)`, "60"],
+    [`SELECT sum(n) FROM thing, LATERAL (SELECT count(*) n ${OF_THING}) s`, "299"],
+  ])("%s", async (sql, rows) => {
+    expect(await resultOf(sql)).toBe(rows);
+    expect(tables.counts.scanned).toBeLessThan(4 * SALES);
+  });
+
+  it.each([
+    [`SELECT sum((SELECT sum(6 / amount) ${OF_THING})) FROM thing WHERE id <> 7`, "1072"],
+    [`SELECT sum((SELECT count(*) ${OF_THING} AND 6 / amount > 2)) FROM thing WHERE id <> 7`, "195"],
+    [`SELECT sum(CASE WHEN id <> 7 THEN (SELECT sum(6 / amount) ${OF_THING}) END) FROM thing`, "1072"],
+    [`SELECT sum((SELECT sum(6 / amount) ${OF_THING})) FROM thing`, "22012"],
+    [`SELECT count((SELECT id ${OF_THING} AND id < 100)) FROM thing WHERE id > 50 OR id = 0`, "1"],
+    [`SELECT (SELECT id ${OF_THING}) FROM thing ORDER BY id DESC`, "21000"],
+  ])("hashed-rescan/same-result: %s", async (sql, result) => expect(await resultOf(sql)).toBe(result));
+});
+
+describe("an OR", () => {
+  const sql = `SELECT count(*) FROM sale, thing WHERE (thing.id = sale.thing AND kind = 1 AND amount = 2)
+    OR (amount = 3 AND sale.thing = thing.id AND kind = 2)`;
+
+  it("is a join on the equality that all its arms have", async () => {
+    expect(titlesOf(planText(tables, sql).operator).join()).toMatch(/Hash Join|Index Scan/);
+    expect(await resultOf(sql)).toBe("38");
+  });
+
+  it("keeps a shared predicate behind its guards", async () => {
+    const guarded = "(amount = 1 AND 6 / amount > 2) OR (amount = 3 AND 6 / amount > 2)";
+    expect(await resultOf(`SELECT count(*) FROM sale WHERE ${guarded}`)).toBe("98");
+  });
+});
+
+it("join-graph/after-its-inputs: a selective table comes before a left join", async () => {
+  const sql = `SELECT s.id, t.kind FROM sale s LEFT JOIN thing t ON t.id = s.amount
+    JOIN sale first ON s.id = first.id + 1 WHERE first.id = 3`;
+  expect(await resultOf(sql)).toBe("4|2");
+  expect(tables.counts.gets + tables.counts.scanned).toBe(3);
+});
+
+it("join-graph/after-its-inputs: a semi join waits for both tables that it reads", async () => {
+  const sql = `SELECT count(*) FROM thing a JOIN sale b ON b.amount = a.kind
+    WHERE a.id = 1 AND EXISTS (SELECT FROM thing c WHERE c.id = b.thing AND c.kind = a.kind AND c.id = 6)`;
+  expect(await resultOf(sql)).toBe("2");
+});
+
+describe("estimates", () => {
+  const column = (
+    number: number,
+    distinct: number,
+    histogram: readonly string[],
+    frequent: ColumnStatistics["frequent"] = [],
+  ): ColumnStatistics => ({
+    number,
+    nullShare: 0,
+    distinct,
+    widthBytes: 4,
+    frequent,
+    histogram,
+  });
+  const analyzed = new MemoryTables([
+    {
+      name: "event",
+      columns: [...integers("id", "place"), ["day", "date"], ["state", "text"]],
+      primaryKey: ["id"],
+      indexes: [["state"]],
+      rows: [],
+      statistics: {
+        rowCount: 1_000_000,
+        bytes: 0,
+        columns: [
+          column(1, -1, ["0", "1000000"]),
+          column(2, 20, ["0", "20"]),
+          column(3, 1461, ["2020-01-01", "2022-01-01", "2024-01-01"]),
+          column(4, 11, ["ab", "ac", "öa", "öb"], [{ value: "done", share: 0.9 }]),
+        ],
+      },
+    },
+    {
+      name: "place",
+      columns: integers("id", "zone"),
+      primaryKey: ["id"],
+      indexes: [["zone"]],
+      rows: [],
+      statistics: { rowCount: 20, bytes: 0, columns: [column(2, 1, [], [{ value: "1", share: 1 }])] },
+    },
+  ]);
+
+  it.each([
+    ["event WHERE day >= date '2020-01-01' AND day < date '2020-01-01' + interval '1 year'", 250_000],
+    ["event WHERE day < timestamptz '2024-01-01' - interval '1 year'", 750_000],
+    ["event WHERE id BETWEEN 5 AND 15", 10],
+    ["event WHERE id < 2.5 * 1000", 2_500],
+    ["event WHERE state = 'done'", 900_000],
+    ["event WHERE state IN ('ab', 'öa')", 20_000],
+    ["event WHERE state <> 'done'", 100_000],
+    ["event WHERE state LIKE 'ö%'", 50_000],
+    ["place", 20],
+    ["event JOIN place ON place.id = event.place", 1_000_000],
+    ["(SELECT place FROM event GROUP BY 1) e", 20],
+  ])("%s", (from, rows) => {
+    const estimate = planText(analyzed, `SELECT * FROM ${from}`).operator.info.rows;
+    expect(Math.abs(estimate / rows - 1)).toBeLessThan(0.1);
+  });
+
+  it("the hash table is built on the small table", () => {
+    const { operator } = planText(analyzed, "SELECT * FROM place JOIN event ON place.id = event.place");
+    expect(titlesOf(operator)).toEqual(["Hash Join", "Seq Scan on event", "Seq Scan on place"]);
+  });
+
+  it.each([
+    ["'done'", "Seq Scan on event"],
+    ["'rare'", "Index Scan using event_state_idx on event"],
+    ["$1", "Index Scan using event_state_idx on event"],
+    ["$1 ORDER BY id LIMIT 1", "Index Scan using event_state_idx on event"],
+  ])("the access path for state = %s", (value, title) => {
+    expect(titlesOf(planText(analyzed, `SELECT * FROM event WHERE state = ${value}`, []).operator)).toContain(title);
+  });
+
+  it("a small table uses its index, because it may grow before the next ANALYZE", () => {
+    expect(planText(analyzed, "SELECT * FROM place WHERE zone = 1").operator.info.title).toContain("Index Scan");
+  });
+});

@@ -1,0 +1,242 @@
+/**
+ * Runs a correlated subplan that has no usable index. Instead of scanning its table for each outer row, it computes the
+ * rows for all values of the correlation keys once, and looks each outer row up (`plan/decorrelate.ts`).
+ *
+ * hashed-rescan/same-result. The result for an outer row, including an error, is that of the correlated plan. The
+ *     uncorrelated plan evaluates rows that no outer row may need, so after an error in it the correlated plan is used.
+ */
+import { andThen, type MaybePromise } from "../../maybe-promise.ts";
+import { hashOf } from "../../values/comparison.ts";
+import type { SqlRow } from "../../values/sql-row.ts";
+import type { SqlType } from "../../values/sql-type.ts";
+import { outerRowsOf } from "./batched-reads.ts";
+import type { Compute } from "./compute.ts";
+import {
+  type Batch,
+  type BatchCursor,
+  batchesOf,
+  batchRows,
+  fromGenerator,
+  fromRows,
+  isDeferrable,
+  type Operator,
+  type OperatorInfo,
+  open,
+} from "./operator.ts";
+import { type RowFormat, rowFormat } from "./row-file.ts";
+import type { Frame } from "./row-layout.ts";
+import { isSameKey, keyEncoder, type RowKey, RowMap } from "./row-map.ts";
+import { RowStore } from "./row-store.ts";
+import { bytesOf, type Closer, type Runtime } from "./runtime.ts";
+import { sequenceType, sortBySequence } from "./sort.ts";
+
+/** The uncorrelated plan costs about as much as this many complete executions of the correlated one. */
+const BUILD_RUNS = 2;
+/** The outer query needs memory too. */
+const MEMORY_FRACTION = 0.5;
+/** One hash of this many spilled rows stays in memory. */
+const FENCE_ROWS = 64;
+
+export interface RescanSpec {
+  readonly frame: Frame;
+  readonly correlated: Operator;
+  /** Its rows have the variables of `correlated`, followed by the keys. */
+  readonly uncorrelated: Operator;
+  /** Computes the keys of the outer row. */
+  readonly probes: readonly Compute[];
+  readonly types: readonly SqlType[];
+  /** For an aggregate: its result for no rows, such as a count of 0. */
+  readonly unmatched: Operator | undefined;
+  readonly info: OperatorInfo;
+}
+
+type KeyOfRow = (row: SqlRow) => RowKey | undefined;
+
+/** Rows by key: a hash table, or a file sorted by hash if they do not fit in memory. */
+class KeyedRows implements Closer {
+  readonly #runtime: Runtime;
+  readonly #keyOf: KeyOfRow;
+  readonly #table = new RowMap<SqlRow[]>();
+  #reserved = 0;
+  #spilled: RowStore | undefined;
+  /** The hash of every `FENCE_ROWS`th spilled row. */
+  readonly #fences: number[] = [];
+
+  constructor(runtime: Runtime, keyOf: KeyOfRow) {
+    this.#runtime = runtime;
+    this.#keyOf = keyOf;
+  }
+
+  /** `formatOf`: for the rows with their hash as an extra column. */
+  async load(source: AsyncGenerator<Batch, void>, formatOf: () => RowFormat): Promise<void> {
+    const runtime = this.#runtime;
+    for await (const batch of source) {
+      const bytes = batch.reduce((sum, row) => sum + 2 * bytesOf(row), 0);
+      if (!runtime.tryReserve(bytes, this.#reserved, MEMORY_FRACTION))
+        return await this.#spill(batch, source, formatOf());
+      this.#reserved += bytes;
+      for (const row of batch) {
+        if (runtime.budget.isDue) await runtime.spend(0);
+        const key = this.#keyOf(row);
+        if (key !== undefined && this.#table.get(key)?.push(row) === undefined) this.#table.set(key, [row]);
+      }
+      await runtime.spend(batch.length);
+    }
+  }
+
+  async #spill(last: Batch, rest: AsyncGenerator<Batch, void>, format: RowFormat): Promise<void> {
+    const runtime = this.#runtime;
+    const keyOf = this.#keyOf;
+    const table = this.#table;
+    const hashed = (batch: Batch): Batch =>
+      batch.flatMap((row) => {
+        const key = keyOf(row);
+        return key === undefined || key === null ? [] : [[...row, hashOf(key) >>> 1]];
+      });
+    runtime.release(this.#reserved); // the sort charges the same rows
+    this.#reserved = 0;
+    async function* all(): AsyncGenerator<Batch, void> {
+      for (const [, rows] of table)
+        for (let at = 0; at < rows.length; at += batchRows) yield hashed(rows.slice(at, at + batchRows));
+      table.clear();
+      yield hashed(last);
+      for await (const batch of rest) yield hashed(batch);
+    }
+    const store = (this.#spilled = new RowStore(runtime, () => format));
+    for await (const batch of sortBySequence(all(), format, runtime)) {
+      const rows = hashed(batch);
+      for (const [i, row] of rows.entries())
+        if ((store.count + i) % FENCE_ROWS === 0) this.#fences.push(row.at(-1) as number);
+      await store.add(rows);
+    }
+  }
+
+  /** The rows with this key, each cut to `width` columns. */
+  find(key: RowKey, width: number): BatchCursor {
+    const rows = this.#table.get(key) ?? [];
+    if (this.#spilled === undefined && rows.length <= batchRows)
+      return fromRows(rows.map((row) => row.slice(0, width)));
+    return fromGenerator(this.#batches(key, rows, width));
+  }
+
+  async *#batches(key: RowKey, rows: Batch, width: number): AsyncGenerator<Batch, void> {
+    for (let at = 0; at < rows.length; at += batchRows)
+      yield rows.slice(at, at + batchRows).map((row) => row.slice(0, width));
+    const [store, fences] = [this.#spilled, this.#fences];
+    if (store === undefined || key === null) return;
+    const hash = hashOf(key) >>> 1;
+    let [low, high] = [0, fences.length - 1];
+    while (low < high) {
+      const middle = (low + high + 1) >> 1;
+      if ((fences[middle] as number) < hash) low = middle;
+      else high = middle - 1;
+    }
+    for (let at = low * FENCE_ROWS; at < store.count; ) {
+      const batch = await store.from(at);
+      await this.#runtime.spend(batch.length);
+      at += batch.length;
+      yield batch
+        .filter((row) => row.at(-1) === hash && isSameKey(this.#keyOf(row), key))
+        .map((row) => row.slice(0, width));
+      if ((batch.at(-1)?.at(-1) as number) > hash) return;
+    }
+  }
+
+  close(): Promise<void> | undefined {
+    this.#runtime.release(this.#reserved);
+    this.#reserved = 0;
+    this.#table.clear();
+    return this.#spilled?.close();
+  }
+}
+
+interface RescanState {
+  /** Executions of the correlated plan that have read all their input. */
+  completed: number;
+  rows: KeyedRows | "failed" | undefined;
+}
+
+export function hashedRescan(spec: RescanSpec): Operator {
+  const { frame, correlated, uncorrelated, probes, types, unmatched, info } = spec;
+  const { variables } = correlated;
+  const width = variables.length;
+  const encode = keyEncoder(types);
+  const keyOf = (values: SqlRow, runtime: Runtime): RowKey | undefined => {
+    if (values.includes(null)) return undefined;
+    runtime.chargeKey(values);
+    return encode(values);
+  };
+
+  const build = async (state: RescanState, runtime: Runtime): Promise<void> => {
+    const rows = runtime.register(
+      new KeyedRows(runtime, (row) => keyOf(row.slice(width, width + types.length), runtime)),
+    );
+    try {
+      await rows.load(batchesOf(uncorrelated, runtime), () =>
+        rowFormat(uncorrelated, runtime, [sequenceType(runtime)]),
+      );
+      state.rows = rows;
+    } catch (error) {
+      if (!isDeferrable(error, runtime)) throw error;
+      state.rows = "failed"; // hashed-rescan/same-result
+      await runtime.close(rows);
+    }
+  };
+
+  const find = ({ rows }: RescanState, runtime: Runtime): BatchCursor | undefined => {
+    if (typeof rows !== "object") return undefined;
+    try {
+      const key = keyOf(
+        probes.map((probe) => probe([], runtime)),
+        runtime,
+      );
+      return key === undefined ? fromRows([]) : rows.find(key, width);
+    } catch (error) {
+      if (!isDeferrable(error, runtime)) throw error;
+      return undefined; // the correlated plan may not evaluate the key at all
+    }
+  };
+
+  /** An aggregate reads all its input, so the outer rows that are known to follow count as completed executions. */
+  const isWorthBuilding = ({ completed, rows }: RescanState, runtime: Runtime): boolean => {
+    if (rows !== undefined || !runtime.hasEnd) return false;
+    const { position } = outerRowsOf(frame, runtime);
+    const following = unmatched === undefined || position === undefined ? 0 : position.rows.length - position.at - 1;
+    return completed + following >= BUILD_RUNS;
+  };
+
+  async function* run(state: RescanState, runtime: Runtime): AsyncGenerator<Batch, void> {
+    if (isWorthBuilding(state, runtime)) await build(state, runtime);
+    const found = find(state, runtime);
+    if (found === undefined) {
+      yield* batchesOf(correlated, runtime);
+      state.completed++;
+      return;
+    }
+    yield* batchesOf({ variables, info: { ...info }, open: () => orUnmatched(found, runtime) }, runtime);
+  }
+
+  /** An aggregate has at most one row for a key. */
+  const orUnmatched = (found: BatchCursor, runtime: Runtime): BatchCursor => {
+    if (unmatched === undefined) return found;
+    let cursor = found;
+    let isFirst = true;
+    const next = (): MaybePromise<Batch | undefined> =>
+      andThen(cursor.next(), (batch) => {
+        const isMissing = isFirst && batch === undefined;
+        isFirst = false;
+        return isMissing ? (cursor = open(unmatched, runtime)).next() : batch;
+      });
+    return { next, close: () => cursor.close() };
+  };
+
+  return {
+    variables,
+    info,
+    open: (runtime) => {
+      const state = runtime.stateOf<RescanState>(spec, () => ({ completed: 0, rows: undefined }));
+      const found = find(state, runtime);
+      return found === undefined ? fromGenerator(run(state, runtime)) : orUnmatched(found, runtime);
+    },
+  };
+}
