@@ -104,7 +104,12 @@ const lockRejections = ["timeout", "exists"] as const;
 // Requests
 
 export function encodeRequest(request: TabletRequest): Uint8Array {
-  const out = new ByteWriter(requestBytes(request)).u8(VERSION).u8(requestTags.indexOf(request.type));
+  return putRequest(new ByteWriter(requestBytes(request)), request).finish();
+}
+
+/** Appends a request to a larger message. `takeRequest` reads it. */
+export function putRequest(out: ByteWriter, request: TabletRequest): ByteWriter {
+  out.u8(VERSION).u8(requestTags.indexOf(request.type));
   switch (request.type) {
     case "read":
       putTransaction(out.u53(request.at), request.transaction);
@@ -194,16 +199,18 @@ export function encodeRequest(request: TabletRequest): Uint8Array {
       putWatchedKeys(out.varint(request.watcher), request.keys);
       break;
   }
-  return out.finish();
+  return out;
 }
 
 /** Throws `BytesError`. */
 export function decodeRequest(bytes: Uint8Array): TabletRequest {
-  const input = open(bytes);
-  const request = readRequest(input, readTag(input, requestTags));
+  const input = new ByteReader(bytes);
+  const request = takeRequest(input);
   input.end();
   return request;
 }
+
+export const takeRequest = (input: ByteReader): TabletRequest => readRequest(input, readTag(open(input), requestTags));
 
 function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequest {
   switch (type) {
@@ -313,7 +320,13 @@ export function encodeResponse(response: TabletResponse, prefix?: number): Uint8
     return prefix === undefined ? Uint8Array.of(VERSION, tag) : Uint8Array.of(prefix, VERSION, tag);
   const out = new ByteWriter(responseBytes(response));
   if (prefix !== undefined) out.u8(prefix);
-  out.u8(VERSION).u8(tag);
+  return putResponse(out, response).finish();
+}
+
+/** Appends a response to a larger message. `takeResponse` reads it. */
+export function putResponse(out: ByteWriter, response: TabletResponse): ByteWriter {
+  out.u8(VERSION).u8(responseTags.indexOf(response.type));
+  if (isShort(response)) return out;
   switch (response.type) {
     case "values":
       out.varint(response.values.length);
@@ -381,7 +394,7 @@ export function encodeResponse(response: TabletResponse, prefix?: number): Uint8
       putKeys(out, response.keys);
       break;
   }
-  return out.finish();
+  return out;
 }
 
 type ShortResponse = Extract<TabletResponse, { readonly type: "yes" | "prepared" | "forbidden" | "done" | "unknown" }>;
@@ -394,11 +407,14 @@ function isShort(response: TabletResponse): response is ShortResponse {
 
 /** Throws `BytesError`. */
 export function decodeResponse(bytes: Uint8Array): TabletResponse {
-  const input = open(bytes);
-  const response = readResponse(input, readTag(input, responseTags));
+  const input = new ByteReader(bytes);
+  const response = takeResponse(input);
   input.end();
   return response;
 }
+
+export const takeResponse = (input: ByteReader): TabletResponse =>
+  readResponse(input, readTag(open(input), responseTags));
 
 function readResponse(input: ByteReader, type: TabletResponse["type"]): TabletResponse {
   switch (type) {
@@ -528,7 +544,7 @@ export function encodeDeadlockMessage(message: DeadlockMessage): Uint8Array {
 
 /** Throws `BytesError`. */
 export function decodeDeadlockMessage(bytes: Uint8Array): DeadlockMessage {
-  const input = open(bytes);
+  const input = open(new ByteReader(bytes));
   const message = readMessage(input, readTag(input, messageTags));
   input.end();
   return message;
@@ -555,8 +571,7 @@ function readMessage(input: ByteReader, type: DeadlockMessage["type"]): Deadlock
   }
 }
 
-function open(bytes: Uint8Array): ByteReader {
-  const input = new ByteReader(bytes);
+function open(input: ByteReader): ByteReader {
   if (input.u8() !== VERSION) throw new BytesError("the message has another version");
   return input;
 }

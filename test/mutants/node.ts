@@ -55,7 +55,13 @@ export const nodeMutants: readonly Mutant[] = [
     name: "snapshot-after-an-unproved-read",
     engine: "node",
     invariant: "locked-read/witness-validated",
-    edits: [{ file: "src/txn/gateway/statement-run.ts", find: "this.#prove() ?? ", replace: "" }],
+    edits: [
+      {
+        file: "src/txn/gateway/statement-run.ts",
+        find: "if (!this.#state.isUnproved) return undefined;",
+        replace: "if (this.id >= 0) return undefined;",
+      },
+    ],
     why: "a query shows own writes that were made from the rows of a deposed leader",
   },
   {

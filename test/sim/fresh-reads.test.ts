@@ -8,6 +8,7 @@ import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { ONE_WAY_MS, roundTrips, splitAndGather, steadyNetwork, story } from "./lib/read-stories.ts";
+import { openSession, rowsOf } from "./lib/sql-load.ts";
 
 const ORACLE = 1;
 const keys = ["a", "n", "z"];
@@ -74,6 +75,24 @@ describe("the round trips of a read", () => {
       [1, 1, 1, 1],
       [2, 2, 2, 3],
     ]);
+  });
+
+  test("are one at the leader for a query after a locked read, which has to be proved too", async () => {
+    await story({ network: steadyNetwork }, async (client) => {
+      await splitAndGather(client, [], ORACLE);
+      const call = await client.call(ORACLE, async ({ sql }) => {
+        const session = await openSession(sql);
+        await rowsOf(session, "create table t (id int primary key, n int); insert into t values (1, 1), (2, 2)");
+        await rowsOf(session, "select n from t where id = 2");
+        await rowsOf(session, "begin; update t set n = 3 where id = 1");
+        const beganMs = client.nowMs;
+        const rows = await rowsOf(session, "select n from t where id = 2");
+        const trips = Math.round((client.nowMs - beganMs) / (2 * ONE_WAY_MS));
+        await session.close();
+        return { rows, trips };
+      });
+      expect(call).toEqual({ type: "response", value: { rows: [[2]], trips: 1 } });
+    });
   });
 
   test("at the leader do not wait for a follower that has stopped", async () => {

@@ -1,14 +1,14 @@
 /**
  * The wire format of a batch of fresh reads (`fresh-read-client.ts`), and of its response. Decoding throws
  * `BytesError`.
- * Source  the requests and responses of `txn/tablet-wire.ts`, each with its length.
+ * Source  the requests and responses of `txn/tablet-wire.ts`, one after the other.
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { type GroupId, groupId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { ReadRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
-import { decodeRequest, decodeResponse, encodeRequest, encodeResponse } from "../../txn/tablet-wire.ts";
-import { readCount, readTimestamp } from "../../txn/wire-parts.ts";
+import { putRequest, putResponse, takeRequest, takeResponse } from "../../txn/tablet-wire.ts";
+import { readCount, readFlag, readTimestamp } from "../../txn/wire-parts.ts";
 
 export interface BatchedRequest {
   /** The position of its read in the batch. All requests of a read have the same timestamp. */
@@ -34,7 +34,7 @@ export interface BatchResult {
 export function encodeBatch({ terms, requests }: FreshReadBatch): Uint8Array {
   const out = new ByteWriter(32 + 64 * requests.length).varint(terms.size);
   for (const [id, term] of terms) out.varint(id).varint(term);
-  for (const { read, tablet, request } of requests) out.varint(read).varint(tablet).bytes(encodeRequest(request));
+  for (const { read, tablet, request } of requests) putRequest(out.varint(read).varint(tablet), request);
   return out.finish();
 }
 
@@ -44,7 +44,7 @@ export function decodeBatch(bytes: Uint8Array): FreshReadBatch {
   for (let left = readCount(input, 2); left > 0; left--) terms.set(groupId(input.varint()), input.varint());
   const requests: BatchedRequest[] = [];
   for (let last = -1; input.remaining > 0; ) {
-    const [read, tablet, request] = [input.varint(), groupId(input.varint()), decodeRequest(input.bytes())];
+    const [read, tablet, request] = [input.varint(), groupId(input.varint()), takeRequest(input)];
     if (read !== last && read !== last + 1) throw new BytesError("the reads of a batch are not consecutive");
     if (request.type !== "read" && request.type !== "scan") throw new BytesError("a request of a batch is no read");
     requests.push({ read, tablet, request });
@@ -59,8 +59,8 @@ export function encodeBatchResult(result: BatchResult | undefined): Uint8Array {
   if (result === undefined) return out.finish();
   out.u53(result.first);
   for (const response of result.responses) {
-    if (response === undefined) out.varint(0);
-    else out.bytes(encodeResponse(response));
+    if (response === undefined) out.u8(0);
+    else putResponse(out.u8(1), response);
   }
   return out.finish();
 }
@@ -70,9 +70,6 @@ export function decodeBatchResult(bytes: Uint8Array): BatchResult | undefined {
   const input = new ByteReader(bytes);
   const first = readTimestamp(input);
   const responses: (TabletResponse | undefined)[] = [];
-  while (input.remaining > 0) {
-    const response = input.bytes();
-    responses.push(response.length === 0 ? undefined : decodeResponse(response));
-  }
+  while (input.remaining > 0) responses.push(readFlag(input) ? takeResponse(input) : undefined);
   return { first, responses };
 }

@@ -27,8 +27,8 @@ import {
   decodeRequest,
   decodeResponse,
   encodeDeadlockMessage,
-  encodeRequest,
   encodeResponse,
+  putRequest,
 } from "../../txn/tablet-wire.ts";
 import type { FreshReadClient } from "./fresh-read-client.ts";
 import { nodeOfProcess } from "./gateway-process.ts";
@@ -168,7 +168,7 @@ export class TabletRouter implements TabletLink {
     const { tablet, request, timeoutMs } = routed;
     const term = this.#options.local(tablet)?.termUnder(target) ?? 0;
     const out = new ByteWriter(256).u8(0).varint(tablet).varint(Math.ceil(timeoutMs)).varint(term);
-    out.raw(encodeRequest(request));
+    putRequest(out, request);
     let bytes: Uint8Array;
     try {
       const options = { timeoutMs: timeoutMs + NETWORK_MS };

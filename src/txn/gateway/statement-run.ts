@@ -53,7 +53,8 @@ type Stage =
   | { readonly type: "locking"; readonly sequence: LockSequence; readonly untilMs: number }
   | { readonly type: "locked-read"; readonly run: LockedReadRun }
   /** The statement has its snapshot, and continues after the proof. */
-  | { readonly type: "proving"; readonly proof: WitnessProof }
+  /** `isTiming`: the statement also waits for its snapshot, so that both share one round trip. */
+  | { readonly type: "proving"; readonly proof: WitnessProof; readonly isTiming: boolean }
   /** Validating the keys in `#toValidate`. */
   | { readonly type: "validating"; readonly call: RetriedKeysRequest }
   | { readonly type: "reading"; readonly call: RetriedKeysRequest }
@@ -172,7 +173,7 @@ export class StatementRun {
       state.snapshot = at; // all pages of a scan, and all calls of a SQL statement, read at the same timestamp
       return this.#execute(nowMs);
     }
-    return this.#needsSnapshot() ? [{ type: "timestamp" }] : this.#execute(nowMs);
+    return this.#needsSnapshot() ? [...(this.#prove(true) ?? NOTHING), { type: "timestamp" }] : this.#execute(nowMs);
   }
 
   /** READ COMMITTED needs no snapshot for a blind write, or for a write under a lock whose grant carries the value. */
@@ -186,13 +187,16 @@ export class StatementRun {
 
   timestamp(at: Timestamp, nowMs: number): readonly StatementEffect[] {
     if (this.#lockedRead !== undefined) return this.#lockedRead.timestamp(at);
-    if (this.#stage.type !== "timing") return NOTHING;
+    const stage = this.#stage;
+    if (stage.type !== "timing" && !(stage.type === "proving" && stage.isTiming)) return NOTHING;
     if (this.#readsLatest) this.#latest = at;
     else {
       this.#state.snapshot = at;
       this.#state.newestSnapshot = at;
     }
-    return this.#prove() ?? this.#execute(nowMs);
+    if (stage.type === "timing") return this.#prove(false) ?? this.#execute(nowMs);
+    this.#stage = { ...stage, isTiming: false };
+    return NOTHING;
   }
 
   #execute(nowMs: number): readonly StatementEffect[] {
@@ -376,10 +380,10 @@ export class StatementRun {
   }
 
   /** locked-read/witness-validated. Undefined: there is nothing to prove. */
-  #prove(): readonly StatementEffect[] | undefined {
+  #prove(isTiming: boolean): readonly StatementEffect[] | undefined {
     if (!this.#state.isUnproved) return undefined;
     const proof = new WitnessProof(this.#state);
-    this.#stage = { type: "proving", proof };
+    this.#stage = { type: "proving", proof, isTiming };
     return proof.call.send();
   }
 
@@ -547,8 +551,12 @@ export class StatementRun {
         const step = stage.run.onResponse(id, response, nowMs);
         return "busy" in step ? this.#lock(step.busy, nowMs) : step;
       }
-      case "proving":
-        return stage.proof.onResponse(id, response, nowMs) ?? this.#execute(nowMs);
+      case "proving": {
+        const pending = stage.proof.onResponse(id, response, nowMs);
+        if (pending !== undefined || !stage.isTiming) return pending ?? this.#execute(nowMs);
+        this.#stage = { type: "timing" };
+        return NOTHING;
+      }
       case "validating": {
         const { response: final, sends } = stage.call.onResponse(id, response, nowMs);
         if (final !== undefined && final.type !== "yes") return fail({ type: "retry", why: "changed" });
