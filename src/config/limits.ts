@@ -9,7 +9,7 @@ export interface Limits {
    * blocks all later writes.
    */
   readonly deletedKeysMax: number;
-  /** The size of one key and of one value of the keyspace. The engine allows keys of at most 1,024 bytes. */
+  /** The size of one key and of one value of the keyspace. The engine allows keys of at most 3,400 bytes. */
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
   /** Bytes that one keyspace transaction may write. */
@@ -72,7 +72,7 @@ export const defaultLimits: Limits = {
   requestBytesMax: 1_572_864,
   txnOperationsMax: 128,
   deletedKeysMax: 1_000_000,
-  keyBytesMax: 1_024,
+  keyBytesMax: 3_400,
   valueBytesMax: 1024 * 1024,
   transactionBytesMax: 16 * 1024 * 1024,
   transactionRowsMax: 50_000,

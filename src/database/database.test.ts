@@ -572,7 +572,7 @@ describe("the caller's deadline", () => {
 });
 
 describe("wrong arguments", () => {
-  const long = "x".repeat(1_024);
+  const long = "x".repeat(3_400);
   const big = "x".repeat(1024 * 1024);
   const cases: Readonly<Record<string, readonly [code: string, (tx: DatabaseTransaction<unknown>) => unknown]>> = {
     "a key that is too long": ["REQUEST_TOO_LARGE", (tx) => tx.put(long, 1)],

@@ -40,9 +40,9 @@ const OLDER = 2;
 const INTENT = 3;
 const RECORD = 4;
 const REJECTION = 5;
-/** The engine accepts keys of up to 1,900 bytes. The longest key here is that of an older version. */
-export const STORED_KEY_BYTES_MAX = 1_024;
-export const STORED_NAME_BYTES_MAX = 1_152;
+/** The engine accepts keys of up to 4,000 bytes. The longest key here is that of an older version. */
+export const STORED_KEY_BYTES_MAX = 3_400;
+export const STORED_NAME_BYTES_MAX = 3_528;
 
 export interface EngineSpan {
   readonly from: Uint8Array;

@@ -69,7 +69,7 @@ test("row-output/validate-first a record that fits into no row keeps all the oth
     ["7\n", /the record has no key/],
     ["word\t7\n", /Cannot create a row from word\t7: it is not JSON/],
     ['{"key":{"a":1},"value":1}\n', /Cannot store a row/],
-    [`{"key":"${"x".repeat(2_000)}","value":1}\n`, /Cannot store a row/],
+    [`{"key":"${"x".repeat(4_000)}","value":1}\n`, /Cannot store a row/],
   ] as const) {
     const rows = new Rows();
     await expect(rows.store([...large, bad], pointed)).rejects.toThrow(why);

@@ -5,7 +5,7 @@ export type Check = (value: unknown) => boolean;
 /** A check for each property. Other properties are ignored. */
 export type Shape = Readonly<Record<string, Check>>;
 
-/** The size limit of a run id. Keys in the keyspace have at most 1,024 bytes. */
+/** The size limit of a run id. It is part of keys in the keyspace and in PostgreSQL. */
 export const ID_BYTES_MAX = 600;
 
 export const isString = (value: unknown): value is string => typeof value === "string";

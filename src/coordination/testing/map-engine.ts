@@ -62,7 +62,7 @@ export class MapEngine implements Engine {
     const latin1 = (bytes: Uint8Array): string => this.#kernels.latin1(bytes);
     for (const write of writes) {
       if (write.type === "put") {
-        assert(write.key.length >= 1 && write.key.length <= 1_900, "keys are 1 to 1,900 bytes");
+        assert(write.key.length >= 1 && write.key.length <= 4_000, "keys are 1 to 4,000 bytes");
         this.#map.put({ name: latin1(write.key), key: write.key.slice(), value: write.value.slice() });
       } else if (write.type === "delete") this.#map.delete(latin1(write.key));
       else this.#map.deleteRange(latin1(write.from), latin1(write.to));

@@ -43,7 +43,7 @@ interface QuotaRow {
 const encode = (row: QuotaRow): Uint8Array => utf8(JSON.stringify(row));
 const decode = (bytes: Uint8Array): QuotaRow => JSON.parse(fromUtf8(bytes)) as QuotaRow; // written above
 
-/** The path is part of a key, which has at most 1,024 bytes. */
+/** The path is part of a key, whose size is limited. */
 const PATH_BYTES_MAX = 900;
 /** Default limit on the versions that a rename counts. More would block other writers during its transaction. */
 const MOVED_MAX = 10_000;

@@ -8,7 +8,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { INSPECT_UNITS, runToEnd, type SliceMeter, type Steps, unlimited } from "../../base/slices.ts";
-import type { EngineWrite } from "../../storage/engine/engine.ts";
+import { ENGINE_KEY_BYTES_MAX, type EngineWrite } from "../../storage/engine/engine.ts";
 import { VALUE_HEADER_BYTES } from "./lmdb-value.ts";
 
 const HEAD_BYTES = 7;
@@ -17,9 +17,6 @@ const WRITE_UNITS = 256;
 const PUT = 0;
 const DELETE = 1;
 const DELETE_RANGE = 2;
-
-/** The limit of our engine interface. LMDB's own limit, with pages of 4 KiB, is 1,978. */
-export const KEY_BYTES_MAX = 1_900;
 
 export type StoredWrite =
   /** `stored` begins with space for the value's header. */
@@ -86,12 +83,12 @@ export function* unpackBatch(bytes: Buffer): Generator<StoredWrite> {
 function firstOf(write: EngineWrite): Uint8Array {
   if (write.type === "delete-range") {
     assert(
-      write.from.length <= KEY_BYTES_MAX && write.to.length <= KEY_BYTES_MAX,
+      write.from.length <= ENGINE_KEY_BYTES_MAX && write.to.length <= ENGINE_KEY_BYTES_MAX,
       "a bound is over the limit of a key",
     );
     return write.from;
   }
-  assert(write.key.length >= 1 && write.key.length <= KEY_BYTES_MAX, "not a key", { length: write.key.length });
+  assert(write.key.length >= 1 && write.key.length <= ENGINE_KEY_BYTES_MAX, "not a key", { length: write.key.length });
   return write.key;
 }
 

@@ -158,7 +158,7 @@ describe("LmdbEngine on a damaged file", () => {
     const sound = readFileSync(file);
     for (let bit = 0; bit < 2 * 160 * 8; bit += 7) {
       const bytes = Buffer.from(sound);
-      const at = (bit >> 3 < 160 ? 0 : 4_096) + ((bit >> 3) % 160);
+      const at = (bit >> 3 < 160 ? 0 : 8_192) + ((bit >> 3) % 160);
       bytes[at] = (bytes[at] ?? 0) ^ (1 << (bit & 7));
       writeFileSync(file, bytes);
       let whole: unknown;
@@ -195,7 +195,7 @@ describe("LmdbEngine on a damaged file", () => {
     const engine = await open("cut");
     await engine.write(Array.from({ length: 300 }, (_, i) => put(`k${1_000 + i}`, "v".repeat(200))));
     await engine.close();
-    truncateSync(join(root, "cut", "data.mdb"), 4_096 * 6);
+    truncateSync(join(root, "cut", "data.mdb"), 8_192 * 6);
     await expect(open("cut")).rejects.toMatchObject({ code: "DATA_CORRUPT" });
   });
 

@@ -129,9 +129,9 @@ describe("LmdbEngine", () => {
     expect(Buffer.compare(again.get(utf8("k70000")) ?? utf8("?"), value(70_000))).toBe(0);
   });
 
-  test("keys may have 1 to 1,900 bytes", async () => {
+  test("keys may have 1 to 4,000 bytes", async () => {
     const engine = await open("keys");
-    const longest = new Uint8Array(1_900).fill(255);
+    const longest = new Uint8Array(4_000).fill(255);
     await engine.write([
       { type: "put", key: longest, value: utf8("long") },
       { type: "put", key: Uint8Array.of(0), value: utf8("short") },
@@ -139,7 +139,7 @@ describe("LmdbEngine", () => {
     expect(fromUtf8(engine.get(longest) ?? utf8("?"))).toBe("long");
     expect([...engine.range({ from: new Uint8Array(0), to: undefined })]).toHaveLength(2);
     expect([...engine.range({ from: longest, to: undefined, reverse: true })]).toHaveLength(1);
-    for (const length of [0, 1_901]) {
+    for (const length of [0, 4_001]) {
       const key = new Uint8Array(length);
       expect(() => engine.get(key)).toThrow("not a key");
       await expect(engine.write([{ type: "put", key, value: key }])).rejects.toThrow("not a key");

@@ -16,6 +16,8 @@ import { Slab } from "../../base/slab.ts";
  */
 const MAP_BYTES = 2 ** 40;
 const PAGE_BYTES = 65_536;
+/** Smaller pages limit keys to 1,978 bytes, which is less than an index entry of PostgreSQL. */
+const TREE_PAGE_BYTES = 8_192;
 const COPIED_BY_LOOP_MAX = 64;
 /** The number of read transactions that can be open. */
 export const READERS_MAX = 512;
@@ -83,6 +85,7 @@ export async function openLmdb(directory: string): Promise<LmdbStore> {
     maxFreeSpaceToRetain: 0,
     maxReaders: READERS_MAX,
     maxDbs: 1,
+    pageSize: TREE_PAGE_BYTES,
     mapSize: mapBytes(),
   };
   // The package's declarations lack `transaction` on reads, `lastSize` and `maxFreeSpaceToRetain`.

@@ -1,8 +1,7 @@
 /** Reads an LMDB environment in one transaction. Results are verified by checksum and belong to the caller. */
 import { assert } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
-import { type EngineRange, type EngineSnapshot, partOf } from "../../storage/engine/engine.ts";
-import { KEY_BYTES_MAX } from "./lmdb-batch.ts";
+import { ENGINE_KEY_BYTES_MAX, type EngineRange, type EngineSnapshot, partOf } from "../../storage/engine/engine.ts";
 import { lmdbReadError } from "./lmdb-error.ts";
 import { copyOf, type LmdbRange, type LmdbStore, type LmdbTransaction } from "./lmdb-native.ts";
 import { verifyStored } from "./lmdb-value.ts";
@@ -15,7 +14,7 @@ function viewValue(
   key: Uint8Array,
   directory: string,
 ): Uint8Array | undefined {
-  assert(key.length >= 1 && key.length <= KEY_BYTES_MAX, "not a key", { length: key.length });
+  assert(key.length >= 1 && key.length <= ENGINE_KEY_BYTES_MAX, "not a key", { length: key.length });
   let found: Buffer | undefined;
   try {
     found = store.getBinaryFast(key, { transaction });

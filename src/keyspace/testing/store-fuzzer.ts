@@ -18,7 +18,7 @@ import { type ExportedRange, openExportedRange } from "../exported-range.ts";
 import { containsKey, EVERY_KEY, equalRanges, singleKeyRange } from "../key-range.ts";
 import type { CompactionLimits } from "../runs/compaction-limits.ts";
 import type { RowBatch } from "../runs/row-batch.ts";
-import { segmentListSpan } from "../stored-keys.ts";
+import { STORED_KEY_BYTES_MAX, segmentListSpan } from "../stored-keys.ts";
 import type { RowSpace, TabletState, Version } from "../tablet-state.ts";
 import type { NaiveTablet } from "./naive-tablet.ts";
 import { RunCommands, readRuns } from "./run-commands.ts";
@@ -36,7 +36,7 @@ export const keys: readonly Uint8Array[] = [
   ..."|a|a\0|a\0\0|ab|abc|abcdefg|abcdefgh|abcdefgh\0|abcdefghi|b|b\xff|c|d"
     .split("|")
     .map((text) => Buffer.from(text, "latin1")),
-  new Uint8Array(1_024).fill(0xff),
+  new Uint8Array(STORED_KEY_BYTES_MAX).fill(0xff),
 ].map((key) => new Uint8Array(key));
 const spaces: readonly RowSpace[] = ["intent", "record", "rejection"];
 

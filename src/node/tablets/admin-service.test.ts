@@ -165,9 +165,9 @@ describe("AdminService rejects", () => {
     },
     {
       what: "a split at a key that is longer than any",
-      request: split(RIGHT, "x".repeat(1_025)),
+      request: split(RIGHT, "x".repeat(3_401)),
       code: "REQUEST_INVALID",
-      message: `Cannot split tablet ${RIGHT}: the key has 1025 bytes, and keyBytesMax is 1024`,
+      message: `Cannot split tablet ${RIGHT}: the key has 3401 bytes, and keyBytesMax is 3400`,
     },
     {
       what: "a split before all keys",

@@ -6,7 +6,7 @@ const TABLES = `CREATE TABLE plain (id text, name text, tag text);
   CREATE TABLE keyed (id text PRIMARY KEY, name text UNIQUE, tag text); CREATE INDEX ON keyed (tag DESC);
   INSERT INTO plain SELECT v, v, v FROM unnest(ARRAY['a', 'x', repeat('x', 400), 'xy', 'z']) v;
   INSERT INTO keyed TABLE plain`;
-const LONG = `'${"x".repeat(2_000)}'`;
+const LONG = `'${"x".repeat(4_000)}'`;
 
 test.each(["READ COMMITTED", "SERIALIZABLE"])(
   "a search for a long value finds what a table without indexes has, at %s",
@@ -43,17 +43,28 @@ test("a change of one row by a long key finds none", async () => {
 test("a scan continues after a key of the greatest length", async () => {
   const session = await new MemoryServer().connect();
   await session.run("CREATE TABLE t (id text PRIMARY KEY)");
-  let length = 1_019;
+  let length = 3_395;
   const insert = (): Promise<readonly string[]> =>
     session.run(`INSERT INTO t SELECT rpad(n || '-', ${length}, 'x') FROM generate_series(100, 999) n`);
-  while (length > 1_000 && (await insert())[0] !== "INSERT 0 900") length--;
+  while (length > 3_376 && (await insert())[0] !== "INSERT 0 900") length--;
   await session.run("BEGIN ISOLATION LEVEL REPEATABLE READ");
   expect(await session.run("SELECT count(*), count(DISTINCT id) FROM t")).toEqual(["900|900"]);
   expect(await session.run("SELECT count(*) FROM t WHERE id LIKE '%x'")).toEqual(["900"]);
-  expect(await session.run(`SELECT count(*) FROM t WHERE id < rpad('999-', 2000, 'x')`)).toEqual(["900"]);
-  expect(await session.run(`SELECT count(*) FROM t WHERE id >= rpad('999-', 2000, 'x')`)).toEqual(["0"]);
-  expect(await session.run(`SELECT count(*) FROM t WHERE id = rpad('999-', 2000, 'x')`)).toEqual(["0"]);
+  expect(await session.run(`SELECT count(*) FROM t WHERE id < rpad('999-', 4000, 'x')`)).toEqual(["900"]);
+  expect(await session.run(`SELECT count(*) FROM t WHERE id >= rpad('999-', 4000, 'x')`)).toEqual(["0"]);
+  expect(await session.run(`SELECT count(*) FROM t WHERE id = rpad('999-', 4000, 'x')`)).toEqual(["0"]);
   await session.run("COMMIT");
   expect(await session.run("CREATE UNIQUE INDEX CONCURRENTLY ON t (left(id, 3))")).toEqual(["CREATE INDEX"]);
   expect(await session.run("ALTER TABLE t ADD n serial")).toEqual(["ALTER TABLE"]);
+});
+
+test("index entries of 2,700 bytes are stored, as in PostgreSQL", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run("CREATE TABLE t (id uuid PRIMARY KEY, a text UNIQUE, b text); CREATE INDEX ON t (b DESC)");
+  const value = "repeat('ü€', 540)";
+  expect(await session.run(`INSERT INTO t VALUES (gen_random_uuid(), ${value}, ${value})`)).toEqual(["INSERT 0 1"]);
+  expect(await session.run(`SELECT octet_length(a) FROM t WHERE b = ${value}`)).toEqual(["2700"]);
+  expect(await session.run(`INSERT INTO t VALUES (gen_random_uuid(), ${value})`)).toEqual([
+    expect.stringMatching(/^23505 /),
+  ]);
 });

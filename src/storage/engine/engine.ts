@@ -7,6 +7,9 @@
 import { AlthingError } from "../../base/errors.ts";
 import type { ReaderThread } from "./reader-thread.ts";
 
+/** LMDB allows 4,026 bytes with pages of 8 KiB. */
+export const ENGINE_KEY_BYTES_MAX = 4_000;
+
 export type EngineWrite =
   /**
    * `isLarge`: the value is not empty, is written once, is read only with `readPart`, and is removed only by a `delete`
@@ -27,7 +30,7 @@ export interface EngineRange {
 }
 
 export interface EngineReader {
-  /** The value, or undefined. The caller may change the bytes. Keys have 1 to 1,900 bytes. */
+  /** The value, or undefined. The caller may change the bytes. Keys have 1 to 4,000 bytes. */
   get(key: Uint8Array): Uint8Array | undefined;
   /** In key order, or backwards with `reverse`. Rows are consistent only if the caller does not await in between. */
   range(range: EngineRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]>;

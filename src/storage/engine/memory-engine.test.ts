@@ -210,8 +210,8 @@ describe("MemoryEngine and its file", () => {
   });
 
   it("rejects keys that are too long or empty, parallel writes, and use after close", async () => {
-    await expect(engine.write([put("", "1")])).rejects.toThrow("1 to 1,900");
-    await expect(engine.write([put("k".repeat(1_901), "1")])).rejects.toThrow("1 to 1,900");
+    await expect(engine.write([put("", "1")])).rejects.toThrow("1 to 4,000");
+    await expect(engine.write([put("k".repeat(4_001), "1")])).rejects.toThrow("1 to 4,000");
     const first = engine.write([put("a", "1")]);
     await expect(engine.write([put("a", "2")])).rejects.toThrow("one write at a time");
     await first;

@@ -17,6 +17,7 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { BatchLog } from "./batch-log.ts";
 import {
+  ENGINE_KEY_BYTES_MAX,
   type Engine,
   type EngineOpener,
   type EngineRange,
@@ -28,7 +29,6 @@ import { type MapView, SortedMap } from "./sorted-map.ts";
 
 const LOG_NAME = "engine.log";
 const NEXT_NAME = "engine.next";
-const KEY_BYTES_MAX = 1_900;
 /** A smaller log is not compacted. */
 const COMPACT_BYTES_MIN = 256 * 1024;
 const GARBAGE_FACTOR = 3;
@@ -307,7 +307,7 @@ function* decode(payload: Uint8Array, path: string): Generator<EngineWrite, void
 }
 
 function checkKey(key: Uint8Array): void {
-  assert(key.length >= 1 && key.length <= KEY_BYTES_MAX, "a key of 1 to 1,900 bytes", { length: key.length });
+  assert(key.length >= 1 && key.length <= ENGINE_KEY_BYTES_MAX, "a key of 1 to 4,000 bytes", { length: key.length });
 }
 
 /** Creates a directory, and syncs its entry and those of its ancestors. */

@@ -22,7 +22,7 @@ type Row = readonly [key: Uint8Array, value: Uint8Array];
 const keyArbitrary: fc.Arbitrary<Uint8Array> = fc
   .oneof(
     { weight: 10, arbitrary: fc.array(fc.constantFrom(0, 1, 127, 128, 255), { minLength: 1, maxLength: 3 }) },
-    { weight: 1, arbitrary: fc.integer({ min: 1_890, max: 1_900 }).map((length) => Array<number>(length).fill(7)) },
+    { weight: 1, arbitrary: fc.integer({ min: 3_990, max: 4_000 }).map((length) => Array<number>(length).fill(7)) },
   )
   .map((bytes) => Uint8Array.from(bytes));
 
