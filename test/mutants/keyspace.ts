@@ -110,4 +110,138 @@ export const keyspaceMutants: readonly Mutant[] = [
     ],
     why: "a tablet takes its neighbour over with the newest version of each key alone",
   },
+  {
+    name: "segment-marker-collected",
+    engine: "unit",
+    invariant: "layered-view/markers-hide",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [{ file: "src/keyspace/gc-pass.ts", find: " || port.isInSegments(run.key)", replace: "" }],
+    why: "GC removes a deletion, and the row in a segment is visible again",
+  },
+  {
+    name: "segment-marker-not-checkpointed",
+    engine: "unit",
+    invariant: "layered-view/markers-hide",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [
+      { file: "src/keyspace/checkpoint-writes.ts", find: "if (hasVersion(segments, key)) return false;", replace: "" },
+    ],
+    why: "a checkpoint omits a deletion below the horizon, and the row in a segment is visible again",
+  },
+  {
+    name: "fold-drops-marker-over-entry",
+    engine: "unit",
+    invariant: "compaction/entries-last",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [
+      {
+        file: "src/keyspace/runs/compaction-step.ts",
+        find: "keepsMarkersOverEntries: true",
+        replace: "keepsMarkersOverEntries: false",
+      },
+    ],
+    why: "a deleted row is visible until the folded entries are deleted",
+  },
+  {
+    name: "fold-beside-checkpoint",
+    engine: "unit",
+    invariant: "compaction/excludes-checkpoints",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [
+      { file: "src/keyspace/tablet-store.ts", find: "if (turn.ready !== undefined) await turn.ready;", replace: "" },
+    ],
+    why: "a fold deletes the version that a checkpoint has just written",
+  },
+  {
+    name: "fold-across-split",
+    engine: "unit",
+    invariant: "compaction/same-generation",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [{ file: "src/keyspace/runs/tablet-manifests.ts", find: "    this.generation++;\n", replace: "" }],
+    why: "the child of a split lacks the rows that were folded meanwhile",
+  },
+  {
+    name: "fold-with-current-horizon",
+    engine: "unit",
+    invariant: "compaction/durable-input",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [
+      {
+        file: "src/keyspace/runs/tablet-compaction.ts",
+        find: "horizon: head.horizon }",
+        replace: "horizon: head.newest }",
+      },
+    ],
+    why: "a fold drops versions that commands read again after a crash",
+  },
+  {
+    name: "segment-deleted-under-snapshot",
+    engine: "unit",
+    invariant: "segment-store/unused-only",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [
+      { file: "src/keyspace/runs/segment-store.ts", find: "found <= oldestHold", replace: "found <= oldestHold + 1e9" },
+    ],
+    why: "a snapshot that is being sent loses a segment",
+  },
+  {
+    name: "child-segments-not-counted",
+    engine: "unit",
+    invariant: "segment-store/unused-only",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [
+      {
+        file: "src/keyspace/tablet-store.ts",
+        find: "if (split.manifest) store.setUsed",
+        replace: "if (split.manifest && false) store.setUsed",
+      },
+    ],
+    why: "a segment is deleted with the parent of a split, although the child uses it",
+  },
+  {
+    name: "block-checksum-ignored",
+    engine: "unit",
+    invariant: "segment/checksummed-blocks",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [
+      {
+        file: "src/keyspace/runs/segment.ts",
+        find: "this.#kernels.crc32(part) !== field(index, i, CRC)",
+        replace: "false",
+      },
+    ],
+    why: "a corrupt block is returned as rows",
+  },
+  {
+    name: "run-commits-first-write",
+    engine: "unit",
+    invariant: "provisional-run/last-write",
+    test: "src/keyspace/tablet-store.test.ts",
+    edits: [
+      {
+        file: "src/keyspace/runs/row-merge.ts",
+        find: "this.insert(commit.at, sequence)",
+        replace: "this.insert(commit.at, -sequence)",
+      },
+    ],
+    why: "a key that a large transaction has written twice gets its first value",
+  },
+  {
+    name: "cleared-entries-visible",
+    engine: "unit",
+    invariant: "manifest/cleared-range",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [
+      { file: "src/keyspace/runs/version-merge.ts", find: "return range.upTo;", replace: "return TIMESTAMP_ZERO;" },
+    ],
+    why: "the rows of a dropped table stay",
+  },
+  {
+    name: "export-survives-fold",
+    engine: "unit",
+    invariant: "handed-range/revalidated",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    edits: [{ file: "src/keyspace/tablet-store.ts", find: " && !isRewritten()", replace: "" }],
+    why: "a reader thread misses the rows that were folded while it ran",
+  },
 ];

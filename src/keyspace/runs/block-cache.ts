@@ -5,6 +5,7 @@
  * random reads of a large table do not replace the whole cache several times a second. Each replaced block is garbage
  * that only a full collection of the heap frees.
  */
+import { Prng } from "../../base/prng.ts";
 import type { Block } from "./block.ts";
 
 const ADMITTED_ONE_IN = 16;
@@ -65,6 +66,7 @@ export class BlockCache {
   readonly #bytesMax: number;
   readonly #blocks: Generations;
   readonly #recent = new Generations(RECENT_BYTES);
+  readonly #random = new Prng(1);
   hits = 0;
   misses = 0;
 
@@ -90,7 +92,7 @@ export class BlockCache {
   offer(segment: number, number: number, block: Block): void {
     if (number >= BLOCKS_MAX) return;
     const hasSpace = this.#blocks.bytes + sizeOf(block) <= this.#bytesMax;
-    const target = hasSpace || this.misses % ADMITTED_ONE_IN === 0 ? this.#blocks : this.#recent;
+    const target = hasSpace || this.#random.below(ADMITTED_ONE_IN) === 0 ? this.#blocks : this.#recent;
     target.set(segment * BLOCKS_MAX + number, block);
   }
 }

@@ -1,0 +1,87 @@
+import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
+import type { EngineWrite } from "../../storage/engine/engine.ts";
+import { LmdbEngine } from "./lmdb-engine.ts";
+import { LmdbWriter } from "./lmdb-writer.ts";
+import { ValueFiles } from "./value-files.ts";
+
+const [A, B] = [Uint8Array.of(0xa), Uint8Array.of(0xb)];
+const value = Uint8Array.from({ length: 100_000 }, (_, i) => i % 251);
+const put = (key: Uint8Array, length = value.length): EngineWrite => ({
+  type: "put",
+  key,
+  value: value.subarray(0, length),
+  isLarge: true,
+});
+const corrupt: unknown = expect.objectContaining({ code: "DATA_CORRUPT" });
+
+let directory = "";
+let engine: LmdbEngine;
+const files = (): string[] => readdirSync(join(directory, "segments"));
+
+beforeEach(async () => {
+  directory = mkdtempSync(join(tmpdir(), "althing-values-"));
+  engine = await LmdbEngine.open(directory);
+});
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await engine.close();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+test("a large value is a file until it is deleted, and a small one stays in the tree", async () => {
+  await engine.write([put(A), put(B, 1_000)]);
+  expect(files()).toEqual(["0a"]);
+  for (const key of [A, B]) expect(engine.readPart(key, 500, 10)).toEqual(value.subarray(500, 510));
+  expect(engine.size().fileBytes).toBe(statSync(join(directory, "data.mdb")).size + value.length);
+  await engine.write([A, B].map((key) => ({ type: "delete", key, isLarge: true })));
+  expect(files()).toEqual([]);
+  for (const key of [A, B]) expect(() => engine.readPart(key, 0, 1)).toThrow(corrupt);
+});
+
+test("a file without its transaction is removed (value-files/file-first)", async () => {
+  await engine.write([put(A)]);
+  vi.spyOn(LmdbWriter.prototype, "write").mockRejectedValueOnce(new AlthingError("DISK_FULL", "full"));
+  await expect(engine.write([put(B)])).rejects.toMatchObject({ code: "DISK_FULL" });
+  expect(files()).toEqual(["0a"]);
+  await engine.close();
+  writeFileSync(join(directory, "segments", "0b"), "left by a crash");
+  engine = await LmdbEngine.open(directory);
+  expect([files(), engine.readPart(A, 99_999, 1)]).toEqual([["0a"], value.subarray(99_999)]);
+});
+
+test("a file that cannot be written fails its whole batch (value-files/file-first)", async () => {
+  vi.spyOn(ValueFiles.prototype, "write").mockRejectedValueOnce(new AlthingError("DISK_FULL", "full"));
+  await expect(engine.write([put(A), put(B, 10)])).rejects.toMatchObject({ code: "DISK_FULL" });
+  await engine.close();
+  engine = await LmdbEngine.open(directory);
+  expect([engine.get(A), engine.get(B)]).toEqual([undefined, undefined]);
+});
+
+test("a truncated or missing file is DATA_CORRUPT", async () => {
+  await engine.write([put(A), put(B)]);
+  truncateSync(join(directory, "segments", "0a"), 50_000);
+  rmSync(join(directory, "segments", "0b"));
+  for (const key of [A, B]) expect(() => engine.readPart(key, 49_999, 2)).toThrow(corrupt);
+});
+
+test("on a nearly full disk a large value uses the free pages of the tree", async () => {
+  await engine.write([{ type: "put", key: B, value: new Uint8Array(1_000_000) }]);
+  await engine.write([{ type: "delete", key: B }]);
+  vi.spyOn(ValueFiles.prototype, "freeBytes").mockResolvedValue(1_000_000);
+  await engine.write([put(A)]);
+  expect([engine.get(A)?.length, engine.readPart(A, 7, 3)]).toEqual([value.length, value.subarray(7, 10)]);
+});
+
+test("more files are read than stay open", async () => {
+  const keys = Array.from({ length: 140 }, (_, i) => Uint8Array.of(1, i));
+  await engine.write([put(A)]);
+  await engine.write(keys.map((key) => ({ type: "put", key, value: new Uint8Array(0) })));
+  await engine.close();
+  for (const key of keys) writeFileSync(join(directory, "segments", Buffer.from(key).toString("hex")), key);
+  engine = await LmdbEngine.open(directory);
+  for (const key of [...keys, ...keys]) expect(engine.readPart(key, 0, 2)).toEqual(key);
+});

@@ -1,0 +1,123 @@
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { compareBytes, utf8 } from "../../base/bytes.ts";
+import { nodeKernels as kernels } from "../../host/node-kernels.ts";
+import { containsKey } from "../key-range.ts";
+import { remainingRows } from "../testing/run-commands.ts";
+import { RowKind, TAG_MAX } from "./block.ts";
+import { BlockCache } from "./block-cache.ts";
+import { affects, includes, NO_DISCARDS, withDiscard } from "./discards.ts";
+import { segmentCursor } from "./row-merge.ts";
+import { isIntactSegment, openSegment } from "./segment.ts";
+import { SegmentWriter } from "./segment-writer.ts";
+
+const key = fc
+  .tuple(fc.constantFrom(0, 5, 100), fc.array(fc.constantFrom(0, 1, 255), { maxLength: 4 }))
+  .map(([prefix, suffix]) => Uint8Array.from([...Array<number>(prefix).fill(7), ...suffix]));
+const row = fc.record({
+  key,
+  kind: fc.constantFrom(...Object.values(RowKind)),
+  tag: fc.constantFrom(0, TAG_MAX),
+  stamp: fc.constantFrom(0, 1, 255, 256, 2 ** 32, Number.MAX_SAFE_INTEGER),
+  value: fc.constantFrom(0, 0, 3, 3, 60, 60, 60, 60, 66_000).map((length) => new Uint8Array(length).fill(length)),
+});
+
+function segmentOf(names: readonly string[], blockBytes: number): Uint8Array {
+  const writer = new SegmentWriter({ kernels, blockBytes });
+  for (const name of names) writer.add(utf8(name), utf8(`value of ${name}`), RowKind.put);
+  return writer.finish();
+}
+
+const asText = (rows: unknown[]): string =>
+  JSON.stringify(rows, (_, value: unknown) =>
+    value instanceof Uint8Array ? `${value.length}:${kernels.crc32(value)}` : value,
+  );
+
+describe("a segment", () => {
+  test("returns the rows of any range, forwards, backwards and after a seek", () => {
+    const rows = fc.uniqueArray(row, {
+      minLength: 1,
+      maxLength: 60,
+      size: "max",
+      selector: (r) => `${r.key.join()} ${r.stamp}`,
+    });
+    const property = fc.property(
+      rows,
+      fc.constantFrom(1, 100, 8_192),
+      key,
+      key,
+      key,
+      (all, blockBytes, from, to, target) => {
+        all.sort((a, b) => b.stamp - a.stamp).sort((a, b) => compareBytes(a.key, b.key));
+        const writer = new SegmentWriter({ kernels, blockBytes });
+        for (const each of all) writer.add(each.key, each.value, each.kind, each.stamp, each.tag);
+        const segment = openSegment(writer.finish(), kernels);
+        const range = { from, to: compareBytes(from, to) < 0 ? to : undefined };
+        const within = all.filter((each) => containsKey(range, each.key));
+        const expected = (some: typeof all): string =>
+          asText(some.map((r) => [r.key, r.kind, r.tag, r.stamp, r.value]));
+        const cursor = segmentCursor(segment, range);
+        expect(asText(remainingRows(cursor))).toBe(expected(within));
+        cursor.seek(target);
+        expect(asText(remainingRows(cursor))).toBe(
+          expected(within.filter((each) => compareBytes(each.key, target) >= 0)),
+        );
+        const backwards = within.toSorted((a, b) => compareBytes(b.key, a.key));
+        expect(asText(remainingRows(segmentCursor(segment, range, true)))).toBe(expected(backwards));
+        expect(segment.summary.rows).toBe(all.length);
+      },
+    );
+    fc.assert(property, { numRuns: 150, seed: 1 });
+  });
+
+  test("has one span for each table", () => {
+    const { spans } = openSegment(segmentOf(["alpha1", "alpha2", "gamma1", "gamma5"], 8_192), kernels).summary;
+    expect(spans).toEqual([
+      { from: utf8("alpha1"), to: utf8("alpha2\0") },
+      { from: utf8("gamma1"), to: utf8("gamma5\0") },
+    ]);
+  });
+
+  test("rejects rows that are out of order", () => {
+    expect(() => segmentOf(["b", "a"], 1)).toThrow("the keys of a segment ascend");
+    expect(() => segmentOf(["a", "a"], 1)).toThrow("the stamps of a key descend");
+  });
+
+  test("with any changed byte, or cut off anywhere, is detected (segment/checksummed-blocks)", () => {
+    const bytes = segmentOf(["a", "b", "ü"], 1);
+    expect(isIntactSegment(bytes, kernels)).toBe(true);
+    for (let at = 0; at < bytes.length; at++) {
+      expect(isIntactSegment(bytes.with(at, (bytes[at] ?? 0) ^ (1 << (at % 8))), kernels)).toBe(false);
+      expect(isIntactSegment(bytes.subarray(0, at), kernels)).toBe(false);
+    }
+  });
+});
+
+test("discarded intervals contain exactly the sequence numbers that were discarded", () => {
+  const interval = fc.record({ from: fc.nat(20), to: fc.nat(20), keepsLocks: fc.constant(false) });
+  const property = fc.property(fc.array(interval, { maxLength: 6 }), fc.nat(20), fc.nat(5), (all, lowest, length) => {
+    const discards = all.reduce(withDiscard, NO_DISCARDS);
+    const numbers = Array.from({ length: length + 1 }, (_, i) => lowest + i);
+    const expected = numbers.map((n) => all.some(({ from, to }) => from <= n && n < to));
+    expect(numbers.map((n) => includes(discards.removed, n))).toEqual(expected);
+    expect(affects(discards, lowest, lowest + length)).toBe(expected.includes(true));
+  });
+  fc.assert(property, { numRuns: 300, seed: 2 });
+});
+
+test("the block cache stays within its size, and admits a block that is read often", () => {
+  const block = openSegment(segmentOf(["a"], 1), kernels).block(0);
+  const cache = new BlockCache(100_000);
+  const read = (segment: number): boolean => {
+    if (cache.get(segment, 0) !== undefined) return true;
+    cache.offer(segment, 0, block);
+    return false;
+  };
+  let hits = 0;
+  for (let i = 1; i <= 100_000; i++) {
+    read(i);
+    if (i % 1_001 === 0 && read(0)) hits++;
+  }
+  expect(cache.bytes).toBeLessThan(100_000 + 256 * 1024 + 2 * 500);
+  expect(hits).toBeGreaterThan(50);
+});
