@@ -108,9 +108,9 @@ export class AlthingNode {
     const { engine, store, group } = await openMeta(runtime, engines);
     scope.own(engine);
     scope.own(group);
-    const sampler = sampleResources(ports, engine);
-    scope.defer(() => sampler.stop());
     let keyspace: Keyspace | undefined;
+    const sampler = sampleResources(ports, engine, () => keyspace?.sharedEngine);
+    scope.defer(() => sampler.stop());
     const coordination = scope.own(
       new Coordination({
         handle: group,

@@ -68,6 +68,14 @@ export class MetricsObserver implements Observer {
         if (event["diskFreeBytes"] !== undefined) this.set("diskFreeBytes", number(event["diskFreeBytes"]));
         break;
       }
+      case "tablet-storage":
+        this.set("engineFileBytes", number(event["fileBytes"]), { engine: "tablets" });
+        this.set("engineUsedBytes", number(event["usedBytes"]), { engine: "tablets" });
+        this.set("segments", number(event["segments"]));
+        this.#count("compactedBytes", number(event["compactedBytes"]), {});
+        this.#count("blockCacheLookups", number(event["cacheHits"]), { result: "hit" });
+        this.#count("blockCacheLookups", number(event["cacheMisses"]), { result: "miss" });
+        break;
       case "files-checked":
         this.set("filesBytes", number(event["bytes"]));
         this.set("filesMissing", number(event["missing"]));

@@ -14,6 +14,16 @@ export const counters = {
     help: "Events of level info and above, by name and level.",
     labels: ["event", "level"],
   },
+  compactedBytes: {
+    name: "althing_tablet_compacted_bytes_total",
+    help: "Bytes of segments that compaction has written.",
+    labels: [],
+  },
+  blockCacheLookups: {
+    name: "althing_tablet_block_cache_lookups_total",
+    help: "Blocks of segments that point reads and short scans needed, by result: hit or miss.",
+    labels: ["result"],
+  },
   walFlushedBytes: {
     name: "althing_wal_flushed_bytes_total",
     help: "Bytes of log records made durable.",
@@ -120,13 +130,18 @@ export const gauges = {
   },
   engineFileBytes: {
     name: "althing_engine_file_bytes",
-    help: "Size of the storage engine's file.",
+    help: "Size of the storage engine's files.",
     labels: ["engine"],
   },
   engineUsedBytes: {
     name: "althing_engine_used_bytes",
-    help: "Bytes of the storage engine's file that hold data.",
+    help: "Bytes of the storage engine's files that hold data.",
     labels: ["engine"],
+  },
+  segments: {
+    name: "althing_tablet_segments",
+    help: "Sorted segments that this node stores for its tablets.",
+    labels: [],
   },
   diskFreeBytes: {
     name: "althing_disk_free_bytes",

@@ -132,9 +132,15 @@ describe("MetricsObserver", () => {
     const sizes = { engine: "meta", engineFileBytes: 8_192, engineUsedBytes: 5_000 };
     observer.observe({ type: "resources", ...sizes, diskFreeBytes: 1_000_000 });
     observer.observe({ type: "resources", ...sizes, diskFreeBytes: undefined }); // it stays as it was
+    const storage = { fileBytes: 900, usedBytes: 800, segments: 3, compactedBytes: 70, cacheHits: 5, cacheMisses: 1 };
+    for (let i = 0; i < 2; i++) observer.observe({ type: "tablet-storage", ...storage });
     const { text, contentType } = await observer.collect();
     expect(contentType).toContain("text/plain");
     for (const line of [
+      'althing_engine_file_bytes{engine="tablets"} 900',
+      "althing_tablet_segments 3",
+      "althing_tablet_compacted_bytes_total 140",
+      'althing_tablet_block_cache_lookups_total{result="hit"} 10',
       'althing_wal_flush_seconds_bucket{le="0.00025"} 1',
       'althing_wal_flush_seconds_bucket{le="0.0025"} 2',
       "althing_wal_flushed_bytes_total 150",

@@ -21,6 +21,7 @@ import { SnapshotHolds } from "../../database/held-snapshot.ts";
 import { noMajorityError } from "../../group/members/majority.ts";
 import { PeerCalls } from "../../group/peers/node-calls.ts";
 import { compactionLimitsFor } from "../../keyspace/runs/compaction-limits.ts";
+import type { SharedEngine } from "../../keyspace/shared-engine.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { bootstrapUpdate, nextTablet, TabletMap } from "../../keyspace/tablet-map.ts";
 import type { EngineOpener } from "../../storage/engine/engine.ts";
@@ -262,6 +263,11 @@ export class Keyspace {
     this.checkRemovable = (member) => admin.checkRemovable(member);
     this.database = openDatabase(this.service, ports);
     this.#holds = new SnapshotHolds(this.database, ports);
+  }
+
+  /** For metrics. Undefined: this node has no tablets. */
+  get sharedEngine(): SharedEngine | undefined {
+    return this.#engine.readable;
   }
 
   /** Transactions over bytes. The first one creates the keyspace. */

@@ -44,6 +44,7 @@ export class TabletEngine implements DamageSource {
   #opening: Promise<SharedEngine> | undefined;
   #engine: Engine | undefined;
   #damageHandler: DamageHandler | undefined;
+  #isClosed = false;
   /** Undefined before it is open. */
   opened: SharedEngine | undefined;
   /** Its thread starts with the first large scan. Undefined: the engine is not open, or has no threads. */
@@ -74,7 +75,13 @@ export class TabletEngine implements DamageSource {
     return () => this.#listeners.delete(listener);
   }
 
+  /** The engine while it can be read. */
+  get readable(): SharedEngine | undefined {
+    return this.#isClosed ? undefined : this.opened;
+  }
+
   async close(): Promise<void> {
+    this.#isClosed = true;
     await this.#opening?.catch(() => undefined); // the caller of `open` gets the error
     this.readers?.close();
     await this.#damageHandler?.close();
