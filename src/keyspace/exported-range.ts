@@ -116,7 +116,7 @@ export function openExportedRange(
   const unsaved = new Map<number, Uint8Array>();
   for (let left = input.varint(); left > 0; left--) unsaved.set(input.varint(), input.bytes());
   const source: SegmentSource = {
-    readSegment: (id, offset, length) => engine.readPart(segmentKey(id), offset, length),
+    readSegment: (id, offset, length, buffer) => engine.readPart(segmentKey(id), offset, length, buffer),
     corrupted: (error) => error,
     blockCache: undefined,
   };

@@ -129,9 +129,9 @@ export class SharedEngine implements EngineReader {
     return this.#guarded(this.#engine.range(range));
   }
 
-  readPart(key: Uint8Array, offset: number, length: number): Uint8Array {
+  readPart(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array {
     try {
-      return this.#engine.readPart(key, offset, length);
+      return this.#engine.readPart(key, offset, length, buffer);
     } catch (error) {
       throw this.#failed(error);
     }

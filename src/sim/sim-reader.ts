@@ -52,7 +52,7 @@ export function transientRows(rows: EngineSnapshot): EngineSnapshot {
       return last;
     },
     range: (range) => rows.range(range),
-    readPart: (key, offset, length) => rows.readPart(key, offset, length),
+    readPart: (key, offset, length, buffer) => rows.readPart(key, offset, length, buffer),
     close: () => rows.close(),
   };
 }

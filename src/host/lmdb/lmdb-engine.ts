@@ -174,9 +174,9 @@ export class LmdbEngine implements Engine {
     return readRange(this.#store, this.#current, range, this.#directory, () => this.#state === "open");
   }
 
-  readPart(key: Uint8Array, offset: number, length: number): Uint8Array {
+  readPart(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array {
     this.#check();
-    const part = this.#files.has(key) ? this.#files.read(key, offset, length) : undefined;
+    const part = this.#files.has(key) ? this.#files.read(key, offset, length, buffer) : undefined;
     return part ?? new Uint8Array(partOf(this.get(key), offset, length));
   }
 

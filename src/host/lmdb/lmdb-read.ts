@@ -118,8 +118,8 @@ export class LmdbSnapshot implements EngineSnapshot {
     return readRange(this.#store, this.#transaction, range, this.#directory, () => this.#open);
   }
 
-  readPart(key: Uint8Array, offset: number, length: number): Uint8Array {
-    return this.#files.read(key, offset, length) ?? new Uint8Array(partOf(this.view(key), offset, length));
+  readPart(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array {
+    return this.#files.read(key, offset, length, buffer) ?? new Uint8Array(partOf(this.view(key), offset, length));
   }
 
   close(): void {

@@ -94,7 +94,7 @@ function openView(store: LmdbStore, directory: string): EngineSnapshot {
   return {
     get: (key) => snapshot.view(key), // `ReaderContext.rows` promises no more
     range: (range) => snapshot.range(range),
-    readPart: (key, offset, length) => snapshot.readPart(key, offset, length),
+    readPart: (key, offset, length, buffer) => snapshot.readPart(key, offset, length, buffer),
     close: () => snapshot.close(),
   };
 }

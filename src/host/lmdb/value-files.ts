@@ -34,11 +34,11 @@ export class ValueFileReader {
   }
 
   /** Undefined: there is no such file. Throws DATA_CORRUPT if it is too short or unreadable. */
-  read(key: Uint8Array, offset: number, length: number): Uint8Array | undefined {
+  read(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array | undefined {
     const name = hexOf(key);
     try {
       const file = this.#open.get(name) ?? this.#openFile(name);
-      const bytes = new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
+      const bytes = buffer ?? new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
       for (let done = 0; done < length; ) {
         const read = readSync(file, bytes, done, length - done, offset + done);
         if (read === 0) throw this.#corrupt(name, "the file is truncated", undefined);

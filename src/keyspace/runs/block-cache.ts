@@ -16,47 +16,38 @@ const BLOCK_OVERHEAD_BYTES = 400;
 /** Later blocks of a segment are not cached. */
 const BLOCKS_MAX = 2 ** 12;
 
-/** An approximation of LRU: when the young generation is full, it replaces the old one. */
-class Generations {
+/** Evicts the least recently used blocks. */
+class LruBlocks {
+  bytes = 0;
   readonly #bytesMax: number;
-  #young = new Map<number, Block>();
-  #old = new Map<number, Block>();
-  #youngBytes = 0;
-  #oldBytes = 0;
+  /** The least recently used first. */
+  readonly #blocks = new Map<number, Block>();
+  #lastName = -1;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  get bytes(): number {
-    return this.#youngBytes + this.#oldBytes;
-  }
-
   get(name: number): Block | undefined {
-    const young = this.#young.get(name);
-    if (young !== undefined) return young;
-    const old = this.#old.get(name);
-    if (old === undefined) return undefined;
-    this.#old.delete(name);
-    this.#oldBytes -= sizeOf(old);
-    this.#young.set(name, old);
-    this.#youngBytes += sizeOf(old);
-    return old;
+    const block = this.#blocks.get(name);
+    if (block === undefined || name === this.#lastName) return block;
+    this.#blocks.delete(name);
+    this.#blocks.set(name, block);
+    this.#lastName = name;
+    return block;
   }
 
   set(name: number, block: Block): void {
     if (sizeOf(block) > this.#bytesMax / 4) return;
-    for (const [oldest, evicted] of this.#old) {
-      if (this.bytes + sizeOf(block) <= this.#bytesMax) break;
-      this.#old.delete(oldest);
-      this.#oldBytes -= sizeOf(evicted);
+    this.#blocks.set(name, block);
+    this.#lastName = name;
+    this.bytes += sizeOf(block);
+    if (this.bytes <= this.#bytesMax) return;
+    for (const [oldest, evicted] of this.#blocks) {
+      this.#blocks.delete(oldest);
+      this.bytes -= sizeOf(evicted);
+      if (this.bytes <= this.#bytesMax) break;
     }
-    if (this.bytes + sizeOf(block) > this.#bytesMax) {
-      [this.#old, this.#oldBytes] = [this.#young, this.#youngBytes];
-      [this.#young, this.#youngBytes] = [new Map<number, Block>(), 0];
-    }
-    this.#young.set(name, block);
-    this.#youngBytes += sizeOf(block);
   }
 }
 
@@ -64,15 +55,15 @@ const sizeOf = ({ bytes }: Block): number => bytes.length + BLOCK_OVERHEAD_BYTES
 
 export class BlockCache {
   readonly #bytesMax: number;
-  readonly #blocks: Generations;
-  readonly #recent = new Generations(RECENT_BYTES);
+  readonly #blocks: LruBlocks;
+  readonly #recent = new LruBlocks(RECENT_BYTES);
   readonly #random = new Prng(1);
   hits = 0;
   misses = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
-    this.#blocks = new Generations(bytesMax);
+    this.#blocks = new LruBlocks(bytesMax);
   }
 
   get bytes(): number {

@@ -102,7 +102,7 @@ export function* mergeStep(
   { kernels, limits }: StepContext,
 ): StepWork {
   const layers = segments.layersIn(range).map((layer) => layer.filter(({ segment }) => inputs.has(segment)));
-  const merge = new RowMerge(layers, range, false, discards);
+  const merge = new RowMerge(layers, range, { discards, isTransient: true });
   const writer = new SegmentWriter({ kernels, blockBytes: limits.blockBytes });
   for (let rows = 0, pauseAt = SLICE_ROWS; merge.isValid; merge.next()) {
     const work = rows + writer.bytes / ROW_BYTES;

@@ -7,7 +7,13 @@ import { copy } from "./segment-writer.ts";
 
 /** A cursor that has read this many consecutive blocks reads ahead, and bypasses the cache. */
 const SEQUENTIAL_BLOCKS = 3;
-const READ_AHEAD_BLOCKS_MAX = 32;
+const READ_AHEAD_BLOCKS_MAX = 16;
+
+export interface CursorOptions {
+  readonly reverse?: boolean | undefined;
+  /** The bytes of a row are valid only until the cursor moves. Reading into new memory takes four times as long. */
+  readonly isTransient?: boolean;
+}
 
 export class LayerCursor {
   /** The other fields are meaningful only while this one is true. */
@@ -33,9 +39,12 @@ export class LayerCursor {
   #consecutiveBlocks = 0;
   /** Blocks that were read ahead, the next one last. */
   #ahead: Block[] = [];
+  /** Undefined: the cursor is not transient. */
+  #buffer: Uint8Array | undefined;
 
   /** All parts of `layer` overlap `range`. */
-  constructor(layer: Layer, range: KeyRange, isReverse: boolean) {
+  constructor(layer: Layer, range: KeyRange, { reverse: isReverse = false, isTransient = false }: CursorOptions) {
+    this.#buffer = isTransient ? EMPTY_BYTES : undefined;
     this.#layer = layer;
     this.#range = range;
     this.#isReverse = isReverse;
@@ -132,11 +141,17 @@ export class LayerCursor {
     if (!isNext) this.#ahead = [];
     if (this.#ahead.length === 0 && this.#consecutiveBlocks >= SEQUENTIAL_BLOCKS) {
       const count = Math.min(this.#consecutiveBlocks, READ_AHEAD_BLOCKS_MAX, Math.abs(this.#lastBlock - number) + 1);
+      const bufferOf = this.#buffer && ((length: number): Uint8Array => this.#bufferOf(length));
       this.#ahead = this.#isReverse
-        ? segment.blocks(number - count + 1, number + 1)
-        : segment.blocks(number, number + count).reverse();
+        ? segment.blocks(number - count + 1, number + 1, bufferOf)
+        : segment.blocks(number, number + count, bufferOf).reverse();
     }
     return this.#ahead.pop() ?? segment.block(number);
+  }
+
+  #bufferOf(length: number): Uint8Array {
+    if (this.#buffer === undefined || this.#buffer.length < length) this.#buffer = new Uint8Array(2 * length);
+    return this.#buffer.subarray(0, length);
   }
 
   #growKey(length: number): void {

@@ -98,7 +98,7 @@ export class LayeredView implements ContentView {
     this.#requireReadable(at);
     let left = limit;
     if (left <= 0) return;
-    const stored = new RowMerge(this.#manifest.committed.layersIn(range), range, reverse);
+    const stored = new RowMerge(this.#manifest.committed.layersIn(range), range, { reverse });
     const entries = this.#entries.scan(range, { at, reverse, withDeleted: true })[Symbol.iterator]();
     try {
       for (let next = entries.next(); stored.isValid || next.done !== true; ) {
@@ -128,7 +128,7 @@ export class LayeredView implements ContentView {
     const layers = committed
       .layersIn(before)
       .map((layer) => layer.filter((part) => newestOf(part) > after && oldestOf(part) <= upTo));
-    for (const stored = new RowMerge(layers, before); stored.isValid; stored.next())
+    for (const stored = new RowMerge(layers, before, { isTransient: true }); stored.isValid; stored.next())
       if (hasChanged(stored)) return stored.key();
     return entry;
   }

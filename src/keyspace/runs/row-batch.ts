@@ -132,7 +132,7 @@ export function* scanBatches(
 ): Generator<RowBatch, void, undefined> {
   const cleared = { cleared: manifest.cleared.filter((each) => rangesOverlap(each, range)) };
   const hasCleared = cleared.cleared.length > 0;
-  const stored = new RowMerge(manifest.committed.layersIn(range), range);
+  const stored = new RowMerge(manifest.committed.layersIn(range), range, { isTransient: true });
   const iterator = entries[Symbol.iterator]();
   const copied = new Batch();
   const inPlace = new BlockBatches(at);

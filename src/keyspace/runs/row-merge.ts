@@ -8,7 +8,7 @@ import { Slab } from "../../base/slab.ts";
 import { EVERY_KEY, isEmptyRange, type KeyRange } from "../key-range.ts";
 import { type Block, KIND_BITS, KIND_MASK, RowKind } from "./block.ts";
 import { type Discards, includes, NO_DISCARDS } from "./discards.ts";
-import { compareKeys, LayerCursor } from "./layer-cursor.ts";
+import { type CursorOptions, compareKeys, LayerCursor } from "./layer-cursor.ts";
 import type { CursorRow, KeyCursor } from "./provisional-run.ts";
 import type { Segment } from "./segment.ts";
 import { type Layer, partsOf, SegmentList, type SegmentPart } from "./segment-list.ts";
@@ -92,11 +92,15 @@ export class RowMerge extends KeyRows implements KeyCursor {
   readonly #discards: Discards;
 
   /** All parts of `layers` overlap `range`. */
-  constructor(layers: readonly Layer[], range: KeyRange, isReverse = false, discards: Discards = NO_DISCARDS) {
+  constructor(
+    layers: readonly Layer[],
+    range: KeyRange,
+    options: CursorOptions & { readonly discards?: Discards | undefined } = {},
+  ) {
     super();
-    this.#all = isEmptyRange(range) ? [] : layers.map((layer) => new LayerCursor(layer, range, isReverse));
-    this.#direction = isReverse ? -1 : 1;
-    this.#discards = discards;
+    this.#all = isEmptyRange(range) ? [] : layers.map((layer) => new LayerCursor(layer, range, options));
+    this.#direction = options.reverse === true ? -1 : 1;
+    this.#discards = options.discards ?? NO_DISCARDS;
     this.#sort();
   }
 
@@ -174,5 +178,5 @@ export class RowMerge extends KeyRows implements KeyCursor {
 /** A cursor over one segment, for example from `openSegment`. The rows have their stamps as they were written. */
 export function segmentCursor(segment: Segment, range: KeyRange = EVERY_KEY, reverse = false): KeyCursor {
   const parts = partsOf(segment, range, { firstSequence: 0, level: 0, commit: undefined });
-  return new RowMerge(new SegmentList(parts).layers, range, reverse);
+  return new RowMerge(new SegmentList(parts).layers, range, { reverse });
 }

@@ -68,8 +68,8 @@ export class SegmentStore implements SegmentSource {
     return new Segment({ id, length, kernels, source: this, bytes: undefined });
   }
 
-  readSegment(id: number, offset: number, length: number): Uint8Array {
-    return this.#port.readPart(segmentKey(id), offset, length);
+  readSegment(id: number, offset: number, length: number, buffer?: Uint8Array): Uint8Array {
+    return this.#port.readPart(segmentKey(id), offset, length, buffer);
   }
 
   corrupted(error: AlthingError): unknown {

@@ -118,6 +118,6 @@ test("the block cache stays within its size, and admits a block that is read oft
     read(i);
     if (i % 1_001 === 0 && read(0)) hits++;
   }
-  expect(cache.bytes).toBeLessThan(100_000 + 256 * 1024 + 2 * 500);
+  expect(cache.bytes).toBeLessThanOrEqual(100_000 + 256 * 1024);
   expect(hits).toBeGreaterThan(50);
 });

@@ -16,8 +16,8 @@ import type { BlockCache } from "./block-cache.ts";
 
 /** Where stored segments are read. */
 export interface SegmentSource {
-  /** Throws DATA_CORRUPT if the bytes do not exist. */
-  readSegment(id: number, offset: number, length: number): Uint8Array;
+  /** Throws DATA_CORRUPT if the bytes do not exist. `buffer` is as in `EngineReader.readPart`. */
+  readSegment(id: number, offset: number, length: number, buffer?: Uint8Array): Uint8Array;
   /** Reports a failed checksum, and returns the error to throw. */
   corrupted(error: AlthingError): unknown;
   readonly blockCache: BlockCache | undefined;
@@ -144,11 +144,11 @@ export class Segment {
     return block;
   }
 
-  /** The blocks in [first, end), with one read and without the cache. */
-  blocks(first: number, end: number): Block[] {
+  /** The blocks in [first, end), with one read and without the cache. `bufferOf` may return the memory for them. */
+  blocks(first: number, end: number, bufferOf?: (length: number) => Uint8Array): Block[] {
     const index = this.#index;
     const offset = field(index, first - 1, END);
-    const bytes = this.#read(offset, field(index, end - 1, END) - offset);
+    const bytes = this.#read(offset, field(index, end - 1, END) - offset, bufferOf);
     const blocks: Block[] = [];
     for (let i = first; i < end; i++) {
       const part = bytes.subarray(field(index, i - 1, END) - offset, field(index, i, END) - offset);
@@ -181,10 +181,10 @@ export class Segment {
     }
   }
 
-  #read(offset: number, length: number): Uint8Array {
+  #read(offset: number, length: number, bufferOf?: (length: number) => Uint8Array): Uint8Array {
     if (this.#bytes !== undefined) return this.#bytes.subarray(offset, offset + length);
     assert(this.#source !== undefined, "a segment has bytes or a source");
-    return this.#source.readSegment(this.id, offset, length);
+    return this.#source.readSegment(this.id, offset, length, bufferOf?.(length));
   }
 
   #corrupt(reason: string): unknown {

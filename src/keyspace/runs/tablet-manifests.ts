@@ -29,7 +29,7 @@ const REWRITES_KEPT = 16;
 
 export function runCursorOf({ runs }: Manifest, owner: string, range: KeyRange, reverse = false): KeyCursor {
   const run = runs.find((each) => each.owner === owner);
-  return new RowMerge(run?.segments.layersIn(range) ?? [], range, reverse, run?.discards);
+  return new RowMerge(run?.segments.layersIn(range) ?? [], range, { reverse, discards: run?.discards });
 }
 
 export const stateViewOf = (view: ContentView, manifest: Manifest): StateView => ({

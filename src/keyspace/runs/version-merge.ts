@@ -31,7 +31,7 @@ export class VersionMerge {
   /** The key is the first `keyLength` bytes. */
   keyBytes: Uint8Array = EMPTY_BYTES;
   keyLength = 0;
-  /** The first `count` are the versions of the key, the newest first. There may be none. */
+  /** The first `count` are the versions of the key, the newest first. There may be none. Valid until `next`. */
   rows: readonly MergedRow[] = [];
   count = 0;
   /** The entries that were read so far, and the size of their keys and values. */
@@ -50,7 +50,7 @@ export class VersionMerge {
     const { entries, manifest, range } = options;
     this.#options = options;
     this.#cleared = { cleared: manifest.cleared.filter((cleared) => rangesOverlap(cleared, range)) };
-    this.#stored = new RowMerge(manifest.committed.layersIn(range), range);
+    this.#stored = new RowMerge(manifest.committed.layersIn(range), range, { isTransient: true });
     this.#entries = entries.versions(range)[Symbol.iterator]();
     this.#nextEntry();
   }

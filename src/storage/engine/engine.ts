@@ -37,8 +37,9 @@ export interface EngineReader {
   /**
    * A part of a large value. The bytes must not be modified, and may not be verified: the value has its own checksums.
    * A snapshot does not preserve large values. Throws DATA_CORRUPT if the value or the part does not exist.
+   * The engine may use `buffer`, which has `length` bytes, for the result.
    */
-  readPart(key: Uint8Array, offset: number, length: number): Uint8Array;
+  readPart(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array;
 }
 
 /** A reader of an engine without rows. */

@@ -103,9 +103,11 @@ export class MemoryEngine implements Engine {
     return readRange(this.#map, this.#kernels, range);
   }
 
-  readPart(key: Uint8Array, offset: number, length: number): Uint8Array {
+  readPart(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array {
     this.#checkOpen();
-    return partOf(this.#map.get(this.#kernels.latin1(key))?.value, offset, length);
+    const part = partOf(this.#map.get(this.#kernels.latin1(key))?.value, offset, length);
+    buffer?.set(part); // as LMDB's engine does, so that simulations detect a buffer that is reused too early
+    return buffer ?? part;
   }
 
   async write(writes: readonly EngineWrite[]): Promise<void> {
@@ -138,7 +140,7 @@ export class MemoryEngine implements Engine {
     return {
       get: (key) => open().get(this.#kernels.latin1(key))?.value.slice(),
       range: (range) => readRange(open(), this.#kernels, range),
-      readPart: (key, offset, length) => this.readPart(key, offset, length),
+      readPart: (key, offset, length, buffer) => this.readPart(key, offset, length, buffer),
       close: () => {
         view = undefined;
       },
