@@ -118,7 +118,8 @@ export function* mergeStep(
   }
   return {
     range: { from: range.from, to: merge.isValid ? new Uint8Array(merge.key()) : range.to },
-    inputs,
+    // Not all of the job's inputs: its run may have been committed, and this one may only have the same owner.
+    inputs: new Set(layers.flat().map(({ segment }) => segment)),
     bytes: writer.rows === 0 ? undefined : writer.finish(),
     folded: [],
     entryBytes: 0,

@@ -174,6 +174,17 @@ describe("compaction", () => {
     expect([node.manifest.committed.layers.length, node.rows().length]).toEqual([1, keys.length]);
   });
 
+  test("does not continue the merge of a committed run with a later run of the same owner", async () => {
+    const node = new Node();
+    for (let i = 0; i < compaction.mergeWidth; i++) node.flush(names(500), "v");
+    await node.save();
+    await node.store.gcStep();
+    node.store.commitRun("t", timestamp(10));
+    node.flush(["later"], "w");
+    await node.clean();
+    expect(node.rows().length).toBe(500);
+  });
+
   test("does not rewrite a load in key order", async () => {
     const node = new Node();
     for (let i = 0; i < 20; i++) node.flush(names(2_000).slice(100 * i, 100 * i + 100), "a value of some length");
