@@ -57,6 +57,7 @@ const slow: readonly string[] = [
   "src/sql/budget/{budget,every-function}.test.ts",
   "src/sql/dml/batch-boundaries.test.ts",
   "src/sql/query/differential.test.ts",
+  "src/sql/query/loops/loops-differential.test.ts",
   "src/sql/query/run/spilling.test.ts",
   "src/sql/schema-change/online-change.test.ts",
   "src/sql/session/{complex-statements,leased-scripts}.test.ts",

@@ -32,6 +32,8 @@ export interface RowBatch {
   readonly valueEnds: Int32Array;
   /** The number of keys that were examined, including those without a visible row. */
   readonly examined: number;
+  /** `bytes` is a block, from which nothing was copied. */
+  readonly isInPlace: boolean;
   /** Returns a copy of the key of a row. */
   key(row: number): Uint8Array;
   /** Returns the key at which a scan continues after this batch. */
@@ -53,6 +55,7 @@ class Batch implements RowBatch {
   valueStarts: Int32Array = this.keyStarts;
   valueEnds: Int32Array = this.keyStarts;
   examined = 0;
+  isInPlace = false;
   /** The suffix of the last examined key, in `bytes`. */
   lastStart = 0;
   lastEnd = 0;
@@ -211,6 +214,7 @@ class BlockBatches {
     const batch = isEveryRowVisible ? this.#all : this.#some;
     batch.reserve(end - first, isEveryRowVisible);
     batch.bytes = block.bytes;
+    batch.isInPlace = true;
     batch.keyPrefix = block.prefix;
     batch.examined = end - first;
     batch.lastStart = block.offset(block.count + end - 1);

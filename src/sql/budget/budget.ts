@@ -24,6 +24,8 @@ export const BYTE_WORK = 4;
 export const LONG_WORK = 10_000_000;
 /** sql-budget/time-slice */
 export const BATCH_BYTES: number = 4 * 1024 * 1024;
+/** Keys are built outside the watchdog, so this estimate bounds them: 300 MB of strings, or a million integers. */
+const KEY_WORK_MAX = 1_250_000_000;
 const SLICE_WORK = 1_000_000;
 const SLICE_MS = 1;
 /** After a longer step the statement sleeps for a share of that time: other requests need several iterations. */
@@ -148,6 +150,12 @@ export class Budget {
 
   spend(work: number): void {
     if ((this.#work += work) >= SLICE_WORK) this.#checkpoint();
+  }
+
+  /** For building or hashing keys. Fails with 54000 if it is too much. */
+  spendOnKey(work: number): void {
+    if (work > KEY_WORK_MAX) throw this.stepTooLong();
+    this.spend(work);
   }
 
   /** Records the creation of a value of this size. */

@@ -3,6 +3,7 @@
  * execution that combines them.
  * Leaves  running them to `statement-runner.ts`.
  */
+
 import type { RangeVar } from "@pgsql/types";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { statementTimeout } from "../budget/budget.ts";
@@ -11,6 +12,7 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
 import { nameOfRange } from "../ddl/ddl-context.ts";
 import { ChangeWork } from "../dml/change-work.ts";
+import { loopOptionsOf } from "../query/loops/loop-options.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
 import { concurrentUpdate, hasState, notSupported, SqlError } from "../sql-error.ts";
 import { PendingNotifications } from "../state/pending-notifications.ts";
@@ -236,6 +238,7 @@ export class StatementSetup {
       writes: checked,
       memoryBytesMax: settings.number("work_mem") * PLANNED_ROWS_BYTES,
       batchSizes: services.batchSizes,
+      loops: loopOptionsOf(settings.get("althing.generated_loops")),
       check: this.watch(),
       temporaryFiles: services.temporaryFiles(),
       pause: this.#pause,

@@ -9,6 +9,7 @@ import { PGlite } from "@electric-sql/pglite";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
+import { type LoopOptions, loopOptions } from "./loops/loop-options.ts";
 import { createSql, MemoryTables } from "./testing/memory-tables.ts";
 import { checkPartitionedRows } from "./testing/partitioned-rows.ts";
 import { randomJoin, withRandomStatistics } from "./testing/random-joins.ts";
@@ -46,8 +47,15 @@ async function theirs(sql: string, isOrdered: boolean): Promise<string> {
   }
 }
 
+/** The result with closures, which must also be the result with generated loops. */
 async function ours(tables: MemoryTables, sql: string, isOrdered: boolean): Promise<string> {
-  const result = await outcomeOf(() => runQuery(tables, sql));
+  const result = await oursWith(loopOptions.off, tables, sql, isOrdered);
+  expect(await oursWith(loopOptions.on, tables, sql, isOrdered), sql).toBe(result);
+  return result;
+}
+
+async function oursWith(loops: LoopOptions, tables: MemoryTables, sql: string, isOrdered: boolean): Promise<string> {
+  const result = await outcomeOf(() => runQuery(tables, sql, undefined, { loops }));
   if (!("rows" in result)) return result.sqlState;
   const lines = result.rows.map(lineOf);
   return [

@@ -15,6 +15,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import type { LoopOptions } from "./loops/loop-options.ts";
 import type { TemporaryFiles } from "./run/temporary-files.ts";
 
 /** A quoted literal, with the type and value that it was resolved to. */
@@ -86,6 +87,8 @@ export interface Execution {
   readonly memoryBytesMax: number;
   /** Default: `defaultBatchSizes`. */
   readonly batchSizes?: BatchSizes | undefined;
+  /** Default: `loopOptions.auto`. */
+  readonly loops?: LoopOptions | undefined;
   /** For spilling. Without them, or if an operator cannot spill, the statement fails with 53200. */
   readonly temporaryFiles?: TemporaryFiles | undefined;
   /** Resolves when the next few milliseconds of work may begin. Called between batches. */

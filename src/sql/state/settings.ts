@@ -76,6 +76,12 @@ const definitions: readonly Definition[] = [
     "0",
     "Queries may read data this old from the local replica; 0: never.",
   ),
+  define(
+    "althing.generated_loops",
+    choice("auto", "on", "off"),
+    "auto",
+    "Whether scans, joins and aggregates run as generated code. auto: for large tables.",
+  ),
   define("application_name", text, "", "The application name that the client reports.", reported),
   define("bytea_output", choice("hex", "escape"), "hex", "How bytea is written."),
   define("check_function_bodies", boolean, "on"),

@@ -27,11 +27,11 @@ export interface StoredColumn {
   readonly missing: SqlValue;
 }
 
-const VERSION = 1;
-const WIDE_IDS = 1;
+export const VERSION = 1;
+export const WIDE_IDS = 1;
 /** Two bits: 0 one byte, 1 two bytes, 2 four bytes. */
-const END_WIDTH_SHIFT = 1;
-const HEADER = 6;
+export const END_WIDTH_SHIFT = 1;
+export const HEADER = 6;
 
 /** Reused for every row, because allocating buffers would cost more than filling them. */
 const scratch = { head: new ByteWriter(256), body: new ByteWriter(4_096) };

@@ -15,30 +15,31 @@ import { isCoreError } from "../../base/errors.ts";
 import { ROW_UNITS, type SliceMeter } from "../../base/slices.ts";
 import { type ExportedRange, type ExportRequest, openExportedRange } from "../../keyspace/exported-range.ts";
 import { compareEnds } from "../../keyspace/key-range.ts";
-import type { Version } from "../../keyspace/tablet-state.ts";
+import type { RowBatch } from "../../keyspace/runs/row-batch.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { ReaderJob, ReaderLane } from "../../storage/engine/reader-lane.ts";
 import type { ReaderWork, ReaderWorks } from "../../storage/engine/reader-work.ts";
 import type { ComputeRequest, TabletResponse } from "../tablet-protocol.ts";
 import { decodeResponse, encodeResponse } from "../tablet-wire.ts";
 import type { Row } from "../transaction-service.ts";
-import { valueOf } from "./stored-value.ts";
 
 /** One run of a program. Its functions may throw anything (row-program/optional). */
 export interface ProgramRun {
-  /** Processes the next row, in key order. */
-  add(key: Uint8Array, value: Uint8Array): void;
-  /** How many rows `finish` would return now, and about how many bytes. */
-  readonly rows: number;
-  readonly bytes: number;
+  /** Processes rows from `from` to before `to`, at least one, and returns the next row. Rows arrive in key order. */
+  add(batch: RowBatch, from: number, to: number): number;
+  /** The response has about its maximum size (row-program/bounded). */
+  readonly isFull: boolean;
   finish(): readonly Row[];
 }
 
-export type OpenProgram = (program: Uint8Array, kernels: Kernels) => ProgramRun;
+/** `limit`: the size of a response, in rows. */
+export type OpenProgram = (program: Uint8Array, kernels: Kernels, limit: number) => ProgramRun;
 
-/** row-program/bounded: maximum rows that a request reads per row that it may return. Likewise for bytes. */
+/** row-program/bounded: the work of a request, in rows read from the engine per row that it may return. */
 const READ_AMPLIFICATION_MAX = 32;
-const RESPONSE_BYTES_MAX = 1024 * 1024;
+/** The units of a `SliceMeter`. Rows that are read in their block cost much less than others. */
+const COPIED_UNITS = { row: ROW_UNITS, byte: 1 };
+const IN_PLACE_UNITS = { row: ROW_UNITS / 32, byte: 1 / 8 };
 const WORK = "row-program";
 const NOT_COMPUTED: TabletResponse = { type: "done" };
 
@@ -76,8 +77,8 @@ export function rowProgramWorks(open: OpenProgram): ReaderWorks {
     const { kernels, meter } = context;
     const input = new ByteReader(head);
     const limit = input.varint();
-    const rows = openExportedRange(new ByteReader(range), context.rows, kernels).rows();
-    const response = yield* computeRows(() => open(input.raw(input.remaining), kernels), rows, limit, meter);
+    const batches = openExportedRange(new ByteReader(range), context.rows, kernels).batches();
+    const response = yield* computeRows(() => open(input.raw(input.remaining), kernels, limit), batches, limit, meter);
     yield encodeResponse(response);
   };
   return { [WORK]: work };
@@ -86,21 +87,26 @@ export function rowProgramWorks(open: OpenProgram): ReaderWorks {
 /** row-program/optional, row-program/bounded. `limit` applies to the rows of the response. */
 export function* computeRows(
   open: () => ProgramRun,
-  rows: Iterable<readonly [key: Uint8Array, version: Version]>,
+  batches: Iterable<RowBatch>,
   limit: number,
   meter: SliceMeter,
 ): Generator<undefined, TabletResponse, void> {
   try {
     const run = open();
-    let rowsLeft = READ_AMPLIFICATION_MAX * limit;
-    let bytesLeft = READ_AMPLIFICATION_MAX * RESPONSE_BYTES_MAX;
-    for (const [key, { value }] of rows) {
-      const isFull = run.rows >= limit || run.bytes > RESPONSE_BYTES_MAX;
-      if (isFull || rowsLeft-- === 0 || bytesLeft < 0) return { type: "computed", rows: run.finish(), more: key };
-      if (value !== undefined) run.add(key, valueOf(value));
-      const bytes = value?.length ?? 0;
-      bytesLeft -= bytes;
-      if (meter.spend(ROW_UNITS + bytes)) yield;
+    let unitsLeft = READ_AMPLIFICATION_MAX * limit * ROW_UNITS;
+    for (const batch of batches) {
+      const { count, valueStarts, valueEnds } = batch;
+      const { row: rowUnits, byte: byteUnits } = batch.isInPlace ? IN_PLACE_UNITS : COPIED_UNITS;
+      const before = unitsLeft;
+      for (let from = 0; from < count; ) {
+        if (run.isFull || unitsLeft <= 0) return { type: "computed", rows: run.finish(), more: batch.key(from) };
+        const next = run.add(batch, from, Math.min(count, from + Math.ceil(unitsLeft / rowUnits)));
+        unitsLeft -= (next - from) * rowUnits + ((valueEnds[next - 1] ?? 0) - (valueStarts[from] ?? 0)) * byteUnits;
+        from = next;
+      }
+      unitsLeft -= (batch.examined - count) * rowUnits;
+      if (unitsLeft <= 0 && count === 0) return { type: "computed", rows: run.finish(), more: batch.resumeKey() };
+      if (meter.spend(before - unitsLeft)) yield;
     }
     return { type: "computed", rows: run.finish(), more: undefined };
   } catch {

@@ -18,8 +18,11 @@ export const strengthOfWrite = ({ value, strength }: Pick<Write, "value" | "stre
 export const strengthByte = ({ strength }: Pick<Write, "strength">): number =>
   strength === "update" ? UPDATE : NO_KEY_UPDATE;
 
+/** Where the value begins, after the strength byte. */
+export const VALUE_OFFSET = 1;
+
 /** The value without the strength byte; a view. */
-export const valueOf = (stored: Uint8Array): Uint8Array => stored.subarray(1);
+export const valueOf = (stored: Uint8Array): Uint8Array => stored.subarray(VALUE_OFFSET);
 
 export const strengthOf = (stored: StoredValue): Write["strength"] =>
   stored !== undefined && stored[0] === NO_KEY_UPDATE ? "no-key-update" : "update";

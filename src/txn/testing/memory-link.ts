@@ -3,12 +3,15 @@
  * over simple stores, logs that are applied in the next event-loop iteration, and a clock that the test advances.
  * `txn-world.ts` has a network with faults.
  */
+
 import { assert } from "../../base/assert.ts";
 import type { AlthingError } from "../../base/errors.ts";
 import { term } from "../../base/ids.ts";
 import { runToEnd, unlimited } from "../../base/slices.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
+import { EMPTY_MANIFEST } from "../../keyspace/runs/manifest.ts";
+import { scanBatches } from "../../keyspace/runs/row-batch.ts";
 import { NaiveTablet } from "../../keyspace/testing/naive-tablet.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
@@ -59,7 +62,7 @@ export class MemoryLink implements TabletLink {
   /** False: a leader fails to prove its leadership for a locked read that requests it. */
   provesLockedReads = true;
   /** Runs row programs. Without it no tablet does. */
-  programs: ((program: Uint8Array) => ProgramRun) | undefined;
+  programs: ((program: Uint8Array, limit: number) => ProgramRun) | undefined;
   /** How often the oracle was called. */
   oracleCalls = 0;
   /** False: if a one-phase commit or its response was lost, its probes are lost too, so its outcome stays unknown. */
@@ -161,8 +164,9 @@ export class MemoryLink implements TabletLink {
     if (request.type === "locked-read" && settled.type === "locked-values")
       return { ...settled, isProved: request.needsProof && this.provesLockedReads };
     if (request.type !== "compute" || settled.type !== "done" || programs === undefined) return settled;
-    const rows = state.scan(request.range, { at: request.at, withDeleted: true });
-    return runToEnd(computeRows(() => programs(request.program), rows, request.limit, unlimited));
+    const { range, at, program, limit } = request;
+    const batches = scanBatches(state.scan(range, { at, withDeleted: true }), EMPTY_MANIFEST, range, at);
+    return runToEnd(computeRows(() => programs(program, limit), batches, limit, unlimited));
   }
 
   notify(process: number, message: DeadlockMessage): void {

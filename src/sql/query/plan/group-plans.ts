@@ -3,8 +3,9 @@
 import type { AggregateCall, Expression, FrameBound, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, constantOf, nullTest, variableOf } from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
+import { typedAggregate } from "../loops/typed-aggregate.ts";
 import { statesColumn } from "../programs/row-program.ts";
-import { aggregate } from "../run/aggregate.ts";
+import type { AggregateSpec } from "../run/aggregate.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import type { AsyncCompute, Compute } from "../run/compute.ts";
 import type { Operator } from "../run/operator.ts";
@@ -86,7 +87,7 @@ export function planAggregate(
     input.operator.info.rows * 0.02,
     isPlain ? [] : [["Group Key", groupBy]],
   );
-  return aggregate({
+  const spec: AggregateSpec = {
     input: input.operator,
     keys,
     keyTypes: node.keys.map(({ expression }) => expression.dataType),
@@ -102,7 +103,8 @@ export function planAggregate(
     hasSetNumber: node.setNumber !== undefined,
     variables: variablesOf({ ...node, aggregates }),
     info,
-  });
+  };
+  return typedAggregate(spec, groupBy, planner.layoutOf(input.operator, frame));
 }
 
 interface PreparedInput {

@@ -6,6 +6,7 @@ import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tr
 import {
   conjunction,
   conjunctsOf,
+  hasSideEffects,
   hasVolatile,
   isVolatile,
   mapChildren,
@@ -15,12 +16,13 @@ import {
   variablesIn,
 } from "../bound/expression.ts";
 import { hasLocks, idsOf, inputsOf, someExpression, variablesOf } from "../bound/query-node.ts";
+import { typedHashJoin } from "../loops/typed-join.ts";
 import { adaptiveJoin } from "../run/adaptive-join.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import { hashJoin } from "../run/hash-join.ts";
 import { nestedLoop } from "../run/join.ts";
 import { mergeJoin } from "../run/merge-join.ts";
-import type { Operator } from "../run/operator.ts";
+import { type Operator, positionsOf } from "../run/operator.ts";
 import { Frame } from "../run/row-layout.ts";
 import { project } from "../run/row-operators.ts";
 import { fillerOf } from "../run/subquery.ts";
@@ -195,7 +197,7 @@ function joined(
   right: Operator,
   pairs: readonly Pair[],
   rest: Expression | undefined,
-  { frame }: RequiredProperties,
+  { needed, frame, rowGoal, order }: RequiredProperties,
   method: "merge" | "hash" | "ordered-hash",
 ): Operator {
   const all = planner.layoutOf({ variables: [...left.variables, ...right.variables] }, frame);
@@ -220,9 +222,19 @@ function joined(
     right: pairs.map((pair) => compile(pair.right, rightLayout)),
     types: pairs.map((pair) => pair.left.dataType),
   };
-  return method === "merge"
-    ? mergeJoin({ ...base, info }, keys)
-    : hashJoin({ ...base, info }, { ...keys, isOrderNeeded: method === "ordered-hash" });
+  if (method === "merge") return mergeJoin({ ...base, info }, keys);
+  const isOrderNeeded = method === "ordered-hash";
+  const mayStopEarly = rowGoal !== undefined && (order === undefined || isOrderNeeded);
+  return typedHashJoin({
+    join: { ...base, info },
+    overRows: (join) => hashJoin(join, { ...keys, isOrderNeeded }),
+    keys: pairs,
+    condition: rest,
+    needed,
+    layoutOf: (variables) => all.over(positionsOf(variables)),
+    mayReadAhead: () =>
+      !mayStopEarly && !hasVolatile(node.left) && !hasLocks(node.left) && !someExpression(node.left, hasSideEffects),
+  });
 }
 
 /** A nested loop that re-executes the right side for each left row. */

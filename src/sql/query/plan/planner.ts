@@ -19,6 +19,7 @@ import type { Expression, QueryNode, SetColumn, SortKey, Variable } from "../bou
 import { conjunctsOf, hasSideEffects, isVolatile, variableOf, variablesInAll } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { hasLocks, idsOf, inputsOf, variablesOf } from "../bound/query-node.ts";
+import { typedFilter, typedProjection } from "../loops/typed-operators.ts";
 import type { PlanContext } from "../query-plan.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import { lockRows } from "../run/lock-rows.ts";
@@ -150,15 +151,18 @@ export class Planner implements Planning {
       variables.every(({ id }, i) => operator.variables[i]?.id === id);
     if (isSame) return operator;
     const layout = this.layoutOf(operator, undefined);
-    const computes = variables.map((variable) => compile(variableOf(variable), layout));
-    return project(operator, variables, computes, operator.info);
+    const outputs = variables.map((variable) => variableOf(variable));
+    const computes = outputs.map((e) => compile(e, layout));
+    return typedProjection(project(operator, variables, computes, operator.info), operator, outputs, layout);
   }
 
   filtered(input: Operator, condition: Expression, frame: Frame | undefined): Operator {
-    const compute = compileAsync(condition, this.layoutOf(input, frame));
+    const layout = this.layoutOf(input, frame);
+    const compute = compileAsync(condition, layout);
     const rows = input.info.rows * this.selectivityOf(condition);
     const info = this.describe("Filter", [input], rows, input.info.rows * 0.01, [["Filter", [condition]]]);
-    return filter(input, compute, { isAsync: isAsync(condition), hasSideEffects: hasSideEffects(condition) }, info);
+    const traits = { isAsync: isAsync(condition), hasSideEffects: hasSideEffects(condition) };
+    return typedFilter(filter(input, compute, traits, info), input, condition, layout);
   }
 
   unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator {
@@ -315,7 +319,8 @@ export class Planner implements Planning {
     if (isSame) return { operator: { ...input.operator, variables }, isOrdered };
     if (!expressions.some(isAsync)) {
       const computes = expressions.map((e) => compile(e, layout));
-      return { operator: project(input.operator, variables, computes, info), isOrdered };
+      const projection = project(input.operator, variables, computes, info);
+      return { operator: typedProjection(projection, input.operator, expressions, layout), isOrdered };
     }
     const computes = expressions.map((e) => compileAsync(e, layout));
     const hasEffects = node.input.type !== "one-row" && expressions.some(hasSideEffects);

@@ -11,6 +11,7 @@ import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tr
 import { conjunction, hasSideEffects, keyOf, mayFail, some, variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { idsOf } from "../bound/query-node.ts";
+import { TypedScan } from "../loops/typed-scan.ts";
 import { planProgram } from "../programs/plan-program.ts";
 import { statesColumn } from "../programs/row-program.ts";
 import { compile, isAsync } from "../run/compile-expression.ts";
@@ -98,12 +99,15 @@ export function planScan(
     best.index.key.length > 0 &&
     best.span.equal.length === best.index.key.length &&
     best.span.equal.every(({ operator: op }) => op !== "null");
+  const isInOrder = required.order === undefined || best.direction !== undefined;
+  const limit = above === undefined && isInOrder ? required.limit : undefined;
   const program =
     isLookup || best.secondary !== undefined || best.direction === "reversed"
       ? undefined
       : planProgram({
           columns: read,
-          hasUnusedColumns: !hasStored && projected.length < columns.length,
+          needed: hasKey || hasStored ? undefined : withColumns(required.needed, [above]),
+          mayStopEarly: limit !== undefined || best.entriesRead < best.rows,
           conditions: plain,
           grouping: above === undefined && !hasKey && !hasStored ? required.grouping : undefined,
           outerLayout,
@@ -155,21 +159,27 @@ export function planScan(
   } else {
     const all = entriesOf(storagePrefix(best.index.storage));
     const ranges = isConstrained(best.span) ? rangesOf(best.index, best.span, outerLayout, planner.types) : () => [all];
+    const guardedRanges = guarded(ranges, guards, outerLayout);
+    const typedScan =
+      program?.isPacked === true
+        ? new TypedScan({ variables, columns: read.map(({ stored }) => stored), condition, program, layout })
+        : undefined;
+    // Short ranges are read in batches instead.
+    const isOneRange = frame === undefined && isSingle(best.span);
     operator = scan({
       table,
       parts,
       variables,
-      ranges: guarded(ranges, guards, outerLayout),
+      ranges: guardedRanges,
       frame,
       isIndex: best.secondary !== undefined,
       isReversed: best.direction === "reversed",
       condition: compute,
-      limit:
-        above === undefined && (required.order === undefined || best.direction !== undefined)
-          ? required.limit
-          : undefined,
+      limit,
       firstRows: best.entriesRead < best.rows ? Math.ceil(best.entriesRead) : undefined,
       program: program?.encode,
+      unpacker: typedScan,
+      typed: isOneRange && program?.mayStopEarly === false ? typedScan?.source(guardedRanges, best.rows) : undefined,
       info,
     });
   }

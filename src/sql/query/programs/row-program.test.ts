@@ -5,6 +5,7 @@
 import { beforeAll, describe, expect, test } from "vitest";
 import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
 import { MemoryServer, type TestSession } from "../../session/testing/memory-server.ts";
+import { isPacked, packedRowCount } from "../loops/packed-page.ts";
 
 const ROWS = 300;
 
@@ -19,12 +20,12 @@ class Rig {
     const { server } = this;
     const { link } = server.cluster;
     const open = link.programs;
-    link.programs = (program): ProgramRun => {
-      const run = open?.(program) as ProgramRun; // the server has set it
+    link.programs = (program, limit): ProgramRun => {
+      const run = open?.(program, limit) as ProgramRun; // the server has set it
       const finish = run.finish.bind(run);
       run.finish = () => {
         const rows = finish();
-        this.answered += rows.length;
+        for (const row of rows) this.answered += isPacked(row) ? packedRowCount(row[1]) : 1;
         this.runs++;
         return rows;
       };
@@ -46,7 +47,7 @@ class Rig {
   }
 }
 
-describe("pushdown/stored-row-format, pushdown/partial-group-row, pushdown/send-constants: few rows are sent", () => {
+describe("pushdown/packed-pages, pushdown/partial-group-row, pushdown/send-constants: few rows are sent", () => {
   const rig = new Rig();
   let sessions: Awaited<ReturnType<Rig["open"]>>;
   beforeAll(async () => {

@@ -1,32 +1,45 @@
 /**
  * A row program is the plan fragment that a tablet applies to the rows of a large scan before it sends them (ADR 31):
- * filter, projection or partial aggregation. This file runs it in a reader thread. `plan-program.ts` builds it.
+ * filter, projection or partial aggregation. This file runs it in a reader thread, with the loops of `loops/`.
+ * `plan-program.ts` builds it.
  *
- * pushdown/stored-row-format. The output is in the stored row format, so the gateway treats it like any other rows, and
- *     one scan may receive pages of both kinds.
+ * pushdown/packed-pages. The output is packed by column (`loops/packed-page.ts`), unless the scan needs keys or stored
+ *     rows. One scan may receive packed pages and plain ones, in key order.
  * pushdown/partial-group-row. A group is output as its first row, with its aggregate states in an extra column. The
- *     aggregation on the gateway merges that column instead of adding the row.
+ *     aggregation on the gateway merges that column instead of adding the row. When there are too many groups, the rows
+ *     of further ones follow without states.
  *
  *     SELECT city, sum(n) FROM t WHERE n > 0 GROUP BY city
  *     in    (1, Oslo, 5) (2, Bern, 0) (3, Oslo, 2)
  *     out   (Oslo, 5, states: 7)
  */
-import { equalBytes, fromUtf8 } from "../../../base/bytes.ts";
+import { assert } from "../../../base/assert.ts";
+import { ByteReader, ByteWriter, equalBytes, fromUtf8 } from "../../../base/bytes.ts";
+import type { RowBatch } from "../../../keyspace/runs/row-batch.ts";
 import type { Kernels } from "../../../ports/kernels.ts";
 import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
+import { VALUE_OFFSET } from "../../../txn/tablet/stored-value.ts";
 import { Budget } from "../../budget/budget.ts";
+import type { MaybePromise } from "../../maybe-promise.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
-import { encodeRow, RowReader, type StoredColumn } from "../../values/row-codec.ts";
+import type { StoredColumn } from "../../values/row-codec.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
-import type { SqlRow } from "../../values/sql-row.ts";
-import type { SqlValue } from "../../values/sql-value.ts";
 import { byteaType } from "../../values/text-types.ts";
 import { builtinTypes } from "../../values/type-registry.ts";
-import type { AggregateCall, Expression } from "../bound/bound-tree.ts";
-import { compile } from "../run/compile-expression.ts";
-import type { Compute } from "../run/compute.ts";
+import type { Expression } from "../bound/bound-tree.ts";
+import type { Call } from "../loops/accumulators.ts";
+import { ColumnStore, ColumnWriter } from "../loops/column-writer.ts";
+import { FilterLoop, FilterRun } from "../loops/filter-loop.ts";
+import { GroupLoop, GroupTable } from "../loops/group-table.ts";
+import { KeyFilterRun } from "../loops/key-filter.ts";
+import { type LoopOptions, loopOptions } from "../loops/loop-options.ts";
+import { pack } from "../loops/packed-page.ts";
+import { ProjectionRun } from "../loops/projection-loop.ts";
+import type { LoopInput } from "../loops/row-loop.ts";
+import { StoredRowBuffer } from "../loops/stored-row-buffer.ts";
+import { type KeyFilter, SEQUENCE, sliceOf, TYPED_ROWS_MAX, type TypedBatch } from "../loops/typed-batch.ts";
+import { positionsOf } from "../run/operator.ts";
 import { RowLayout, Slots } from "../run/row-layout.ts";
-import { keyEncoder, type RowKey } from "../run/row-map.ts";
 import { Runtime } from "../run/runtime.ts";
 import { deserialize } from "./expression-codec.ts";
 import { encodeStates } from "./partial-states.ts";
@@ -35,76 +48,128 @@ import { openSizeProgram, SIZE_PROGRAM } from "./size-program.ts";
 export interface RowProgram {
   /** Changes whenever a node of another version would interpret a program differently. */
   readonly version: number;
-  /** The columns to read, by ascending id. `missing` is as in `StoredColumn`, and has the column's type. */
+  /** The columns to read. `missing` is as in `StoredColumn`, and has the column's type. */
   readonly columns: readonly {
     readonly id: number;
     readonly variableId: number;
     readonly missing: Expression & { readonly type: "constant" };
   }[];
-  /** If false, output rows have all their columns. */
-  readonly isProjected: boolean;
+  /** The positions of the columns to pack. Undefined: the output has keys and stored rows. */
+  readonly packed: readonly number[] | undefined;
+  /** The consumer probably takes only the first rows, so pages are small. */
+  readonly mayStopEarly: boolean;
+  /** If false, closures evaluate all rows. */
+  readonly isGenerated: boolean;
   readonly condition: Expression | undefined;
   readonly grouping: Grouping | undefined;
 }
 
 export interface Grouping {
   readonly keys: readonly Expression[];
-  readonly aggregates: readonly Pick<AggregateCall, "aggregate" | "args" | "filter">[];
+  readonly aggregates: readonly Call[];
 }
 
-export const PROGRAM_VERSION = 1;
+export const PROGRAM_VERSION = 2;
 /** pushdown/partial-group-row. No column of a table has this id, so it is null in their rows. */
 export const statesColumn: StoredColumn = { id: 0, type: byteaType, missing: null };
 
-/** Throws if this node cannot run the program. */
-export function openRowProgram(bytes: Uint8Array, kernels: Kernels): ProgramRun {
-  if (equalBytes(bytes, SIZE_PROGRAM)) return openSizeProgram();
-  const program = deserialize(fromUtf8(bytes)) as RowProgram; // built by `plan-program.ts` on another member
-  if (program.version !== PROGRAM_VERSION) throw new RangeError(`a row program of version ${program.version}`);
-  const columns = program.columns.map(({ id, missing }) => ({ id, type: missing.dataType, missing: missing.value }));
-  const positions = new Map(program.columns.map(({ variableId }, i) => [variableId, i]));
-  const layout = new RowLayout(positions, { slots: new Slots(), frame: undefined, planInner: unavailable });
-  const budget = new ProgramBudget();
-  const runtime = runtimeWith(kernels, budget);
-  const reader = new RowReader(columns, builtinTypes);
-  const condition = program.condition && compile(program.condition, layout);
-  const output =
-    program.grouping === undefined
-      ? new Rows(program.isProjected ? columns : undefined)
-      : new Groups(program.grouping, columns, layout, runtime);
-  return {
-    add(key, stored) {
-      const row = reader.open(stored).values();
-      if (condition === undefined || condition(row, runtime) === true) output.add(key, stored, row);
-    },
-    get rows() {
-      return output.count;
-    },
-    get bytes() {
-      return budget.isExhausted ? Number.POSITIVE_INFINITY : output.bytes; // marks the response as full
-    },
-    finish: () => output.finish(),
-  };
+/** A response is full at about this size. */
+const RESPONSE_BYTES_MAX = 1024 * 1024;
+/** A packed row is no object, so a response may have many more of those. */
+const PACKED_ROWS_PER_ROW = 64;
+
+/** `text`: a serialized `RowProgram`. */
+export function encodeProgram(text: Uint8Array, filters: readonly KeyFilter[]): Uint8Array {
+  const out = new ByteWriter(filters.reduce((sum, { words }) => sum + 16 + words.byteLength, text.length + 8));
+  out.bytes(text);
+  for (const { position, isPadded, words } of filters) {
+    out.varint(position).u8(isPadded ? 1 : 0);
+    out.varint(words.length);
+    for (const word of words) out.u32(word >>> 0);
+  }
+  return out.finish();
 }
 
-class Rows {
-  bytes = 0;
-  readonly #columns: readonly StoredColumn[] | undefined;
+function decodeFilters(input: ByteReader): readonly KeyFilter[] {
+  const filters: KeyFilter[] = [];
+  while (input.remaining > 0) {
+    const [position, isPadded, words] = [input.varint(), input.u8() === 1, new Int32Array(input.varint())];
+    for (let i = 0; i < words.length; i++) words[i] = input.u32();
+    filters.push({ position, isPadded, words });
+  }
+  return filters;
+}
+
+/** Throws if this node cannot run the program. `limit`: the size of a response, in stored rows. */
+export function openRowProgram(bytes: Uint8Array, kernels: Kernels, limit: number): ProgramRun {
+  if (equalBytes(bytes, SIZE_PROGRAM)) return openSizeProgram();
+  const encoded = new ByteReader(bytes);
+  const program = deserialize(fromUtf8(encoded.bytes())) as RowProgram; // built by `plan-program.ts` on another member
+  if (program.version !== PROGRAM_VERSION) throw new RangeError(`a row program of version ${program.version}`);
+  const columns = program.columns.map(({ id, missing }) => ({ id, type: missing.dataType, missing: missing.value }));
+  const variables = program.columns.map(({ variableId, missing }) => ({ id: variableId, type: missing.dataType }));
+  const layout = new RowLayout(positionsOf(variables), {
+    slots: new Slots(),
+    frame: undefined,
+    planInner: unavailable,
+  });
+  const budget = new ProgramBudget();
+  const runtime = runtimeWith(kernels, budget, program.isGenerated ? loopOptions.on : loopOptions.off);
+  const scan: ProgramScan = {
+    input: { variables, layout },
+    buffer: new StoredRowBuffer(columns, builtinTypes, Math.min(limit, TYPED_ROWS_MAX)),
+    filter: program.condition && new FilterRun(new FilterLoop(program.condition, { variables, layout }), runtime),
+    budget,
+    runtime,
+    limit,
+  };
+  if (program.packed === undefined) return new StoredRows(scan);
+  return new PackedRows(scan, program, program.packed, decodeFilters(encoded));
+}
+
+interface ProgramScan {
+  readonly input: LoopInput;
+  readonly buffer: StoredRowBuffer;
+  readonly filter: FilterRun | undefined;
+  readonly budget: ProgramBudget;
+  readonly runtime: Runtime;
+  readonly limit: number;
+}
+
+function now<T>(value: MaybePromise<T>): T {
+  assert(!(value instanceof Promise), "the budget of a row program is never due");
+  return value;
+}
+
+class StoredRows implements ProgramRun {
+  readonly #scan: ProgramScan;
   readonly #rows: StoredRow[] = [];
+  #bytes = 0;
 
-  /** Without `columns`, rows are not projected. */
-  constructor(columns: readonly StoredColumn[] | undefined) {
-    this.#columns = columns;
+  constructor(scan: ProgramScan) {
+    this.#scan = scan;
   }
 
-  get count(): number {
-    return this.#rows.length;
+  get isFull(): boolean {
+    return this.#rows.length >= this.#scan.limit || this.#bytes > RESPONSE_BYTES_MAX || this.#scan.budget.isExhausted;
   }
 
-  add(key: Uint8Array, stored: Uint8Array, row: SqlRow): void {
-    const output = this.#columns === undefined ? stored : encodeRow(row, this.#columns, builtinTypes);
-    this.#rows.push([key, output]);
-    this.bytes += key.length + output.length;
+  add(batch: RowBatch, from: number, to: number): number {
+    const { buffer, filter } = this.#scan;
+    const { bytes, valueStarts, valueEnds } = batch;
+    const next = buffer.addRows(bytes, valueStarts, valueEnds, VALUE_OFFSET, from, to);
+    const located = buffer.take();
+    if (filter !== undefined) now(filter.test(located));
+    const { rows, count } = filter?.selection ?? { rows: SEQUENCE, count: next - from };
+    for (let n = 0; n < count; n++) {
+      const i = from + (rows[n] as number); // in bounds, here and below
+      const key = batch.key(i);
+      const value = bytes.subarray((valueStarts[i] as number) + VALUE_OFFSET, valueEnds[i]);
+      this.#rows.push([key, new Uint8Array(value)]);
+      this.#bytes += key.length + value.length;
+      if (this.isFull) return i + 1;
+    }
+    return next;
   }
 
   finish(): readonly StoredRow[] {
@@ -112,64 +177,90 @@ class Rows {
   }
 }
 
+/** pushdown/packed-pages */
+class PackedRows implements ProgramRun {
+  readonly #scan: ProgramScan;
+  readonly #keyFilters: readonly KeyFilterRun[];
+  readonly #groups: Groups | undefined;
+  readonly #rows: ColumnStore;
+  readonly #rowsMax: number;
+  #bytes = 0;
+
+  constructor(scan: ProgramScan, program: RowProgram, packed: readonly number[], filters: readonly KeyFilter[]) {
+    this.#scan = scan;
+    this.#keyFilters = filters.map((filter) => new KeyFilterRun(filter));
+    this.#groups = program.grouping && new Groups(program.grouping, packed, scan);
+    this.#rows = new ColumnStore(program.columns.length, packed);
+    this.#rowsMax = program.mayStopEarly ? scan.limit : scan.limit * PACKED_ROWS_PER_ROW;
+  }
+
+  get isFull(): boolean {
+    return this.#rows.count >= this.#rowsMax || this.#bytes > RESPONSE_BYTES_MAX || this.#scan.budget.isExhausted;
+  }
+
+  add({ bytes, valueStarts, valueEnds }: RowBatch, from: number, to: number): number {
+    const { buffer } = this.#scan;
+    const next = buffer.addRows(bytes, valueStarts, valueEnds, VALUE_OFFSET, from, to);
+    if (buffer.isFull) this.#flush();
+    return next;
+  }
+
+  #flush(): void {
+    const { buffer, filter } = this.#scan;
+    let batch = buffer.take();
+    if (filter !== undefined) batch = now(filter.apply(batch));
+    for (const keyFilter of this.#keyFilters) batch = keyFilter.apply(batch);
+    if (this.#groups === undefined) this.#rows.add(batch);
+    else this.#groups.add(batch, this.#rows);
+    this.#bytes = this.#rows.size + (this.#groups?.bytes ?? 0);
+  }
+
+  finish(): readonly StoredRow[] {
+    this.#flush();
+    const rows = this.#rows;
+    return [...(this.#groups?.finish() ?? []), ...(rows.count === 0 ? [] : [pack(rows.count, rows.writers)])];
+  }
+}
+
 /** pushdown/partial-group-row */
 class Groups {
-  bytes = 0;
-  readonly #columns: readonly StoredColumn[];
-  readonly #runtime: Runtime;
-  readonly #keys: readonly Compute[];
-  readonly #keyOf: (values: readonly SqlValue[]) => RowKey;
-  readonly #calls: readonly (Pick<AggregateCall, "aggregate"> & {
-    readonly argument: Compute | undefined;
-    readonly filter: Compute | undefined;
-  })[];
-  readonly #groups = new Map<
-    RowKey,
-    { readonly key: Uint8Array; readonly first: SqlRow; readonly states: unknown[] }
-  >();
+  readonly #loop: GroupLoop;
+  readonly #table: GroupTable;
+  readonly #keys: ProjectionRun | undefined;
+  readonly #width: number;
 
-  constructor({ keys, aggregates }: Grouping, columns: readonly StoredColumn[], layout: RowLayout, runtime: Runtime) {
-    this.#columns = columns;
-    this.#runtime = runtime;
-    this.#keys = keys.map((key) => compile(key, layout));
-    this.#keyOf = keyEncoder(keys.map(({ dataType }) => dataType));
-    this.#calls = aggregates.map(({ aggregate, args: [argument], filter }) => ({
-      aggregate,
-      argument: argument && compile(argument, layout),
-      filter: filter && compile(filter, layout),
-    }));
+  constructor({ keys, aggregates }: Grouping, packed: readonly number[], { input, runtime, limit }: ProgramScan) {
+    this.#loop = new GroupLoop(keys, aggregates, input);
+    this.#table = new GroupTable(this.#loop, packed, limit, runtime);
+    const { projection } = this.#loop.layout;
+    this.#keys = projection && new ProjectionRun(projection, runtime);
+    this.#width = input.variables.length;
   }
 
-  get count(): number {
-    return this.#groups.size;
+  get bytes(): number {
+    return this.#table.firstRows.size + this.#table.statesBytes;
   }
 
-  add(key: Uint8Array, stored: Uint8Array, row: SqlRow): void {
-    const runtime = this.#runtime;
-    const name = this.#keys.length === 0 ? 0 : this.#keyOf(this.#keys.map((compute) => compute(row, runtime)));
-    let group = this.#groups.get(name);
-    if (group === undefined) {
-      group = { key, first: row, states: this.#calls.map(({ aggregate }) => aggregate.start()) };
-      this.#groups.set(name, group);
-      this.bytes += key.length + stored.length * (1 + this.#calls.length); // min and max keep a value each
-    }
-    const { states } = group;
-    let i = -1;
-    for (const { aggregate, argument, filter } of this.#calls) {
-      i++;
-      if (filter !== undefined && filter(row, runtime) !== true) continue;
-      const value = argument === undefined ? null : argument(row, runtime);
-      if (value !== null || !aggregate.isStrict) states[i] = aggregate.add(states[i], runtime.environment, value);
+  /** `others` gets the rows of groups that do not fit. */
+  add(batch: TypedBatch, others: ColumnStore): void {
+    for (let from = 0; from < batch.length; ) {
+      const keyed = this.#keys === undefined ? batch : now(this.#keys.apply(sliceOf(batch, from)));
+      from += keyed.length;
+      const rejected = now(this.#table.add(keyed));
+      if (rejected !== undefined) others.add(rejected);
+      if (this.bytes > RESPONSE_BYTES_MAX) this.#table.groupsMax = 0;
     }
   }
 
   finish(): readonly StoredRow[] {
-    const columns = [statesColumn, ...this.#columns];
-    const aggregates = this.#calls.map(({ aggregate }) => aggregate);
-    return Array.from(this.#groups.values(), ({ key, first, states }) => [
-      key,
-      encodeRow([encodeStates(aggregates, states), ...first], columns, builtinTypes),
-    ]);
+    const table = this.#table;
+    const aggregates = this.#loop.calls.map(({ aggregate }) => aggregate);
+    const states = new ColumnWriter();
+    for (let group = 0; group < table.count; group++) {
+      const encoded = encodeStates(aggregates, table.takeStates(group));
+      states.addBytes(encoded, 0, encoded.length);
+    }
+    return table.count === 0 ? [] : [pack(table.count, [...table.firstRows.writers.slice(0, this.#width), states])];
   }
 }
 
@@ -201,14 +292,17 @@ function unavailable(): never {
 const throwing = new Proxy({}, { get: unavailable });
 
 /** Some functions that PostgreSQL marks immutable do read a setting. They throw here, so the gateway evaluates them. */
-function runtimeWith(kernels: Kernels, budget: Budget): Runtime {
+function runtimeWith(kernels: Kernels, budget: Budget, loops: LoopOptions): Runtime {
   // Own properties, because each call reads the budget and a proxy is slow.
   const known = { __proto__: throwing, kernels, types: builtinTypes, budget };
   const environment = known as unknown as SqlEnvironment; // missing properties throw
-  return new Runtime({
+  const runtime = new Runtime({
     environment,
     parameters: [],
     reads: { get: unavailable, scan: unavailable, firstPages: unavailable },
     memoryBytesMax: 0,
+    loops,
   });
+  runtime.defersErrors = false;
+  return runtime;
 }

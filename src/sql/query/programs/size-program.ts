@@ -1,18 +1,21 @@
 /** The row program that sums the sizes of keys and values. Its one result row has an empty key, unlike stored rows. */
 import { ByteReader, ByteWriter, EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
 import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
+import { VALUE_OFFSET } from "../../../txn/tablet/stored-value.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
 
-/** Not valid JSON, so a node that does not know this program rejects it. */
+/** Not a valid `RowProgram`, so a node that does not know this program rejects it. */
 export const SIZE_PROGRAM: Uint8Array = utf8("size");
 
 export function openSizeProgram(): ProgramRun {
   let sum = 0;
   return {
-    rows: 0,
-    bytes: 0,
-    add: (key, value) => {
-      sum += key.length + value.length;
+    isFull: false,
+    add: ({ keyPrefix, keyStarts, keyEnds, valueStarts, valueEnds }, from, to) => {
+      sum += (to - from) * (keyPrefix.length - VALUE_OFFSET);
+      for (let i = from; i < to; i++)
+        sum += (keyEnds[i] ?? 0) - (keyStarts[i] ?? 0) + (valueEnds[i] ?? 0) - (valueStarts[i] ?? 0);
+      return to;
     },
     finish: () => [[EMPTY_BYTES, new ByteWriter(8).u53(sum).finish()]],
   };

@@ -15,7 +15,8 @@ import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { Expression, SortKey, Variable } from "../bound/bound-tree.ts";
-import type { Execution, QueryRows } from "../query-plan.ts";
+import type { KeyFilter, TypedBatch } from "../loops/typed-batch.ts";
+import type { Execution, Measure, QueryRows } from "../query-plan.ts";
 import { bytesOf, Runtime } from "./runtime.ts";
 
 export type Batch = readonly SqlRow[];
@@ -63,6 +64,18 @@ export interface Operator {
   readonly isByKey?: boolean;
   /** The operator locks the rows of a read by key, and reads nothing after that. */
   readonly locksByKey?: boolean;
+  /** Set if the operator can return the same rows as typed batches (`loops/`). */
+  readonly typed?: TypedSource | undefined;
+}
+
+/** No batch is empty. */
+export type TypedBatches = AsyncGenerator<TypedBatch, void>;
+
+export interface TypedSource {
+  /** The expected number of rows that the largest scan beneath the operator reads. */
+  readonly scannedRows: number;
+  /** May leave out the rows that a filter rejects. */
+  open(runtime: Runtime, filters: readonly KeyFilter[]): TypedBatches;
 }
 
 export interface KeyedRows {
@@ -145,10 +158,7 @@ export function open(operator: Operator, runtime: Runtime): BatchCursor {
   const cursor = operator.open(runtime);
   runtime.measured = above;
   if (above === operator.info) return cursor;
-  let measure = measures.get(operator.info);
-  if (measure === undefined) measures.set(operator.info, (measure = { rows: 0, loops: 0, milliseconds: 0 }));
-  measure.loops++;
-  const counted = measure;
+  const counted = measureOf(operator, measures);
   const clock = runtime.environment.clock;
   const count = (batch: Batch | undefined, from: bigint): Batch | undefined => {
     counted.rows += batch?.length ?? 0;
@@ -164,6 +174,21 @@ export function open(operator: Operator, runtime: Runtime): BatchCursor {
     close: () => cursor.close(),
   };
 }
+
+/** Counts one more execution of an operator. */
+export function measureOf({ info }: Operator, measures: Map<object, Measure>): Measure {
+  let measure = measures.get(info);
+  if (measure === undefined) measures.set(info, (measure = { rows: 0, loops: 0, milliseconds: 0 }));
+  measure.loops++;
+  return measure;
+}
+
+/** Stands for an input in one execution, which has already opened and measured it. */
+export const operatorOver = ({ variables, info }: Operator, rows: AsyncGenerator<Batch, void>): Operator => ({
+  variables,
+  info: { ...info },
+  open: () => fromGenerator(rows),
+});
 
 /** A cursor over a generator, for operators whose work outweighs the overhead of promises. */
 export function fromGenerator(batches: AsyncGenerator<Batch, void>): BatchCursor {
@@ -222,5 +247,5 @@ export async function* batchesOf(operator: Operator, runtime: Runtime): AsyncGen
   }
 }
 
-export const positionsOf = (variables: readonly Variable[]): ReadonlyMap<number, number> =>
+export const positionsOf = (variables: readonly Pick<Variable, "id">[]): ReadonlyMap<number, number> =>
   new Map(variables.map(({ id }, i) => [id, i]));

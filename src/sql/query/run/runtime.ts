@@ -17,14 +17,12 @@ import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import { sizeOf } from "../../values/value-size.ts";
+import { type LoopOptions, loopOptions } from "../loops/loop-options.ts";
 import type { Execution, Measure } from "../query-plan.ts";
 import type { TemporaryFiles } from "./temporary-files.ts";
 
 /** Rows between two yields (executor/yield-regularly). A row costs about a microsecond in most operators. */
 export const workUnitsMax = 2000;
-
-/** Keys are built outside the watchdog, so this estimate bounds them: 300 MB of strings, or a million integers. */
-const KEY_WORK_MAX = 1_250_000_000;
 
 /** Operators that hold less than this do not spill, unless the memory limit itself is that small. */
 const spilledBytesMin = 256 * 1024;
@@ -84,6 +82,10 @@ export class Runtime {
     this.measures = execution.measures;
   }
 
+  get loops(): LoopOptions {
+    return this.execution.loops ?? loopOptions.auto;
+  }
+
   /** Returns the per-execution state of a plan node, creating it on first use. */
   stateOf<T>(owner: object, create: () => T): T {
     this.#states ??= new Map();
@@ -141,8 +143,7 @@ export class Runtime {
   chargeKey(values: readonly SqlValue[]): void {
     let work = 0;
     for (const value of values) work += workOf(value);
-    if (work > KEY_WORK_MAX) throw this.budget.stepTooLong();
-    this.budget.spend(work);
+    this.budget.spendOnKey(work);
   }
 
   /** Charges a subquery result, which cannot spill and is exempt from `work_mem` (executor/session-budget). */

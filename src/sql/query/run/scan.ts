@@ -10,6 +10,7 @@ import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable } from "../bound/bound-tree.ts";
+import { isPacked } from "../loops/packed-page.ts";
 import { BatchedKeys, BatchedRanges, type RangeSource } from "./batched-reads.ts";
 import type { Compute } from "./compute.ts";
 import {
@@ -20,6 +21,7 @@ import {
   fromGenerator,
   type Operator,
   type OperatorInfo,
+  type TypedSource,
 } from "./operator.ts";
 import type { Frame } from "./row-layout.ts";
 import { type Runtime, workUnitsMax } from "./runtime.ts";
@@ -73,6 +75,9 @@ export interface ScanSpec {
   readonly firstRows: number | undefined;
   /** The row program that tablets run if the scan is large. */
   readonly program: ((runtime: Runtime) => Uint8Array | undefined) | undefined;
+  /** Decodes the program's output, if that is packed. */
+  readonly unpacker: { rowsOf(page: readonly StoredRow[], runtime: Runtime): AsyncIterable<Batch> } | undefined;
+  readonly typed: TypedSource | undefined;
   readonly info: OperatorInfo;
 }
 
@@ -88,6 +93,8 @@ export function scan({
   limit,
   firstRows,
   program,
+  unpacker,
+  typed,
   info,
 }: ScanSpec): Operator {
   const decode = rowDecoder(parts);
@@ -153,6 +160,10 @@ export function scan({
           program: program && (() => program(runtime)),
         };
         for await (const page of runtime.execution.reads.scan(rest, options)) {
+          if (unpacker !== undefined && page.some(isPacked)) {
+            yield* unpacker.rowsOf(page, runtime);
+            continue;
+          }
           const pause = runtime.spend(page.length);
           if (pause !== undefined) await pause;
           const rows = isIndex ? (await fetch(page, runtime)).filter((row) => row !== undefined) : page;
@@ -166,7 +177,7 @@ export function scan({
     }
     if (batch.length > 0) yield batch;
   }
-  return { variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+  return { variables, info, typed, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
 export interface LookupSpec {

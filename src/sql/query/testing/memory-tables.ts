@@ -2,8 +2,14 @@
  * In-memory tables for query engine tests: a catalog, and rows in the storage format.
  * Definitions are data, so that the same tables can be created in PostgreSQL (`createSql`).
  */
-import { compareBytes } from "../../../base/bytes.ts";
+import { compareBytes, concatBytes, EMPTY_BYTES } from "../../../base/bytes.ts";
+import { runToEnd, unlimited } from "../../../base/slices.ts";
+import { timestamp } from "../../../base/timestamp.ts";
 import { containsKey, type KeyRange, successor } from "../../../keyspace/key-range.ts";
+import { EMPTY_MANIFEST } from "../../../keyspace/runs/manifest.ts";
+import { scanBatches } from "../../../keyspace/runs/row-batch.ts";
+import { computeRows } from "../../../txn/tablet/row-programs.ts";
+import { VALUE_OFFSET } from "../../../txn/tablet/stored-value.ts";
 import type { RangeScans, RowPage } from "../../../txn/transaction-service.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type {
@@ -22,6 +28,7 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { builtinTypes } from "../../values/type-registry.ts";
+import { isPacked, packedRowCount } from "../loops/packed-page.ts";
 import { openRowProgram } from "../programs/row-program.ts";
 import type { Execution, TableExpression } from "../query-plan.ts";
 import { planStoredExpression } from "../table-expressions.ts";
@@ -57,15 +64,26 @@ const quote = (text: string | null): string => (text === null ? "NULL" : `'${tex
 const whereOf = (keys: readonly string[]): string | undefined => keys.find((key) => key.startsWith("WHERE "));
 const keysOf = (keys: readonly string[]): readonly string[] => keys.filter((key) => !key.startsWith("WHERE "));
 
-function runProgram(program: Uint8Array | undefined, page: readonly StoredRow[]): readonly StoredRow[] | undefined {
-  if (program === undefined) return undefined;
-  const run = openRowProgram(program, environment.kernels); // a program that cannot be opened fails the test
-  try {
-    for (const [key, value] of page) run.add(key, value);
-  } catch {
-    return undefined;
+/** Returns undefined if the program fails. `limit`: as in a request. */
+function runProgram(program: Uint8Array, page: readonly StoredRow[], limit: number): readonly StoredRow[] | undefined {
+  const at = timestamp(1);
+  const output: StoredRow[] = [];
+  for (let from: Uint8Array | undefined = EMPTY_BYTES; from !== undefined; ) {
+    const range: KeyRange = { from, to: undefined };
+    const entries = page
+      .filter(([key]) => containsKey(range, key))
+      .map(
+        ([key, value]) => [key, { timestamp: at, value: concatBytes([new Uint8Array(VALUE_OFFSET), value]) }] as const,
+      );
+    const run = openRowProgram(program, environment.kernels, limit); // a program that cannot be opened fails the test
+    const response = runToEnd(
+      computeRows(() => run, scanBatches(entries, EMPTY_MANIFEST, range, at), limit, unlimited),
+    );
+    if (response.type !== "computed") return undefined;
+    output.push(...response.rows);
+    from = response.more;
   }
-  return run.finish();
+  return output;
 }
 
 /** The SQL that creates the same tables in PostgreSQL. */
@@ -103,6 +121,12 @@ export class MemoryTables implements StatementReads {
   readonly #relations = new Map<string, Table | View>();
   /** How many keys and pages were read: a plan that uses an index reads few. */
   readonly counts = { gets: 0, scanned: 0 };
+  /** Small, so that tests go through several pages. */
+  pageRows = 3;
+  /** The `limit` of row programs. Undefined: none runs. */
+  programRows: number | undefined = 3;
+  /** Pages for which a program has run, pages for which it has failed, and the rows that it has returned. */
+  readonly programs = { computed: 0, failed: 0, rows: 0 };
 
   constructor(tables: readonly TableDefinition[], views: readonly ViewDefinition[] = []) {
     this.catalog = this.#makeCatalog();
@@ -263,7 +287,6 @@ export class MemoryTables implements StatementReads {
     });
   }
 
-  /** Pages of three rows, so that tests go through several. */
   async *scan(
     range: KeyRange,
     { isReversed = false, limit = Number.POSITIVE_INFINITY, program }: StatementScanOptions = {},
@@ -272,12 +295,17 @@ export class MemoryTables implements StatementReads {
     let rows = this.#rows.slice(start, end);
     if (isReversed) rows = rows.toReversed();
     rows = rows.slice(0, limit);
-    for (let at = 0; at < rows.length; at += 3) {
-      const page = rows.slice(at, at + 3);
+    for (let at = 0; at < rows.length; at += this.pageRows) {
+      const page = rows.slice(at, at + this.pageRows);
       this.counts.scanned += page.length;
       if (!page.every(([key]) => containsKey(range, key))) throw new Error("a row outside of the range");
       // Alternates between pages of both kinds, as when a program did not run.
-      yield at % 9 === 0 || isReversed ? page : (runProgram(program?.(), page) ?? page);
+      const isPlain = at % (3 * this.pageRows) === 0 || isReversed || this.programRows === undefined;
+      const bytes = isPlain ? undefined : program?.();
+      const computed = bytes && runProgram(bytes, page, this.programRows ?? 1);
+      if (bytes !== undefined) this.programs[computed === undefined ? "failed" : "computed"]++;
+      for (const row of computed ?? []) this.programs.rows += isPacked(row) ? packedRowCount(row[1]) : 1;
+      yield computed ?? page;
     }
   }
 

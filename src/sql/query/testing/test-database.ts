@@ -5,6 +5,7 @@
 import type { Node } from "@pgsql/types";
 import { as, type NodeOf, nameOf, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
+import type { Execution } from "../query-plan.ts";
 import { MemoryTables, type TableDefinition, type ViewDefinition } from "./memory-tables.ts";
 import { type QueryResult, runQuery } from "./run-query.ts";
 
@@ -14,6 +15,11 @@ export class TestDatabase {
   readonly #tables = new Map<string, MutableTable>();
   readonly #views: ViewDefinition[] = [];
   #memory: MemoryTables | undefined;
+  readonly #overrides: Partial<Execution>;
+
+  constructor(overrides: Partial<Execution> = {}) {
+    this.#overrides = overrides;
+  }
 
   get memory(): MemoryTables {
     this.#memory ??= new MemoryTables([...this.#tables.values()], this.#views);
@@ -23,7 +29,7 @@ export class TestDatabase {
   /** The result of a query; undefined for the other statements. */
   async run(text: string): Promise<QueryResult | undefined> {
     const node = parseStatements(text)[0]?.node;
-    if (node === undefined || "SelectStmt" in node) return runQuery(this.memory, text);
+    if (node === undefined || "SelectStmt" in node) return runQuery(this.memory, text, undefined, this.#overrides);
     if ("CreateStmt" in node) this.#createTable(node.CreateStmt);
     else if ("IndexStmt" in node) this.#createIndex(node.IndexStmt);
     else if ("ViewStmt" in node) await this.#createView(node.ViewStmt, text);
@@ -69,7 +75,7 @@ export class TestDatabase {
   async #createView({ view, query }: NodeOf<"ViewStmt">, text: string): Promise<void> {
     const sql = text.slice(text.toUpperCase().indexOf(" AS ") + 4).replace(/;\s*$/, "");
     if (query === undefined) throw new Error("a view without a query");
-    const { names, types } = await runQuery(this.memory, sql);
+    const { names, types } = await runQuery(this.memory, sql, undefined, this.#overrides);
     this.#views.push({ name: view?.relname ?? "", sql, columns: names.map((name, i) => [name, types[i] ?? "text"]) });
   }
 
@@ -77,7 +83,12 @@ export class TestDatabase {
     const table = this.#tables.get(relation?.relname ?? "");
     if (table === undefined) throw new Error(`no table for ${text}`);
     const names = cols?.map((column) => as(column, "ResTarget")?.name ?? "") ?? table.columns.map(([name]) => name);
-    const { rows } = await runQuery(this.memory, text.slice(text.search(/\b(VALUES|SELECT)\b/i)));
+    const { rows } = await runQuery(
+      this.memory,
+      text.slice(text.search(/\b(VALUES|SELECT)\b/i)),
+      undefined,
+      this.#overrides,
+    );
     const full = rows.map((row) => table.columns.map(([name]) => row[names.indexOf(name)] ?? null));
     table.rows = [...table.rows, ...full];
   }

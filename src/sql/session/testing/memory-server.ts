@@ -32,7 +32,7 @@ export class MemoryServer {
 
   constructor(splits: readonly string[] = [], options: Partial<SqlServerOptions> = {}) {
     this.cluster = new MemoryCluster(splits);
-    this.cluster.link.programs = (program) => openRowProgram(program, testEnvironment().kernels);
+    this.cluster.link.programs = (program, limit) => openRowProgram(program, testEnvironment().kernels, limit);
     this.server = this.newServer(1, options);
   }
 

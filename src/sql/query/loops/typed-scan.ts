@@ -1,0 +1,104 @@
+/** Table scans that produce typed batches, from pages of stored rows and from the packed pages of row programs. */
+
+import type { KeyRange } from "../../../keyspace/key-range.ts";
+import type { MaybePromise } from "../../maybe-promise.ts";
+import type { StoredRow } from "../../storage/statement-reads.ts";
+import type { StoredColumn } from "../../values/row-codec.ts";
+import type { Expression, Variable } from "../bound/bound-tree.ts";
+import type { PlannedProgram } from "../programs/plan-program.ts";
+import type { Batch, TypedBatches, TypedSource } from "../run/operator.ts";
+import type { RowLayout } from "../run/row-layout.ts";
+import type { Runtime } from "../run/runtime.ts";
+import { FilterLoop, FilterRun } from "./filter-loop.ts";
+import { KeyFilterRun } from "./key-filter.ts";
+import { isPacked, unpack } from "./packed-page.ts";
+import { StoredRowBuffer } from "./stored-row-buffer.ts";
+import type { KeyFilter } from "./typed-batch.ts";
+import { nullColumn, type TypedBatch } from "./typed-batch.ts";
+import { decoded, spendOn } from "./typed-source.ts";
+
+export interface TypedScanSpec {
+  /** One for each of `columns`, and then the partial states if the program has those. */
+  readonly variables: readonly Variable[];
+  readonly columns: readonly StoredColumn[];
+  readonly condition: Expression | undefined;
+  readonly program: PlannedProgram;
+  readonly layout: RowLayout;
+}
+
+type Pages = AsyncIterable<readonly StoredRow[]> | Iterable<readonly StoredRow[]>;
+
+/** Holds no execution state (executor/stateless-plans). */
+export class TypedScan {
+  readonly #spec: TypedScanSpec;
+  /** The conditions for stored rows, and for rows that have passed the program. */
+  #filters: readonly (FilterLoop | undefined)[] | undefined;
+
+  constructor(spec: TypedScanSpec) {
+    this.#spec = spec;
+  }
+
+  /** `ranges`: of the table's rows. `scannedRows`: their expected number. */
+  source(ranges: (runtime: Runtime) => MaybePromise<readonly KeyRange[]>, scannedRows: number): TypedSource {
+    return {
+      scannedRows,
+      open: (runtime, filters) => this.#batches(this.#pages(ranges, filters, runtime), filters, runtime),
+    };
+  }
+
+  /** The rows of a packed page, for the row operator. */
+  rowsOf(page: readonly StoredRow[], runtime: Runtime): AsyncIterable<Batch> {
+    const { variables } = this.#spec;
+    return decoded(this.#batches([page], [], runtime), variables, [...variables.keys()], runtime);
+  }
+
+  async *#pages(
+    ranges: (runtime: Runtime) => MaybePromise<readonly KeyRange[]>,
+    filters: readonly KeyFilter[],
+    runtime: Runtime,
+  ): AsyncGenerator<readonly StoredRow[], void> {
+    const options = { program: () => this.#spec.program.encode(runtime, filters) };
+    for (const range of await ranges(runtime)) yield* runtime.execution.reads.scan(range, options);
+  }
+
+  async *#batches(pages: Pages, filters: readonly KeyFilter[], runtime: Runtime): TypedBatches {
+    const { variables, columns, condition, program, layout } = this.#spec;
+    const { batchRows } = runtime.loops;
+    this.#filters ??= [condition, program.residual].map((e) => e && new FilterLoop(e, { variables, layout }));
+    const [storedFilter, packedFilter] = this.#filters.map((loop) => loop && new FilterRun(loop, runtime));
+    const keyFilters = filters.map((filter) => new KeyFilterRun(filter));
+    const buffer = new StoredRowBuffer(columns, runtime.environment.types, batchRows);
+    for await (const page of pages) {
+      for (let at = 0; at < page.length; ) {
+        const first = page[at] as StoredRow; // in bounds
+        const isStored = !isPacked(first);
+        at = isStored ? fill(buffer, page, at) : at + 1;
+        const filter = isStored ? storedFilter : packedFilter;
+        const batches = isStored
+          ? [widened(buffer.take(), variables.length)]
+          : unpack(first[1], variables.length, batchRows);
+        for (const batch of batches) {
+          runtime.budget.spend(batch.columns[0]?.longest ?? 0);
+          const pause = spendOn(batch.length, runtime);
+          if (pause !== undefined) await pause;
+          let rows = filter === undefined ? batch : await filter.apply(batch);
+          if (isStored) for (const keyFilter of keyFilters) rows = keyFilter.apply(rows);
+          if (rows.length > 0) yield rows;
+          filter?.run.throwIfFailed();
+        }
+      }
+    }
+  }
+}
+
+/** Adds stored rows from `from` on, and returns the position of the next row. */
+function fill(buffer: StoredRowBuffer, page: readonly StoredRow[], from: number): number {
+  let at = from;
+  for (; at < page.length && !buffer.isFull && !isPacked(page[at] as StoredRow); at++)
+    buffer.addRow((page[at] as StoredRow)[1]);
+  return at;
+}
+
+/** Stored rows have no partial states. */
+const widened = (batch: TypedBatch, width: number): TypedBatch =>
+  batch.columns.length === width ? batch : { length: batch.length, columns: [...batch.columns, nullColumn] };
