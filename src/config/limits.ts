@@ -50,6 +50,10 @@ export interface Limits {
   readonly sqlMemoryBytesMax: number;
   /** Memory of one SQL statement, with the open cursors of its session. 0: half of `sqlMemoryBytesMax`. */
   readonly sqlStatementBytesMax: number;
+  /** Worker threads that run heavy SQL queries, one query each. 0: twice the available cores, at most 16. */
+  readonly queryThreadsMax: number;
+  /** Worker threads that filter and aggregate the rows of large scans. 0: the available cores, at most 8. */
+  readonly scanThreadsMax: number;
   /** If the disk has less free space than this, writes are rejected. */
   readonly diskReserveBytes: number;
 }
@@ -93,6 +97,8 @@ export const defaultLimits: Limits = {
   unreadBytesMax: 256 * 1024 * 1024,
   sqlMemoryBytesMax: 0,
   sqlStatementBytesMax: 0,
+  queryThreadsMax: 0,
+  scanThreadsMax: 0,
   diskReserveBytes: 64 * 1024 * 1024,
 };
 

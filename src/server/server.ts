@@ -54,7 +54,7 @@ import {
 } from "./node-metrics.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import type { DataServices } from "./protocols.ts";
-import { sqlBudget } from "./sql-budget.ts";
+import { scanThreadsOf, sqlBudget } from "./sql-budget.ts";
 import { withoutListening } from "./without-ports.ts";
 
 export interface ServerOptions {
@@ -140,7 +140,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
   const events = new RecentEvents(options.node.id);
   const observer = fanOut(options.observer, metrics, events);
-  const { ports: opened, engines } = await openStorage(options.dir, observer);
+  const { ports: opened, engines } = await openStorage(options.dir, observer, scanThreadsOf(options.node.limits));
   const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_DIRECTORY));
   if (isNew && options.expectsRows === true) prepareWriterThread();
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
@@ -271,6 +271,7 @@ function dataServices(
 async function openStorage(
   dir: string | undefined,
   observer: Observer,
+  readersMax: number,
 ): Promise<{ readonly ports: Ports; readonly engines: EngineOpener }> {
   if (dir === undefined) {
     const ports = openMemoryPorts({ observer });
@@ -283,7 +284,7 @@ async function openStorage(
       ? siblingModule(import.meta.url, "tablet-reader-thread")
       : siblingModule(import.meta.url, "reader-thread");
   const open = (directory: string): Promise<Engine> =>
-    lmdbOpener(dir, { readerModule: readerModule(directory) }).open(directory);
+    lmdbOpener(dir, { readerModule: readerModule(directory), readersMax }).open(directory);
   return { ports, engines: { ...lmdbOpener(dir), open } };
 }
 

@@ -17,6 +17,7 @@ export interface SimReaderOptions {
   readonly lostOneIn?: number;
 }
 
+const READERS_MAX = 2;
 const START_MS_MAX = 300;
 const DELAY_MS_MAX = 30;
 
@@ -37,7 +38,7 @@ export function withReaders(
         const service = new ReaderService({ works, open, kernels, sliceUnits: clock.sliceUnits });
         return new SimReader(service, clock, random, options);
       };
-      return Object.assign(engine, { startReader });
+      return Object.assign(engine, { startReader, readersMax: READERS_MAX });
     },
   };
 }

@@ -26,6 +26,7 @@ import { sagaMutants } from "./saga.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { sqlMutants } from "./sql.ts";
+import { threadMutants } from "./threads.ts";
 import { txnMutants } from "./txn.ts";
 import { unitMutants } from "./unit.ts";
 import { walMutants } from "./wal.ts";
@@ -49,6 +50,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
+  ...threadMutants,
   ...unitMutants,
   ...objectMutants,
   ...fileSpaceMutants,

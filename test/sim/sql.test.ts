@@ -8,12 +8,16 @@ import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import { defaultLink } from "../../src/sim/network/topology.ts";
 import { withReaders } from "../../src/sim/sim-reader.ts";
+import { simTimeZones } from "../../src/sim/sim-time-zones.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
+import type { QueryThreadOptions } from "../../src/sql/contract/query-threads.ts";
 import { LogReader } from "../../src/sql/dml/change-log.ts";
 import { openRowProgram } from "../../src/sql/query/programs/row-program.ts";
 import { ScanPrefetcher } from "../../src/sql/storage/scan-prefetcher.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
+import { localThreads } from "../../src/sql/threads/testing/local-threads.ts";
+import { ThreadRun } from "../../src/sql/threads/thread-run.ts";
 import type { EngineOpener } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { rowProgramWorks } from "../../src/txn/tablet/row-programs.ts";
@@ -104,6 +108,30 @@ test("scans that read ahead, in pages of one to three rows", async () => {
   const pages = taken.mock.settledResults.filter(({ type, value }) => type === "fulfilled" && value !== undefined);
   taken.mockRestore();
   if (firstSeed === 1) expect(pages.length).toBeGreaterThan(0);
+});
+
+/** Every query runs in a thread, whose messages are late. One message in 200 exhausts the thread's memory. */
+function queryThreads({ clock, random, kernels }: Ports): QueryThreadOptions {
+  const queue: (() => void)[] = [];
+  const later = (callback: () => void): void => {
+    queue.push(callback);
+    clock.timer(random.unit() * 3, () => queue.shift()?.());
+  };
+  const fault = () => (random.below(200) === 0 ? "out-of-memory" : undefined);
+  const start = localThreads({ clock, random, kernels, timeZones: simTimeZones, later, fault });
+  return { start, threadsMax: 2, heavySlices: 0, chunkBytes: 1 + random.below(60) };
+}
+
+test("scans in query threads", async () => {
+  const ended = vi.spyOn(ThreadRun.prototype, "onExit");
+  for (const seed of allSeeds) {
+    const shape = shapeOf(seed);
+    const tuning = { ...shape.tuning, pageRowsMax: 1 + (seed % 3) };
+    await run(seed, { ...shape, tuning, queryThreads, durationMs: 2 * DURATION_MS, loads: [scanLoad()], clients: 3 });
+  }
+  const outOfMemory = ended.mock.calls.filter(([, isOutOfMemory]) => isOutOfMemory);
+  ended.mockRestore();
+  if (firstSeed === 1) expect(outOfMemory.length).toBeGreaterThan(0);
 });
 
 test("rewrites with concurrent writers, in batches of one row", async () => {

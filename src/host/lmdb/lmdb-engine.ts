@@ -43,6 +43,8 @@ export interface LmdbOptions {
   readonly verifyBytesMax?: number;
   /** The module of the reader threads (`lmdb-reader-thread.ts`). Default: there are none. */
   readonly readerModule?: URL;
+  /** As `Engine.readersMax`. */
+  readonly readersMax?: number;
   /** For tests: the heap of a reader thread, in MiB. */
   readonly readerHeapMbMax?: number;
 }
@@ -111,6 +113,7 @@ export class LmdbEngine implements Engine {
   readonly #files: ValueFiles;
   /** Undefined: this engine has no reader threads. */
   readonly startReader?: () => LmdbReader;
+  readonly readersMax: number | undefined;
   /** Threads that may still have the environment open. */
   readonly #readers = new Set<LmdbReader>();
   /** lmdb/reads-acknowledged. */
@@ -134,6 +137,7 @@ export class LmdbEngine implements Engine {
     this.#current = store.useReadTransaction();
     this.#files = new ValueFiles(directory, (key) => this.get(key) !== undefined);
     const { readerModule, readerHeapMbMax } = options;
+    this.readersMax = options.readersMax;
     if (readerModule !== undefined) this.startReader = () => this.#startReader(readerModule, readerHeapMbMax);
   }
 

@@ -97,6 +97,19 @@ export class MetricsObserver implements Observer {
       case "read-in-thread":
         this.#count("threadReads", 1, { work: label(event["work"]) });
         break;
+      case "query-in-thread":
+        this.#count("threadQueries", 1, {});
+        break;
+      case "thread-fallback":
+      case "thread-lost":
+        this.#count(event.type === "thread-lost" ? "threadLosses" : "threadFallbacks", 1, {
+          pool: label(event["pool"]),
+        });
+        break;
+      case "thread-started":
+      case "thread-stopped":
+        this.set("threads", number(event["threads"]), { pool: label(event["pool"]) });
+        break;
       case "peer-connected":
         this.set("peerConnected", 1, peer);
         break;

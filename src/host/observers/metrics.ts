@@ -74,10 +74,30 @@ export const counters = {
     help: "Large reads executed by the reader thread, by their kind.",
     labels: ["work"],
   },
+  threadQueries: {
+    name: "althing_thread_queries_total",
+    help: "SQL queries that were moved to a query thread.",
+    labels: [],
+  },
+  threadFallbacks: {
+    name: "althing_thread_fallbacks_total",
+    help: "Queries and scan pages that ran on a main thread because no worker thread could run them, by pool.",
+    labels: ["pool"],
+  },
+  threadLosses: {
+    name: "althing_thread_losses_total",
+    help: "Worker threads that failed to start, exited or hung, by pool.",
+    labels: ["pool"],
+  },
 } as const;
 
 /** Gauges are set by an event, or when the metrics are collected. */
 export const gauges = {
+  threads: {
+    name: "althing_threads",
+    help: "Worker threads that are running or starting, by pool (query, scan).",
+    labels: ["pool"],
+  },
   walHasSpace: {
     name: "althing_wal_has_space",
     help: "1 while the disk has space for new data, 0 while writes are rejected because it is full.",

@@ -12,7 +12,7 @@ import { type AlthingError, hasCode } from "../../base/errors.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Engine, EngineOpener } from "../../storage/engine/engine.ts";
-import { ReaderLane } from "../../storage/engine/reader-lane.ts";
+import { ReaderPool } from "../../storage/engine/reader-pool.ts";
 import {
   DamageHandler,
   type DamageSource,
@@ -47,8 +47,8 @@ export class TabletEngine implements DamageSource {
   #isClosed = false;
   /** Undefined before it is open. */
   opened: SharedEngine | undefined;
-  /** Its thread starts with the first large scan. Undefined: the engine is not open, or has no threads. */
-  readers: ReaderLane | undefined;
+  /** Its threads start with the first large scan. Undefined: the engine is not open, or has no threads. */
+  readers: ReaderPool | undefined;
   damage: AlthingError | undefined;
 
   constructor(ports: Ports, options: TabletEngineOptions) {
@@ -112,7 +112,7 @@ export class TabletEngine implements DamageSource {
         shared.segments.onWork = this.#options.onSegmentWork;
         this.#engine = engine;
         this.opened = shared;
-        this.readers = engine.startReader && new ReaderLane(engine.startReader, this.#ports);
+        this.readers = engine.startReader && new ReaderPool(engine.startReader, engine.readersMax ?? 1, this.#ports);
         const options = { store: this, directory: DIRECTORY, isAlone, notify: () => Promise.resolve(), fail };
         this.#damageHandler = new DamageHandler(this.#ports, options);
         return shared;

@@ -14,7 +14,7 @@ import type { ExportedRange, ExportRequest } from "../../keyspace/exported-range
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
-import type { ReaderLane } from "../../storage/engine/reader-lane.ts";
+import type { ReaderPool } from "../../storage/engine/reader-pool.ts";
 import type { RecoveryDriver } from "../../txn/recovery/recovery-driver.ts";
 import { ClosedTimestamp } from "../../txn/tablet/closed-timestamp.ts";
 import { computeInThread } from "../../txn/tablet/row-programs.ts";
@@ -51,7 +51,7 @@ export interface SharedTabletServices {
   readonly calls: TabletCallClient;
   readonly placement: LeaderPlacement;
   readonly followerSnapshots: FollowerSnapshots;
-  readonly readers: () => ReaderLane | undefined;
+  readonly readers: () => ReaderPool | undefined;
   readonly txn: TxnLimits;
   readonly limits: TabletControllerLimits;
 }
@@ -180,7 +180,10 @@ export class TabletService {
     const onSettled = (settled: TabletResponse): void => {
       const readers = this.#shared.readers();
       if (settled.type !== "done" || readers === undefined) return end(settled);
-      timer = this.#shared.ports.clock.timer(timeoutMs / 2, () => end(settled));
+      timer = this.#shared.ports.clock.timer(timeoutMs / 2, () => {
+        readers.reportFallback();
+        end(settled);
+      });
       const exportRange = (part: ExportRequest): ExportedRange | undefined => this.replica.store.exportRange(part);
       void computeInThread(readers, request, exportRange, () => isNeeded).then(end);
     };

@@ -83,6 +83,18 @@ describe.each(["Query", "Flush"])("with %s", (message) => {
   });
 });
 
+describe("in query threads", () => {
+  test.each(files.filter((name) => !name.startsWith("catalog")))("%s", async (name) => {
+    await using port = new TestPort({}, {}, "threads");
+    await using client = await connect(port);
+    await play(client, name);
+    const types = port.events.map(({ type }) => type);
+    // Some files of statements have only queries that call session functions.
+    if (!name.startsWith("statements")) expect(types).toContain("query-in-thread");
+    expect(types).not.toContain("thread-fallback");
+  });
+});
+
 test.each([
   ["3.2 is taken", 0x30002, "R"],
   ["3.9 is told what there is", 0x30009, "v"],
@@ -191,7 +203,7 @@ whenInstalled(postgresBinDirectory !== undefined, "random queries (PostgreSQL, D
     await play(client, name);
   });
 
-  const runs = seeds.flatMap((seed) => (["short", "general"] as const).map((path) => [seed, path] as const));
+  const runs = seeds.flatMap((seed) => (["short", "general", "threads"] as const).map((path) => [seed, path] as const));
 
   test.each(runs)("random programs, seed %i, %s path", async (seed, path) => {
     const { url } = await sharedPostgres();
@@ -204,7 +216,7 @@ whenInstalled(postgresBinDirectory !== undefined, "random queries (PostgreSQL, D
     const program = new RandomProgram(seed, ours, theirs);
     try {
       await program.play(STEPS_EACH);
-      expect(counts.fromTemplate > 0).toBe(path === "short");
+      expect(counts.fromTemplate > 0).toBe(path !== "general");
     } catch (error) {
       throw new Error(`seed ${seed}:\n${program.script.join("\n")}`, { cause: error });
     } finally {
@@ -213,10 +225,12 @@ whenInstalled(postgresBinDirectory !== undefined, "random queries (PostgreSQL, D
     }
   });
 
-  test.each(seeds)("random queries, seed %i", async (seed) => {
+  const queryRuns = runs.filter(([seed, path]) => path !== (seed % 2 === 0 ? "short" : "general"));
+
+  test.each(queryRuns)("random queries, seed %i, %s path", async (seed, path) => {
     const random = new Prng(seed);
     const tables = randomTables(random);
-    await using port = new TestPort({}, {}, seed % 2 === 0 ? "general" : "short");
+    await using port = new TestPort({}, {}, path);
     await using ours = await connect(port);
     await using theirs = await TextClient.open({ connectionString: (await sharedPostgres()).url });
     await ours.query(createSql(tables));

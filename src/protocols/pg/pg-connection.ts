@@ -183,6 +183,7 @@ export class PgConnection {
       user,
       database: parameters.get("database") ?? user,
       settings: settingsOf(parameters),
+      acceptsDataRows: true,
       listener: {
         notice: (notice) => this.#stream.writer.notice(notice),
         notification: (notification) => this.#notified(notification),

@@ -7,7 +7,7 @@ import { checkRowLength } from "../../sql/budget/size-limits.ts";
 import type { SqlNotification } from "../../sql/contract/sql-session.ts";
 import type { SqlError } from "../../sql/sql-error.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
-import type { ResultColumn, SqlNotice, SqlRow } from "../../sql/values/sql-row.ts";
+import { ENCODED_ROW, type ResultColumn, type SqlNotice, type SqlRow } from "../../sql/values/sql-row.ts";
 
 const INITIAL_BYTES = 2_048;
 /** One row may exceed this, but no further row is written. */
@@ -209,6 +209,11 @@ export class MessageWriter {
     formats: readonly number[],
     environment: SqlEnvironment,
   ): void {
+    if (row[0] === ENCODED_ROW) {
+      this.#bound = undefined;
+      this.#raw(row[1] as Uint8Array); // see `ENCODED_ROW`
+      return;
+    }
     this.#begin("D").#i16(row.length);
     const start = this.#length;
     for (let i = 0; i < row.length; i++) {

@@ -59,7 +59,7 @@ export function* runOptimistically(
       respond(description);
       return direct;
     }
-    yield* awaited(session.bind("", "", parameters));
+    yield* awaited(session.bind("", "", parameters, bind.resultFormats));
     bound = description;
     const result = yield* awaited(session.execute("", 0, true));
     respond(description);

@@ -101,7 +101,16 @@ export class Budget {
     this.stepBytes = 0;
   }
 
+  /** The current step has kept other requests waiting noticeably. */
+  get isLongStep(): boolean {
+    return this.#sleepMs > 0;
+  }
+
   // Memory
+
+  get heldBytes(): number {
+    return this.#heldBytes;
+  }
 
   /** Whether an operator that can spill may hold more. Half of each limit is reserved for those that cannot. */
   hasCapacity(bytes: number): boolean {

@@ -13,6 +13,7 @@ import type { MemoryPool } from "../budget/memory-pool.ts";
 import type { CatalogLeaseCounts, CatalogLeaseTuning } from "../catalog/catalog-leases.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
+import type { QueryThreadOptions } from "./query-threads.ts";
 import type { SchemaMirror } from "./schema-mirror.ts";
 
 export interface SqlServerOptions {
@@ -39,6 +40,8 @@ export interface SqlServerOptions {
   readonly placement?: (
     range: KeyRange,
   ) => readonly { readonly tablet: number; readonly from: Uint8Array; readonly nodes: readonly number[] }[];
+  /** Runs heavy queries. If absent, all queries run on this thread. */
+  readonly queryThreads?: QueryThreadOptions | undefined;
   /** Serves queries on `pg_catalog`. If absent, they are rejected. */
   readonly mirror?: SchemaMirror;
   /** Names of the users of the cluster, for `pg_roles`. */

@@ -38,6 +38,8 @@ export interface SqlSessionOptions {
   /** The settings of the startup message: `application_name`, `search_path`, … Unknown ones fail with 42704. */
   readonly settings: ReadonlyMap<string, string>;
   readonly listener: SqlListener;
+  /** Results may have rows that are already in the wire format (`ENCODED_ROW`). Default false. */
+  readonly acceptsDataRows?: boolean;
 }
 
 /** Receives the messages that a session sends to its client in addition to results. */

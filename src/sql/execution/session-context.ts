@@ -14,7 +14,7 @@ import type { LogLanes } from "../dml/change-log.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { Binding } from "../query/bind/binding.ts";
-import type { PlanContext } from "../query/query-plan.ts";
+import type { PlanContext, QueryPlan, QueryRows } from "../query/query-plan.ts";
 import type { TemporaryFiles } from "../query/run/temporary-files.ts";
 import type { AdvisoryLocks } from "../services/advisory-locks.ts";
 import type { Notifications } from "../services/notifications.ts";
@@ -45,8 +45,17 @@ export interface SharedServices extends SqlServerOptions {
   readonly rowNumbers: RowNumbers;
   readonly logLanes: LogLanes;
   readonly notifications: Notifications;
+  readonly threads: HeavyQueries | undefined;
   temporaryFiles(): TemporaryFiles | undefined;
   sessions(): Iterable<SessionContext>;
+}
+
+/** `threads/query-threads.ts` */
+export interface HeavyQueries {
+  /** Like `plan.run`, but moves the query to a worker thread if it proves heavy. */
+  run(plan: QueryPlan, statement: ParsedStatement, execution: SessionExecution, options: RunOptions): QueryRows;
+  /** Frees the threads of results that the session's client has not read to their end. */
+  closeQueriesOf(session: SessionContext): Promise<void>;
 }
 
 export interface SessionContext {
@@ -55,6 +64,7 @@ export interface SessionContext {
   readonly database: SqlDatabase;
   readonly user: string;
   readonly listener: SqlListener;
+  readonly acceptsDataRows: boolean;
   readonly runner: StatementServices;
   readonly environment: SqlEnvironment;
   readonly budget: Budget;
@@ -116,6 +126,8 @@ export interface RunOptions {
   readonly rowsRequested?: number | undefined;
   /** Set if the statement is the template of the client's statement. */
   readonly match?: TemplateMatch | undefined;
+  /** The result formats, as in Bind. Set only if the rows go to the client unchanged. */
+  readonly formats?: readonly number[];
 }
 
 /** The parameters that a statement passes to its nested query. */

@@ -7,7 +7,7 @@ const EPOCH = 946_684_800_000_000n;
 let last = { ms: 0, micros: -EPOCH };
 
 /** The wall clock as PostgreSQL counts it: microseconds since 2000. */
-export function wallMicros(clock: Clock): bigint {
+export function wallMicros(clock: Pick<Clock, "wallMs">): bigint {
   const ms = clock.wallMs();
   if (ms !== last.ms) last = { ms, micros: BigInt(Math.round(ms * 1_000)) - EPOCH };
   return last.micros;

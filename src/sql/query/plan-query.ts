@@ -46,6 +46,7 @@ function planBound(binding: Binding, { node, columns }: BoundQuery): OperatorPla
     parameterTypes: parameterTypesOf(binding),
     reads: [...binding.reads],
     isWriting: binding.isWriting,
+    usesSession: binding.usesSession,
     isReusable: binding.isReusable,
     isDirect: operator.isDirect === true && !binding.isWriting,
     locksByKey: operator.locksByKey === true,

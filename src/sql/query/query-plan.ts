@@ -16,7 +16,7 @@ import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { LoopOptions } from "./loops/loop-options.ts";
-import type { TemporaryFiles } from "./run/temporary-files.ts";
+import type { RowsFiles } from "./run/temporary-files.ts";
 
 /** A quoted literal, with the type and value that it was resolved to. */
 export interface Literal {
@@ -90,7 +90,7 @@ export interface Execution {
   /** Default: `loopOptions.auto`. */
   readonly loops?: LoopOptions | undefined;
   /** For spilling. Without them, or if an operator cannot spill, the statement fails with 53200. */
-  readonly temporaryFiles?: TemporaryFiles | undefined;
+  readonly temporaryFiles?: RowsFiles | undefined;
   /** Resolves when the next few milliseconds of work may begin. Called between batches. */
   readonly pause?: (() => Promise<void> | undefined) | undefined;
   /** For EXPLAIN ANALYZE: the measured output of each operator. */
@@ -121,6 +121,8 @@ export interface QueryPlan {
   readonly reads: readonly Oid[];
   /** It locks rows or contains INSERT, UPDATE or DELETE, so it needs `Execution.writes`. */
   readonly isWriting: boolean;
+  /** It calls a `SessionFunction`. */
+  readonly usesSession: boolean;
   /** False if a constant depends on the time or on settings ('now'::timestamptz): the plan may run only once. */
   readonly isReusable: boolean;
   /** The plan is a single read by key, and waits for nothing else. */

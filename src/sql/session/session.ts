@@ -65,6 +65,7 @@ export class Session implements SqlSession, SessionContext {
   readonly database: SqlDatabase;
   readonly user: string;
   readonly listener: SqlListener;
+  readonly acceptsDataRows: boolean;
   readonly runner: StatementRunner;
   readonly advisoryLocks: AdvisoryLocks;
   readonly budget: Budget;
@@ -101,6 +102,7 @@ export class Session implements SqlSession, SessionContext {
     this.database = database;
     this.user = options.user;
     this.listener = options.listener;
+    this.acceptsDataRows = options.acceptsDataRows === true;
     this.processId = identity.processId;
     this.cancelKey = identity.cancelKey;
     this.#closed = identity.closed;
@@ -445,6 +447,7 @@ export class Session implements SqlSession, SessionContext {
           mayCommit: isSyncNext && rowsMax === 0,
           described: description,
           rowsRequested: rowsMax === 0 ? undefined : rowsMax,
+          formats: portal.formats,
         });
         portal.start(run instanceof Promise ? yield* awaited(run) : run);
       }
@@ -660,6 +663,7 @@ export class Session implements SqlSession, SessionContext {
     this.#closed();
     for (const portal of this.portals.values()) await portal.close().catch(() => undefined);
     this.portals.clear();
+    if (this.services.threads !== undefined) await this.services.threads.closeQueriesOf(this);
     this.budget.release();
     this.#memory.close();
     await this.advisoryLocks.settled();

@@ -142,7 +142,14 @@ export class SimpleQueries {
 
   #runStatement(statement: ParsedStatement, index: number, match?: TemplateMatch): MaybePromise<StatementRun> {
     this.#calls.dropUnnamedPortal();
-    const options = { index, parameters: NONE, parameterTypes: NONE, mayCommit: !this.isInScript, match };
+    const options = {
+      index,
+      parameters: NONE,
+      parameterTypes: NONE,
+      mayCommit: !this.isInScript,
+      match,
+      formats: NONE,
+    };
     return this.#session.runner.run(statement, options);
   }
 

@@ -25,6 +25,7 @@ import { SequenceValues } from "../services/sequence-values.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
+import { QueryThreads } from "../threads/query-threads.ts";
 import { Session } from "./session.ts";
 import { COUNTER_MAX, isSessionOf, sessionId } from "./session-id.ts";
 
@@ -36,6 +37,7 @@ export class LocalSqlServer implements SqlServer {
   readonly #sessions = new Map<number, Session>();
   readonly #tasks: readonly BackgroundTask[];
   readonly #longTransactions: LongTransactions;
+  readonly #threads: QueryThreads | undefined;
   #temporaryFiles: TemporaryFiles | undefined;
   #counter = 0;
   #ready: Promise<void> | undefined;
@@ -49,6 +51,7 @@ export class LocalSqlServer implements SqlServer {
     this.#longTransactions = new LongTransactions(options, () =>
       [...this.#sessions.values()].flatMap(({ block }) => block ?? []),
     );
+    this.#threads = options.queryThreads && new QueryThreads(options.queryThreads, options);
     this.#services = {
       ...options,
       store,
@@ -58,6 +61,7 @@ export class LocalSqlServer implements SqlServer {
       sequences: new SequenceValues(transactions),
       rowNumbers: new RowNumbers(clock, options.random),
       logLanes: new LogLanes(options.node, random),
+      threads: this.#threads,
       temporaryFiles: () => this.#temporaryFiles,
       notifications: new Notifications({ transactions, clock, random, sessions }),
       sessions,
@@ -115,6 +119,7 @@ export class LocalSqlServer implements SqlServer {
     this.#longTransactions.close();
     this.#services.notifications.close();
     await this.#services.mirror?.close();
+    this.#threads?.close();
     await Promise.all([...this.#sessions.values()].map((session) => session.close()));
     await this.#services.leases.close();
   }

@@ -266,7 +266,7 @@ export class StatementRunner implements StatementServices {
     const staleAt = this.#followerReads.snapshot(this.session.settings, mayBeStale);
     if (staleAt !== undefined) execution.statement.readAt(staleAt);
     if (planned.type === "query")
-      return yield* this.#query(planned.plan, execution, isSingleStatement, options.rowsRequested);
+      return yield* this.#query(planned.plan, statement, execution, isSingleStatement, options);
     if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
     const { columns, verb, byKey } = planned.plan;
     // A deposed leader would fail the commit. Clients do not expect that without BEGIN, so the statement must remain
@@ -330,15 +330,17 @@ export class StatementRunner implements StatementServices {
   /** Reads the first rows eagerly. After that the catalog is verified and the statement is no longer retried. */
   *#query(
     plan: Extract<PlannedStatement, { readonly type: "query" }>["plan"],
+    statement: ParsedStatement,
     execution: SessionExecution,
     isSingleStatement: boolean,
-    rowsRequested = Number.POSITIVE_INFINITY,
+    options: RunOptions,
   ): Coroutine<StatementRun> {
+    const { rowsRequested = Number.POSITIVE_INFINITY } = options;
     const { columns } = plan;
     if (plan.isDirect && execution.block.transaction.hasWritten) execution.checked.willReadByKey();
     // As for changes, the statement must remain retryable (sql-session/safe-retry).
     if (plan.locksByKey && (isSingleStatement || execution.block.isExplicit)) execution.checked.mayLockByKey();
-    const rows = plan.run(execution);
+    const rows = this.session.services.threads?.run(plan, statement, execution, options) ?? plan.run(execution);
     if (!plan.isWriting) {
       const next = rowsRequested === 0 ? [] : rows.next(rowsRequested);
       const first = next instanceof Promise ? yield* awaited(next) : next;

@@ -34,7 +34,7 @@ export interface StatementScanOptions {
    * Builds a row program (`query/programs/`) for a scan in key order. Called once the scan turns out to be large. From
    * then on, any page may contain the program's output instead of raw rows.
    */
-  readonly program?: (() => Uint8Array | undefined) | undefined;
+  readonly program?: (() => MaybePromise<Uint8Array | undefined>) | undefined;
 }
 
 /** What to do if another transaction has locked a row: wait, fail with 55P03, or skip the row. */

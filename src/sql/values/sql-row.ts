@@ -5,6 +5,12 @@ import type { SqlValue } from "./sql-value.ts";
 /** One value per column. Immutable once returned. */
 export type SqlRow = readonly SqlValue[];
 
+/**
+ * Marks a row that a query thread has already encoded: `[ENCODED_ROW, the DataRow message]`. Compared with `===`. Only
+ * sessions with `acceptsDataRows` get such rows.
+ */
+export const ENCODED_ROW: SqlValue = new Uint8Array(0);
+
 export interface ResultColumn {
   readonly name: string;
   readonly type: SqlType;

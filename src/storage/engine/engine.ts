@@ -70,6 +70,8 @@ export interface Engine extends EngineReader {
    * run on the calling thread.
    */
   readonly startReader?: () => ReaderThread;
+  /** How many such threads a pool may run. Default 1. */
+  readonly readersMax?: number | undefined;
   /** Bytes on disk, and how many of them hold data. */
   size(): { readonly fileBytes: number; readonly usedBytes: number };
   /** How much new data fits into the file before it grows. 0 for an engine that only appends. */

@@ -17,7 +17,8 @@ import { type ExportedRange, type ExportRequest, openExportedRange } from "../..
 import { compareEnds } from "../../keyspace/key-range.ts";
 import type { RowBatch } from "../../keyspace/runs/row-batch.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import type { ReaderJob, ReaderLane } from "../../storage/engine/reader-lane.ts";
+import type { ReaderJob } from "../../storage/engine/reader-lane.ts";
+import type { ReaderPool } from "../../storage/engine/reader-pool.ts";
 import type { ReaderWork, ReaderWorks } from "../../storage/engine/reader-work.ts";
 import type { ComputeRequest, TabletResponse } from "../tablet-protocol.ts";
 import { decodeResponse, encodeResponse } from "../tablet-wire.ts";
@@ -40,12 +41,13 @@ const READ_AMPLIFICATION_MAX = 32;
 /** The units of a `SliceMeter`. Rows that are read in their block cost much less than others. */
 const COPIED_UNITS = { row: ROW_UNITS, byte: 1 };
 const IN_PLACE_UNITS = { row: ROW_UNITS / 32, byte: 1 / 8 };
+const EXPORT_ATTEMPTS = 3;
 const WORK = "row-program";
 const NOT_COMPUTED: TabletResponse = { type: "done" };
 
 /** The node's side. `exportRange` returns undefined if the tablet cannot serve the range any more. */
 export async function computeInThread(
-  readers: ReaderLane,
+  readers: ReaderPool,
   { range, at, limit, program }: ComputeRequest,
   exportRange: (request: ExportRequest) => ExportedRange | undefined,
   isNeeded: () => boolean,
@@ -58,7 +60,10 @@ export async function computeInThread(
     return { work: WORK, input: [head, exported.bytes], opened: () => undefined };
   };
   try {
-    const outcome = await readers.read(prepare, isNeeded);
+    let outcome = await readers.read(prepare, isNeeded);
+    // A compaction invalidates an export, but not the range.
+    for (let attempt = 1; attempt < EXPORT_ATTEMPTS && exported?.isStillValid() === false; attempt++)
+      outcome = await readers.read(prepare, isNeeded);
     if (outcome.type !== "done" || exported?.isStillValid() !== true) return NOT_COMPUTED;
     const response = decodeResponse(concatBytes(outcome.response));
     const isTruncated = compareEnds(exported.range.to, range.to) < 0;

@@ -44,6 +44,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["state"],
     ["services"],
     ["execution"],
+    ["threads"],
     ["schema-change"],
     ["mirror"],
     ["utility"],

@@ -33,6 +33,7 @@ import { simKernels } from "../../../src/sim/sim-kernels.ts";
 import { simTimeZones } from "../../../src/sim/sim-time-zones.ts";
 import type { Scenario } from "../../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
+import type { QueryThreadOptions } from "../../../src/sql/contract/query-threads.ts";
 import type { SqlServer } from "../../../src/sql/contract/sql-session.ts";
 import { LocalSqlServer } from "../../../src/sql/session/sql-server.ts";
 import type { EngineOpener } from "../../../src/storage/engine/engine.ts";
@@ -85,6 +86,8 @@ export interface KeyspaceRunOptions {
   readonly network?: Scenario<KeyspaceNode>["network"];
   /** Other engines, for example slow ones. */
   readonly engines?: (ports: Ports, node: number) => EngineOpener;
+  /** Default: all queries run on the node's thread. */
+  readonly queryThreads?: (ports: Ports) => QueryThreadOptions;
 }
 
 export interface Tally {
@@ -455,7 +458,7 @@ function untidy(tablets: readonly Declared[], views: readonly ReplicaView[]): st
 async function startNode(
   ports: Ports,
   config: NodeConfig,
-  { tuning = {}, engines = memoryEngineOpener, readsNow = false, readsOnce = false }: KeyspaceRunOptions,
+  { tuning = {}, engines = memoryEngineOpener, queryThreads, readsNow = false, readsOnce = false }: KeyspaceRunOptions,
   answered: () => void,
 ): Promise<KeyspaceNode> {
   const controller = { splitBytes: 12 * 1024, splitRequestsPerSecond: 400, mergeBytes: 0, ...tuning.controller };
@@ -472,6 +475,7 @@ async function startNode(
     observer: ports.observer,
     node: config.id,
     firstDatabase: { name: "althing", owner: "althing" },
+    queryThreads: queryThreads?.(ports),
     plainRows: 1,
     backfillBatchRows: 1,
     placement: (range) =>

@@ -68,7 +68,11 @@ async function scan(session: SqlSession, level: string, isAggregate: boolean, is
   const from = isBatched
     ? `generate_series(0, ${ROWS - 1}, 3) i, lateral (select * from purses where id > i and id <= i + 3) p`
     : "purses where n + id is not null";
-  const rows = await rowsOf(session, `select ${columns} from ${from}`);
+  const rows = await rowsOf(session, `select ${columns} from ${from}`).catch((error: unknown) => {
+    if (error instanceof SqlError && error.fields.detail?.includes("heap of its thread") === true) return undefined;
+    throw error;
+  });
+  if (rows === undefined) return; // the simulator has ended the query's thread
   const ids = rows.map(([id]) => Number(id));
   const wanted = isAggregate ? [ROWS] : Array.from({ length: ROWS }, (_, i) => i + 1);
   assert(ids.join() === wanted.join(), "scan-ahead/exact-position: a scan returns each row once", { ids });

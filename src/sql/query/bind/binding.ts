@@ -59,6 +59,7 @@ export class Binding {
   readonly parameters: (SqlType | undefined)[];
   readonly reads: Set<Oid> = new Set();
   isWriting = false;
+  usesSession = false;
   /** The statement has a locking clause such as FOR UPDATE, or a data-modifying CTE. */
   locksRows = false;
   /** False if a constant depends on settings or the current time, so the plan is valid for one execution only. */

@@ -57,7 +57,10 @@ export function findFunction(
       );
     });
   const call = binding.context.sessionFunctions?.get(name)?.find(acceptsArguments);
-  if (call !== undefined) return { type: "session", call };
+  if (call !== undefined) {
+    binding.usesSession = true;
+    return { type: "session", call };
+  }
   const types = args.map(({ dataType }) => dataType);
   try {
     return resolveFunction(name, types, binding.catalog.types, form);

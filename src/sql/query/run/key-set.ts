@@ -10,7 +10,7 @@ import type { MaybePromise } from "../../maybe-promise.ts";
 import { hashOf } from "../../values/comparison.ts";
 import { type RowKey, RowMap } from "./row-map.ts";
 import type { Runtime } from "./runtime.ts";
-import type { TemporaryFile } from "./temporary-files.ts";
+import type { RowsFile } from "./temporary-files.ts";
 
 const bucketKeys = 32;
 const bitsForKey = 5;
@@ -26,7 +26,7 @@ export class KeySet {
   readonly #maySpill: boolean;
   readonly #keys = new RowMap<true>();
   readonly #runs: Run[] = [];
-  #file: TemporaryFile | undefined;
+  #file: RowsFile | undefined;
   #reserved = 0;
 
   /** `maySpill`: as for `RowStore`. */
@@ -50,7 +50,7 @@ export class KeySet {
     for (const { starts } of runs) {
       const bucket = hash % (starts.length - 1);
       const [from = 0, to = 0] = starts.slice(bucket, bucket + 2);
-      const bytes = await (this.#file as TemporaryFile).read(from, to - from); // a run is in it
+      const bytes = await (this.#file as RowsFile).read(from, to - from); // a run is in it
       if ((JSON.parse(fromUtf8(bytes)) as readonly string[]).includes(text)) return true;
     }
     return false;

@@ -14,7 +14,7 @@ import { type StoredReader, storedReader, writeStored } from "../../values/store
 import { type Batch, batchRows, type Operator } from "./operator.ts";
 import type { RowKey } from "./row-map.ts";
 import type { Runtime } from "./runtime.ts";
-import type { TemporaryFile } from "./temporary-files.ts";
+import type { RowsFile } from "./temporary-files.ts";
 
 /** The size of one read or write. */
 const chunkBytes = 128 * 1024;
@@ -85,13 +85,13 @@ export function rowFormat(
 
 /** Yields to the event loop between rows (executor/yield-regularly), because one chunk holds thousands of them. */
 export class RowFile {
-  readonly #file: TemporaryFile;
+  readonly #file: RowsFile;
   readonly #format: RowFormat;
   readonly #runtime: Runtime;
   #out = new ByteWriter(chunkBytes);
   count = 0;
 
-  private constructor(file: TemporaryFile, format: RowFormat, runtime: Runtime) {
+  private constructor(file: RowsFile, format: RowFormat, runtime: Runtime) {
     this.#file = file;
     this.#format = format;
     this.#runtime = runtime;

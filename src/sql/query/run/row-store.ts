@@ -8,7 +8,7 @@ import type { SqlRow } from "../../values/sql-row.ts";
 import { type Batch, batchRows } from "./operator.ts";
 import type { RowFormat } from "./row-file.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
-import type { TemporaryFile } from "./temporary-files.ts";
+import type { RowsFile } from "./temporary-files.ts";
 
 /** The consumer of the rows needs memory too. */
 const memoryFraction = 0.5;
@@ -94,7 +94,7 @@ export class RowStore {
 class PagedRows {
   readonly #runtime: Runtime;
   readonly #format: RowFormat;
-  #file: TemporaryFile | undefined;
+  #file: RowsFile | undefined;
   readonly #pages: Page[] = [];
   /** An LRU cache; the most recently used page is last. */
   readonly #loaded = new Map<Page, Batch>();
@@ -156,7 +156,7 @@ class PagedRows {
   }
 
   async #load(page: Page, position: number): Promise<Batch> {
-    const bytes = await (this.#file as TemporaryFile).read(page.at, page.length); // a page is in it
+    const bytes = await (this.#file as RowsFile).read(page.at, page.length); // a page is in it
     const { rows } = this.#format.readRows(bytes, Number.POSITIVE_INFINITY);
     for (const oldest of this.#loaded.keys()) {
       if (this.#loaded.size < loadedPagesMax) break;

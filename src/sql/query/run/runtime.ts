@@ -19,7 +19,7 @@ import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import { sizeOf } from "../../values/value-size.ts";
 import { type LoopOptions, loopOptions } from "../loops/loop-options.ts";
 import type { Execution, Measure } from "../query-plan.ts";
-import type { TemporaryFiles } from "./temporary-files.ts";
+import type { RowsFiles } from "./temporary-files.ts";
 
 /** Rows between two yields (executor/yield-regularly). A row costs about a microsecond in most operators. */
 export const workUnitsMax = 2000;
@@ -99,7 +99,7 @@ export class Runtime {
   }
 
   /** For operators that must spill because `tryReserve` returned false. */
-  get files(): TemporaryFiles {
+  get files(): RowsFiles {
     const { temporaryFiles } = this.execution;
     assert(temporaryFiles !== undefined, "without temporary files, exceeding the memory limit is an error");
     return temporaryFiles;

@@ -5,6 +5,13 @@
 import type { Disk, DiskFile } from "../../../ports/disk.ts";
 import { SqlError } from "../../sql-error.ts";
 
+/** What operators need of the files. A query thread implements it with calls to the main thread. */
+export interface RowsFiles {
+  create(): Promise<RowsFile>;
+}
+
+export type RowsFile = Pick<TemporaryFile, "length" | "append" | "read" | "remove">;
+
 export class TemporaryFiles {
   readonly #disk: Disk;
   readonly #directory: string;

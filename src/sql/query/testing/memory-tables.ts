@@ -301,7 +301,7 @@ export class MemoryTables implements StatementReads {
       if (!page.every(([key]) => containsKey(range, key))) throw new Error("a row outside of the range");
       // Alternates between pages of both kinds, as when a program did not run.
       const isPlain = at % (3 * this.pageRows) === 0 || isReversed || this.programRows === undefined;
-      const bytes = isPlain ? undefined : program?.();
+      const bytes = isPlain ? undefined : await program?.();
       const computed = bytes && runProgram(bytes, page, this.programRows ?? 1);
       if (bytes !== undefined) this.programs[computed === undefined ? "failed" : "computed"]++;
       for (const row of computed ?? []) this.programs.rows += isPacked(row) ? packedRowCount(row[1]) : 1;

@@ -7,11 +7,12 @@ import { type ParsedStatement, parseStatements } from "../../syntax/parse-statem
 /**
  * `general`: every statement is parsed, and every call to the transaction layer suspends it.
  * `short`: every statement is found in the cache, as a template if it has one.
+ * `threads`: as `short`, and every query that can run in a query thread does (ADR 97).
  */
-export type ExecutionPath = "general" | "short";
+export type ExecutionPath = "general" | "short" | "threads";
 
 export function statementCacheOf(path: ExecutionPath): StatementCache {
-  return path === "short" ? new EagerCache() : new StatementCache({ textMax: 0, totalTextMax: 0 });
+  return path !== "general" ? new EagerCache() : new StatementCache({ textMax: 0, totalTextMax: 0 });
 }
 
 class EagerCache extends StatementCache {

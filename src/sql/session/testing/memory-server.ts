@@ -1,11 +1,13 @@
 /** SQL over in-memory tablets, for tests. The clock advances while a test waits. */
 import { MemoryCluster } from "../../../database/testing/memory-database.ts";
 import { noopObserver } from "../../../ports/observer.ts";
+import type { QueryThreadOptions } from "../../contract/query-threads.ts";
 import type { SqlServerOptions } from "../../contract/sql-server-options.ts";
 import type { SqlNotification, SqlResult, SqlSession } from "../../contract/sql-session.ts";
 import { openRowProgram } from "../../query/programs/row-program.ts";
 import { SqlError } from "../../sql-error.ts";
 import { type BatchSizes, defaultBatchSizes } from "../../storage/batch-sizes.ts";
+import { type LocalThreadOptions, localThreads } from "../../threads/testing/local-threads.ts";
 import type { SqlNotice } from "../../values/sql-row.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { LocalSqlServer } from "../sql-server.ts";
@@ -49,10 +51,18 @@ export class MemoryServer {
         node,
         observer: noopObserver,
         firstDatabase: { name: "althing", owner: "althing" },
+        queryThreads: path === "threads" ? this.queryThreads({ heavySlices: 0, chunkBytes: 40 }) : undefined,
         ...options,
       },
       path === undefined ? undefined : statementCacheOf(path),
     );
+  }
+
+  /** Query threads that run on this thread. */
+  queryThreads(options: Partial<QueryThreadOptions>, faults: Partial<LocalThreadOptions> = {}): QueryThreadOptions {
+    const { random, kernels, timeZones } = testEnvironment();
+    const ports = { clock: this.cluster.link.clock, random, kernels, timeZones, later: queueMicrotask };
+    return { start: localThreads({ ...ports, ...faults }), threadsMax: 2, ...options };
   }
 
   async connect(server: LocalSqlServer = this.server, database = "althing"): Promise<TestSession> {

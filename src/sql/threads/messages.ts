@@ -1,0 +1,200 @@
+/**
+ * The messages between the main thread and a query thread, and the encoding of their keys and rows.
+ *
+ *     main thread                          query thread
+ *     catalog …, query        ─────▶       plans the query and runs it
+ *                             ◀─────       call: get, scan, first-pages, a temporary file, or result rows
+ *     reply                   ─────▶
+ *                             ◀─────       end
+ *
+ * Keys and rows travel in one buffer per message, because cloning a view copies all of its underlying buffer.
+ */
+import { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import { decodeRange, encodeRange, type KeyRange } from "../../keyspace/key-range.ts";
+import type { RangeScans, RowPage } from "../../txn/transaction-service.ts";
+import type { BudgetLimit } from "../budget/memory-pool.ts";
+import type { CatalogObject, Oid } from "../catalog/relation.ts";
+import type { LoopOptions } from "../query/loops/loop-options.ts";
+import type { SqlErrorFields } from "../sql-error.ts";
+import type { BatchSizes } from "../storage/batch-sizes.ts";
+import type { StatementScanOptions, StoredRow, StoredValues } from "../storage/statement-reads.ts";
+import type { ValueSettings } from "../values/value-environment.ts";
+
+/** All that a thread needs to plan and run a query, except for the catalog and the parameter values. */
+export interface QueryRequest {
+  /** The parse tree as JSON. */
+  readonly tree: string;
+  readonly text: string;
+  readonly parameterTypes: readonly Oid[];
+  /** The types that the client was told. */
+  readonly columnTypes: readonly Oid[];
+  /** The wire format of each column. undefined: rows are returned in the format of spill files. */
+  readonly formats: readonly number[] | undefined;
+  readonly searchPath: readonly string[];
+  readonly user: string;
+  readonly userNames: readonly string[];
+  readonly database: { readonly oid: Oid; readonly name: string };
+  readonly settings: ValueSettings;
+  readonly transactionTimestamp: bigint;
+  readonly statementTimestamp: bigint;
+  readonly workBytesMax: number;
+  readonly batchSizes: BatchSizes | undefined;
+  readonly loops: LoopOptions | undefined;
+  readonly hasTemporaryFiles: boolean;
+  readonly chunkBytes: number;
+  /** The node's memory limits. */
+  readonly limits: { readonly bytesMax: number; readonly statementBytesMax: number };
+  readonly stepMsMax: number;
+}
+
+type Buffers = readonly Uint8Array[];
+
+/** `otherBytes`: the memory that the node's other statements hold. */
+export type ToThread =
+  /** A part of the catalog for the following queries. It replaces the previous catalog if `isFirst`. */
+  | { readonly type: "catalog"; readonly version: number; readonly objects: CatalogObject[]; readonly isFirst: boolean }
+  /** The buffer has the parameters. */
+  | { readonly type: "query"; readonly request: QueryRequest; readonly otherBytes: number; readonly buffers: Buffers }
+  | {
+      readonly type: "reply";
+      readonly id: number;
+      readonly otherBytes: number;
+      readonly reply: Reply;
+      readonly buffers: Buffers;
+    }
+  /** The thread stops at its next pause, and sends `end`. */
+  | { readonly type: "abort" };
+
+export type Call =
+  | { readonly type: "get" }
+  | { readonly type: "first-pages" }
+  /** The first page of a scan. The buffer has the range. */
+  | { readonly type: "scan"; readonly scan: number; readonly options: PlainScanOptions; readonly hasProgram: boolean }
+  /** The next page. After `needs-program`, the buffer has the program, if there is one. */
+  | { readonly type: "next-page"; readonly scan: number }
+  | { readonly type: "close-scan"; readonly scan: number }
+  | { readonly type: "append"; readonly file: number }
+  | { readonly type: "read"; readonly file: number; readonly at: number; readonly length: number }
+  | { readonly type: "remove"; readonly file: number }
+  /** Result rows. The reply is sent when the client is ready for more. */
+  | { readonly type: "rows" }
+  /** Reports the memory of a query that has made no other call for a while. */
+  | { readonly type: "progress" };
+
+export type PlainScanOptions = Omit<StatementScanOptions, "program">;
+
+/** `done`: the call's result is in the buffer. A scan that has ended has no buffer. */
+export type Reply = "done" | "needs-program";
+
+export type Outcome =
+  | { readonly type: "done"; readonly slices: number }
+  /** The thread could not plan the query as the main thread did. It has not read anything. */
+  | { readonly type: "declined" }
+  | { readonly type: "aborted" }
+  | {
+      readonly type: "failed";
+      readonly sqlState: string;
+      readonly message: string;
+      readonly fields: Omit<SqlErrorFields, "cause">;
+      readonly rejections: Readonly<Record<BudgetLimit, number>>;
+    }
+  /** A bug. The thread is not used again. */
+  | { readonly type: "crashed"; readonly message: string; readonly stack: string | undefined };
+
+export type FromThread =
+  | { readonly type: "ready" }
+  /** `heldBytes`: the memory that the query holds. */
+  | {
+      readonly type: "call";
+      readonly id: number;
+      readonly call: Call;
+      readonly heldBytes: number;
+      readonly buffers: Buffers;
+    }
+  /** The buffer, if any, has the last result rows. */
+  | { readonly type: "end"; readonly outcome: Outcome; readonly buffers: Buffers };
+
+/** An upper bound for the length of a varint. */
+const LENGTH_BYTES = 5;
+
+export function encodeValues(values: StoredValues): Uint8Array {
+  const out = new ByteWriter(values.reduce((sum, value) => sum + LENGTH_BYTES + (value?.length ?? 0), 16));
+  for (const value of values) {
+    if (value === undefined) out.varint(0);
+    else out.varint(value.length + 1).raw(value);
+  }
+  return out.finish();
+}
+
+export function decodeValues(bytes: Uint8Array): StoredValues {
+  const values: (Uint8Array | undefined)[] = [];
+  for (const input = new ByteReader(bytes); input.remaining > 0; ) {
+    const size = input.varint();
+    values.push(size === 0 ? undefined : input.raw(size - 1));
+  }
+  return values;
+}
+
+const sizeOfRows = (rows: readonly StoredRow[]): number =>
+  rows.reduce((sum, [key, value]) => sum + 2 * LENGTH_BYTES + key.length + value.length, 16);
+
+function writeRows(out: ByteWriter, rows: readonly StoredRow[]): ByteWriter {
+  out.varint(rows.length);
+  for (const [key, value] of rows) out.bytes(key).bytes(value);
+  return out;
+}
+
+function readRows(input: ByteReader): StoredRow[] {
+  const rows: StoredRow[] = [];
+  for (let count = input.varint(); count > 0; count--) rows.push([input.bytes(), input.bytes()]);
+  return rows;
+}
+
+export const encodeRows = (rows: readonly StoredRow[]): Uint8Array =>
+  writeRows(new ByteWriter(sizeOfRows(rows)), rows).finish();
+
+export const decodeRows = (bytes: Uint8Array): readonly StoredRow[] => readRows(new ByteReader(bytes));
+
+export function encodeScanRange(range: KeyRange): Uint8Array {
+  const out = new ByteWriter(64);
+  encodeRange(out, range);
+  return out.finish();
+}
+
+export const decodeScanRange = (bytes: Uint8Array): KeyRange => decodeRange(new ByteReader(bytes));
+
+export function encodeScans({ scans, reverse, rowsMax }: RangeScans): Uint8Array {
+  const out = new ByteWriter().u8(reverse ? 1 : 0).f64(rowsMax);
+  for (const { range, limit } of scans) encodeRange(out.f64(limit), range);
+  return out.finish();
+}
+
+export function decodeScans(bytes: Uint8Array): RangeScans {
+  const input = new ByteReader(bytes);
+  const [reverse, rowsMax] = [input.u8() === 1, input.f64()];
+  const scans: RangeScans["scans"][number][] = [];
+  while (input.remaining > 0) scans.push({ limit: input.f64(), range: decodeRange(input) });
+  return { scans, reverse, rowsMax };
+}
+
+const PAGE = { missing: 0, last: 1, hasRest: 2 } as const;
+
+export function encodePages(pages: readonly (RowPage | undefined)[]): Uint8Array {
+  const out = new ByteWriter(pages.reduce((sum, page) => sum + sizeOfRows(page?.rows ?? []), 16));
+  for (const page of pages) {
+    if (page === undefined) out.u8(PAGE.missing);
+    else if (page.rest === undefined) writeRows(out.u8(PAGE.last), page.rows);
+    else encodeRange(writeRows(out.u8(PAGE.hasRest), page.rows), page.rest);
+  }
+  return out.finish();
+}
+
+export function decodePages(bytes: Uint8Array): readonly (RowPage | undefined)[] {
+  const pages: (RowPage | undefined)[] = [];
+  for (const input = new ByteReader(bytes); input.remaining > 0; ) {
+    const kind = input.u8();
+    if (kind === PAGE.missing) pages.push(undefined);
+    else pages.push({ rows: readRows(input), rest: kind === PAGE.hasRest ? decodeRange(input) : undefined });
+  }
+  return pages;
+}

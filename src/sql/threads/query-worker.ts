@@ -1,0 +1,264 @@
+/**
+ * The code that runs in a query thread. It plans a query again, because plans are closures and cannot be sent, and runs
+ * it with the same operators and the same budget as the main thread. It runs one query at a time.
+ *
+ * query-thread/back-pressure. At most one chunk of result rows is unacknowledged. The thread computes the next chunk
+ *     meanwhile, and then waits for the client.
+ */
+import type { Node } from "@pgsql/types";
+import { assert } from "../../base/assert.ts";
+import { ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
+import { Deferred } from "../../base/deferred.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Watchdog } from "../../ports/watchdog.ts";
+import { Budget, limitErrorOf } from "../budget/budget.ts";
+import { MemoryPool } from "../budget/memory-pool.ts";
+import { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { CatalogObject, Oid } from "../catalog/relation.ts";
+import type { ThreadMessage } from "../contract/query-threads.ts";
+import type { SqlServerOptions } from "../contract/sql-server-options.ts";
+import { SessionNames } from "../execution/catalog-names.ts";
+import { PlanCache } from "../execution/plan-cache.ts";
+import { planStatement } from "../execution/planned-statement.ts";
+import { wallMicros } from "../execution/wall-micros.ts";
+import type { QueryPlan, QueryRows } from "../query/query-plan.ts";
+import { SqlError } from "../sql-error.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { Call, FromThread, Outcome, QueryRequest, ToThread } from "./messages.ts";
+import { type Calls, remoteFiles, remoteReads } from "./remote-storage.ts";
+import { resultFormat } from "./result-rows.ts";
+
+export interface QueryWorkerPorts extends Pick<SqlServerOptions, "random" | "kernels" | "timeZones"> {
+  readonly clock: Pick<Clock, "wallMs">;
+  readonly watchdog?: Watchdog;
+  /** Resolves after the thread has received its pending messages. */
+  readonly pause: () => Promise<void>;
+  readonly send: (message: ThreadMessage) => void;
+}
+
+/** A query reports its memory after this many time slices without a call. */
+const PROGRESS_SLICES = 20;
+
+class Aborted extends Error {
+  override readonly name = "Aborted";
+}
+
+/** The parser must be loaded, because views are stored as text. */
+export class QueryWorker {
+  readonly #ports: QueryWorkerPorts;
+  #objects = new Map<Oid, CatalogObject>();
+  #version = 0;
+  #catalog: { readonly catalog: CatalogVersion; readonly plans: PlanCache } | undefined;
+  #query: WorkerQuery | undefined;
+
+  constructor(ports: QueryWorkerPorts) {
+    this.#ports = ports;
+    this.#send({ type: "ready" });
+  }
+
+  receive(received: ThreadMessage): void {
+    const message = received as ToThread; // from `query-thread.ts`
+    switch (message.type) {
+      case "catalog":
+        if (message.isFirst) this.#objects = new Map();
+        for (const object of message.objects) this.#objects.set(object.oid, object);
+        this.#version = message.version;
+        this.#catalog = undefined;
+        return;
+      case "query": {
+        assert(this.#query === undefined, "thread-pool/exclusive: a thread runs one query at a time");
+        const { catalog, plans } = (this.#catalog ??= {
+          catalog: new CatalogVersion(this.#version, this.#objects),
+          plans: new PlanCache(),
+        });
+        const query = new WorkerQuery(this.#ports, message.request, message.otherBytes);
+        this.#query = query;
+        void query.run(catalog, plans, message.buffers[0] ?? EMPTY_BYTES).then(({ outcome, rows }) => {
+          this.#query = undefined;
+          this.#send({ type: "end", outcome, buffers: rows.length > 0 ? [rows] : [] });
+        });
+        return;
+      }
+      case "reply":
+        return this.#query?.onReply(message);
+      case "abort":
+        return this.#query?.abort();
+    }
+  }
+
+  #send(message: FromThread): void {
+    this.#ports.send(message as ThreadMessage); // all messages are plain data
+  }
+}
+
+type Response = Awaited<ReturnType<Calls["call"]>>;
+
+/** Ids are unique in the thread, so a late reply for an earlier query matches no call. */
+let lastCall = 0;
+
+class WorkerQuery implements Calls {
+  readonly #ports: QueryWorkerPorts;
+  readonly #request: QueryRequest;
+  /** A copy of the node's pool: this query's memory, plus `#otherBytes`. */
+  readonly #pool: MemoryPool;
+  readonly #budget: Budget;
+  readonly #pending = new Map<number, Deferred<Response>>();
+  #otherBytes = 0;
+  #slices = 0;
+  #slicesAtLastCall = 0;
+  #isAborted = false;
+  /** Result rows that have not been sent, and the length of the complete ones among them. */
+  #out = new ByteWriter();
+  #completeBytes = 0;
+
+  constructor(ports: QueryWorkerPorts, request: QueryRequest, otherBytes: number) {
+    const { watchdog, pause } = ports;
+    this.#ports = ports;
+    this.#request = request;
+    this.#pool = new MemoryPool(request.limits);
+    const steps = watchdog && { watchdog, stepMsMax: () => request.stepMsMax };
+    this.#budget = new Budget({ pool: this.#pool, steps, pause });
+    this.#setOtherBytes(otherBytes);
+  }
+
+  /** Never fails. `rows`: the last result rows, which precede an error too (operator/rows-before-error). */
+  async run(
+    catalog: CatalogVersion,
+    plans: PlanCache,
+    parameters: Uint8Array,
+  ): Promise<{ readonly outcome: Outcome; readonly rows: Uint8Array }> {
+    const outcome = await this.#execute(catalog, plans, parameters).catch((error: unknown) => this.#outcomeOf(error));
+    this.abort(); // an operator may still be reading ahead
+    return { outcome, rows: this.#out.finish().subarray(0, this.#completeBytes) };
+  }
+
+  call(call: Call, bytes?: Uint8Array): Promise<Response> {
+    const response = new Deferred<Response>();
+    if (this.#isAborted) response.reject(new Aborted());
+    else this.#pending.set(this.#send(call, bytes), response);
+    return response.promise;
+  }
+
+  notify(call: Call): void {
+    if (!this.#isAborted) this.#send(call, undefined);
+  }
+
+  onReply({ id, otherBytes, reply, buffers }: ToThread & { readonly type: "reply" }): void {
+    this.#setOtherBytes(otherBytes);
+    this.#pending.get(id)?.resolve({ reply, bytes: buffers[0] });
+    this.#pending.delete(id);
+  }
+
+  abort(): void {
+    this.#isAborted = true;
+    for (const response of this.#pending.values()) response.reject(new Aborted());
+    this.#pending.clear();
+  }
+
+  #send(call: Call, bytes: Uint8Array | undefined): number {
+    const buffers = bytes === undefined ? [] : [bytes];
+    const message: FromThread = { type: "call", id: ++lastCall, call, heldBytes: this.#budget.heldBytes, buffers };
+    this.#slicesAtLastCall = this.#slices;
+    this.#ports.send(message);
+    return message.id;
+  }
+
+  #setOtherBytes(bytes: number): void {
+    this.#pool.heldBytes += bytes - this.#otherBytes;
+    this.#otherBytes = bytes;
+  }
+
+  readonly #check = (): void => {
+    if (this.#isAborted) throw new Aborted();
+    if (++this.#slices - this.#slicesAtLastCall >= PROGRESS_SLICES) this.notify({ type: "progress" });
+  };
+
+  async #execute(catalog: CatalogVersion, plans: PlanCache, parameters: Uint8Array): Promise<Outcome> {
+    const request = this.#request;
+    const environment = this.#environment(catalog);
+    const plan = this.#plan(catalog, plans, environment);
+    if (plan === undefined) return { type: "declined" };
+    const parameterColumns = plan.parameterTypes.map((type) => ({ type }));
+    const rows = plan.run({
+      environment,
+      parameters: resultFormat(parameterColumns, undefined, environment).readAll(parameters)[0] ?? [],
+      reads: remoteReads(this),
+      memoryBytesMax: request.workBytesMax,
+      batchSizes: request.batchSizes,
+      loops: request.loops,
+      temporaryFiles: request.hasTemporaryFiles ? remoteFiles(this) : undefined,
+      pause: () => this.#budget.pause(),
+      check: this.#check,
+    });
+    await this.#sendRows(rows, plan, environment);
+    return { type: "done", slices: this.#slices };
+  }
+
+  async #sendRows(rows: QueryRows, { columns }: QueryPlan, environment: SqlEnvironment): Promise<void> {
+    const { formats, chunkBytes } = this.#request;
+    const format = resultFormat(columns, formats, environment);
+    let acknowledged: Promise<unknown> | undefined;
+    for (let batch = await rows.next(); batch !== undefined; batch = await rows.next()) {
+      for (const row of batch) {
+        if (this.#budget.isDue) await this.#budget.pause();
+        format.write(this.#out, row);
+        this.#completeBytes = this.#out.length;
+        if (this.#completeBytes < chunkBytes) continue;
+        await acknowledged; // query-thread/back-pressure
+        acknowledged = this.call({ type: "rows" }, this.#out.finish());
+        this.#out = new ByteWriter(2 * chunkBytes);
+        this.#completeBytes = 0;
+      }
+    }
+  }
+
+  #environment(catalog: CatalogVersion): SqlEnvironment {
+    const { clock, random, kernels, timeZones } = this.#ports;
+    const { transactionTimestamp, statementTimestamp, settings, searchPath, user, userNames } = this.#request;
+    return {
+      transactionTimestamp,
+      statementTimestamp,
+      clock: () => wallMicros(clock),
+      settings,
+      timeZones,
+      random,
+      kernels,
+      types: catalog.types,
+      names: new SessionNames(catalog, searchPath, () => [user, ...userNames]),
+      budget: this.#budget,
+    };
+  }
+
+  /** Returns undefined unless the plan has the columns that the client expects. */
+  #plan(catalog: CatalogVersion, plans: PlanCache, environment: SqlEnvironment): QueryPlan | undefined {
+    const { tree, text, searchPath, parameterTypes, columnTypes, user, database } = this.#request;
+    const names = { user, database: database.name, databaseOid: database.oid };
+    const context = { catalog, searchPath, environment, parameterTypes, ...names };
+    // The tree identifies the statement among those of its text.
+    const statement = { node: JSON.parse(tree) as Node, text, inner: tree }; // the main thread has parsed it
+    try {
+      const planned = planStatement(statement, 0, context, plans);
+      if (planned.type !== "query") return undefined;
+      return planned.plan.columns.map(({ type }) => type.oid).join() === columnTypes.join() ? planned.plan : undefined;
+    } catch (error) {
+      if (error instanceof SqlError) return undefined;
+      throw error;
+    }
+  }
+
+  #outcomeOf(thrown: unknown): Outcome {
+    if (this.#isAborted) return { type: "aborted" };
+    const error = limitErrorOf(thrown) ?? thrown;
+    if (error instanceof SqlError) {
+      const { cause: _, ...fields } = error.fields;
+      return {
+        type: "failed",
+        sqlState: error.sqlState,
+        message: error.message,
+        fields,
+        rejections: this.#pool.rejections,
+      };
+    }
+    return { type: "crashed", message: String(error), stack: error instanceof Error ? error.stack : undefined };
+  }
+}
