@@ -79,6 +79,20 @@ describe("FreshReadClient", () => {
     ]);
   });
 
+  test("has two calls in flight, and more only if they are full", async () => {
+    const { clock, calls, read, respond } = rig();
+    for (let i = 0; i < 2 + 64 + 3; i++) {
+      read(A);
+      await clock.advance(1);
+    }
+    const sizes = (): number[] => calls.map(({ batch }) => batch.requests.length);
+    await respond(0);
+    expect(sizes()).toEqual([1, 1, 64]);
+    await respond(1);
+    await clock.advance(1);
+    expect(sizes()).toEqual([1, 1, 64, 3]);
+  });
+
   test("discards the responses of a tablet whose term has changed meanwhile (fresh-read/still-following)", async () => {
     const { clock, terms, results, read, respond } = rig();
     read(A, B);

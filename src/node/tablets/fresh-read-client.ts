@@ -50,12 +50,15 @@ interface SentBatch {
 
 /** Keeps a call far below its size limit, and its timestamps within one reservation of the oracle. */
 const READS_MAX = 64;
+/** Further reads wait for a response unless they fill a batch, because a call costs more CPU than several reads. */
+const IN_FLIGHT_MAX = 2;
 
 export class FreshReadClient {
   readonly #options: FreshReadClientOptions;
   readonly #stopListening: () => void;
-  #waiting: PendingRead[] = [];
+  readonly #waiting: PendingRead[] = [];
   readonly #inFlight = new Set<SentBatch>();
+  #isScheduled = false;
   #isClosed = false;
   /** For metrics: requests that were served with their timestamp, and requests that had to be sent separately. */
   readonly counts: Record<"served" | "declined", number> = { served: 0, declined: 0 };
@@ -71,7 +74,8 @@ export class FreshReadClient {
   }
 
   read(read: PendingRead): void {
-    if (this.#waiting.push(read) === 1) this.#options.clock.afterIteration(() => this.#flush());
+    this.#waiting.push(read);
+    this.#schedule();
   }
 
   close(): void {
@@ -85,10 +89,17 @@ export class FreshReadClient {
     for (const batch of [...this.#inFlight]) if (batch.node !== this.oracleNode) this.#finish(batch, undefined);
   }
 
-  #flush(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (let from = 0; from < waiting.length; from += READS_MAX) this.#send(waiting.slice(from, from + READS_MAX));
+  get #maySend(): boolean {
+    return this.#waiting.length >= (this.#inFlight.size < IN_FLIGHT_MAX ? 1 : READS_MAX);
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || !this.#maySend) return;
+    this.#isScheduled = true;
+    this.#options.clock.afterIteration(() => {
+      this.#isScheduled = false;
+      while (this.#maySend) this.#send(this.#waiting.splice(0, READS_MAX));
+    });
   }
 
   #send(reads: readonly PendingRead[]): void {
@@ -133,6 +144,7 @@ export class FreshReadClient {
 
   #finish(batch: SentBatch, result: BatchResult | undefined): void {
     if (!this.#inFlight.delete(batch)) return;
+    this.#schedule();
     const { node, reads, terms } = batch;
     let next = 0;
     for (const [read, { tablets, done }] of reads.entries()) {
