@@ -215,7 +215,7 @@ export type TabletRequest =
       readonly transaction: TransactionId;
       readonly attempt: Attempt;
       readonly at: Timestamp;
-      /** A key of the tablet that decides: the first key that the transaction wrote. */
+      /** A key of the tablet that decides: one that the transaction writes, usually the first. */
       readonly anchor: Uint8Array;
       readonly work: TabletWork;
     }

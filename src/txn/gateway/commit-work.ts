@@ -11,7 +11,7 @@ import type { Lease } from "../transaction-service.ts";
 
 export interface CommitWork extends TabletWork {
   readonly transaction: TransactionId;
-  /** The first key that was written: its tablet decides. undefined: nothing was written. */
+  /** A written key, usually the first: its tablet decides. undefined: nothing was written. */
   readonly anchor: Uint8Array | undefined;
   /** Whether a key of `absent` was written with `ifAbsent`. */
   readonly isInsert?: (key: Uint8Array) => boolean;

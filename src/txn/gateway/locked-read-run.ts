@@ -5,9 +5,16 @@
  */
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { RetriedKeysRequest, SendEffect } from "../retried-request.ts";
-import type { LockedReadRequest, RequestedLock, TabletResponse } from "../tablet-protocol.ts";
+import type { LockedReadRequest, LockGrant, RequestedLock, TabletResponse } from "../tablet-protocol.ts";
 import type { StatementResult, TransactionOutcome } from "../transaction-service.ts";
-import { type LockedRead, type LockedReadEnd, planLockedRead, proofOf, takeLockedValues } from "./locked-read.ts";
+import {
+  type LockedRead,
+  type LockedReadEnd,
+  planLockedRead,
+  proofOf,
+  takeGrant,
+  takeLockedValues,
+} from "./locked-read.ts";
 import type { TransactionState } from "./transaction-state.ts";
 
 export type StatementEnd =
@@ -20,6 +27,8 @@ type Values = Extract<StatementResult, { readonly type: "values" }>;
 type Stage =
   | { readonly type: "idle" }
   | { readonly type: "requesting"; readonly id: number; readonly request: LockedReadRequest }
+  /** `grant`: of the busy row, once the caller has it. */
+  | { readonly type: "waiting"; readonly request: LockedReadRequest; grant?: LockGrant }
   | { readonly type: "proving"; readonly proof: WitnessProof; readonly result: Values }
   | { readonly type: "timing"; readonly result: Values };
 
@@ -69,6 +78,9 @@ export class LockedReadRun {
 
   /** Sends one request without retries. After any unusual response the caller reads and locks as usual. */
   request(): Effects {
+    const stage = this.#stage;
+    const waited = stage.type === "waiting" ? takeGrant(this.#statement, this.#state, stage) : undefined;
+    if (waited !== undefined) return this.#prove(waited);
     const plan = this.#requests++ < REQUESTS_MAX ? planLockedRead(this.#statement, this.#state) : undefined;
     if (plan === undefined) return DECLINED;
     const { key, request } = plan;
@@ -78,6 +90,10 @@ export class LockedReadRun {
     const id = this.#state.ids.next();
     this.#stage = { type: "requesting", id, request };
     return [...timing, { type: "send", id, key, request }];
+  }
+
+  granted(grant: LockGrant): void {
+    if (this.#stage.type === "waiting") this.#stage.grant = grant;
   }
 
   timestamp(at: Timestamp): Effects {
@@ -97,7 +113,8 @@ export class LockedReadRun {
     if (response.type !== "locked-values") return DECLINED;
     const end = takeLockedValues(this.#statement, this.#state, stage.request, response);
     if (end.type !== "busy") return this.#prove(end);
-    this.#stage = { type: "idle" };
+    this.#stage = { type: "waiting", request: stage.request };
+    this.#state.contended = end.keys[0];
     return { busy: end.keys.map((key) => ({ key, strength: stage.request.strength })) };
   }
 

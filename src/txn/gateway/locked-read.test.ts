@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
-import type { PlainTransaction, PlainWrite, StepResult } from "../transaction-service.ts";
+import type { Lease, PlainTransaction, PlainWrite, StepResult } from "../transaction-service.ts";
 import type { LockedRead } from "./locked-read.ts";
 
 const put = (key: string, value: string): PlainWrite => ({ key: utf8(key), value: utf8(value) });
@@ -154,5 +155,97 @@ describe("a locked read", () => {
     await rig.cluster.pass(20);
     transaction.abort();
     expect([await rig.isFree("a"), await rig.isFree("h")]).toEqual([true, true]);
+  });
+});
+
+describe("under a lease", () => {
+  const lease: Lease = { isOpen: true, check: () => "valid" };
+  const leased = (keys: string, more: Partial<LockedRead> = {}): LockedRead => read(keys, { lease, ...more });
+
+  it("reads in any tablet, and locks the shared key at none", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    const values = [];
+    for (const keys of ["z", "a", ""]) values.push(await rig.run(transaction, leased(keys)));
+    expect([values, rig.sent()]).toEqual([["Z", "A", ""], "locked-read,locked-read"]);
+    expect([await rig.isFree("z"), await rig.isFree("h")]).toEqual([false, true]);
+  });
+
+  it("locked-read/witness-validated: validates the witness of each tablet before an own write is shown", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    await rig.run(transaction, leased("z"));
+    await rig.run(transaction, leased("a"));
+    await rig.loseWitness();
+    rig.link.provesLockedReads = true;
+    const own = leased("a", { lock: undefined, isClientVisible: true });
+    expect(await rig.run(transaction, own, [put("a", "from z")])).toBe("failed");
+  });
+
+  it("takes the value of a contended row from its grant, and makes the row the anchor", async () => {
+    const rig = await Rig.filled();
+    const [first, second] = [rig.begin(), rig.begin()];
+    await rig.run(first, leased("z"));
+    const waiting = second.run([put("a", "first write")], leased("z"));
+    await rig.cluster.pass(20);
+    rig.sent();
+    await rig.cluster.until(first.commit([put("z", "new")]));
+    expect([textOf(await rig.cluster.until(waiting)), rig.sent()]).toEqual(["new", "one-phase-commit"]);
+    await rig.cluster.until(second.commit([put("z", "newer")]));
+    expect(rig.link.sent.find(({ type }) => type === "decide")).toMatchObject({ anchor: utf8("z") });
+  });
+
+  it("locked-read/one-leader: does not use a value whose grant the commit would not check", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    await rig.cluster.until(transaction.run([], { type: "lock", keys: [utf8("z")], strength: "update" }));
+    const stale = { seen: TIMESTAMP_ZERO, value: utf8("stale"), grant: 1 };
+    rig.link.onSend = () => ({ type: "locked-values", shared: undefined, rows: [stale], isProved: false });
+    expect(await rig.run(transaction, leased("z"))).toBe("declined");
+  });
+
+  it("is declined for a busy row without a wait, and under `key-share` for a row with a writer", async () => {
+    const rig = await Rig.filled();
+    const lock = (strength: "key-share" | "no-key-update") => ({ lock: { shared: utf8("h"), strength } });
+    expect(await rig.run(rig.begin(), leased("z", lock("key-share")))).toBe("Z");
+    expect(await rig.run(rig.begin(), leased("z", lock("no-key-update")))).toBe("Z");
+    expect(await rig.run(rig.begin(), leased("z", lock("key-share")))).toBe("declined");
+    expect(await rig.run(rig.begin(), leased("z", { waitMs: 0 }))).toBe("declined");
+  });
+
+  it("lock-transfer/all-granted: the transfer is retried, and outlasts a statement that fails", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    await rig.run(rig.begin(), leased("z"));
+    await rig.run(transaction, leased("a"));
+    await rig.cluster.until(transaction.run([], { type: "savepoint", number: 1 }));
+    let losses = 2;
+    rig.link.onSend = (request) =>
+      request.type === "lock" && request.strength === "key-share" && losses-- > 0 ? "lost" : undefined;
+    const transferred = transaction.transferLocks?.();
+    const busy = await rig.cluster.until(
+      transaction.run([], { type: "lock", keys: [utf8("z")], strength: "update", waitMs: 0 }),
+    );
+    expect([busy.type, await rig.cluster.until(transferred), await rig.isFree("h")]).toEqual(["failed", true, false]);
+  });
+
+  it("lock-transfer/all-granted: the transfer fails if the key is busy", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    await rig.run(transaction, leased("a"));
+    await rig.cluster.until(rig.begin().run([], { type: "lock", keys: [utf8("h")], strength: "update" }));
+    expect(await rig.cluster.until(transaction.transferLocks?.())).toBe(false);
+  });
+
+  it("a commit does not wait for the transfer, and leaves no lock behind", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    await rig.run(transaction, leased("z"));
+    rig.link.onSend = ({ type }) => (type === "lock" ? "lost-response" : undefined);
+    const transferred = transaction.transferLocks?.();
+    await rig.cluster.pass(5);
+    expect((await rig.cluster.until(transaction.commit([put("z", "new")]))).type).toBe("committed");
+    await rig.cluster.pass(5);
+    expect([await transferred, rig.link.busy]).toEqual([false, 0]);
   });
 });

@@ -7,7 +7,8 @@
  * locked-read/one-leader. All locked reads of a transaction in one tablet are served by one leader: the one that has
  *     granted the tablet's *witness*, a lock that the transaction keeps until its end. The commit checks that lock
  *     (row-lock/lost-lock). So if the transaction commits, that leader had not been replaced when it responded, and its
- *     responses included everything that was acknowledged before.
+ *     responses included everything that was acknowledged before. A row that had to be waited for may be read with
+ *     its grant instead, which is then another witness.
  * locked-read/witness-validated. Before the client sees a value that may come from a locked read, the leader of that
  *     read proves its leadership: with its response, or by validating the witness. All witnesses are validated before
  *     the next snapshot of the transaction is used, and before the client sees one of its own writes.
@@ -26,7 +27,7 @@ import { compareBytes } from "../../base/bytes.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { RetriedKeysRequest } from "../retried-request.ts";
-import type { LockedReadRequest, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
+import type { LockedReadRequest, LockGrant, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import type { Statement } from "../transaction-service.ts";
 import type { TransactionState } from "./transaction-state.ts";
@@ -122,6 +123,22 @@ export function takeLockedValues(
   // A write of the transaction may come from a locked read in any tablet.
   const isUnproved = !response.isProved || (next < values.length && state.isUnproved);
   return { type: "values", values, needsProof: statement.isClientVisible && isUnproved };
+}
+
+/**
+ * After a wait for a single row, its grant has the value and becomes a witness of its own. That saves a round trip
+ * while others wait for the row. undefined: the request has to be repeated.
+ */
+export function takeGrant(
+  statement: LockedRead,
+  state: TransactionState,
+  { request, grant }: { readonly request: LockedReadRequest; readonly grant?: LockGrant },
+): LockedReadEnd | undefined {
+  // A guard needs a witness of the leader that checked it, and `key-share` does not exclude writers.
+  if (request.guard !== undefined || request.keys.length > 1 || request.strength === "key-share") return undefined;
+  if (grant?.value === undefined) return undefined; // locked-read/existing-rows
+  const response = { type: "locked-values", shared: undefined, rows: [grant], isProved: false } as const;
+  return takeLockedValues(statement, state, { ...request, witness: undefined }, response);
 }
 
 /** Returns the keys that are not locked. */

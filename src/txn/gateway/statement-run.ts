@@ -303,6 +303,7 @@ export class StatementRun {
     const { locks, usesLockedValues } = this.#state;
     const snapshot = this.#snapshot;
     const wasLost = locks.add(key, strength, response);
+    this.#lockedRead?.granted(response);
     // Only READ COMMITTED may use the value that the grant carries (isolation/locked-value), and not under `key-share`:
     // such a lock may be granted while another transaction's write of the key is being committed. The higher levels
     // read the key at their snapshot, because only a read raises the timestamp cache. Without it a write could be

@@ -84,6 +84,8 @@ export class TransactionState {
   /** The lease that the commit checks, and the key that SERIALIZABLE has read under it. */
   #lease: Lease | undefined;
   #leasedRead: Uint8Array | undefined;
+  /** The last key whose lock the transaction has waited for. */
+  contended: Uint8Array | undefined;
   /** lock-table/unlock-epoch */
   lockEpoch: LockEpoch = 0;
 
@@ -265,12 +267,21 @@ export class TransactionState {
     });
   }
 
+  /**
+   * The anchor's tablet releases its locks with the decision, one log entry before the other tablets
+   * (participant/local-resolve). So a contended key is preferred.
+   */
+  get #anchor(): Uint8Array | undefined {
+    const { contended, buffer } = this;
+    return contended !== undefined && buffer.get(contended) !== undefined ? contended : buffer.first;
+  }
+
   commitWork(): CommitWork {
     const writes = this.buffer.writes();
     const { level } = this.options;
     return {
       transaction: this.id,
-      anchor: this.buffer.first,
+      anchor: this.#anchor,
       writes,
       // isolation/no-lost-update. SERIALIZABLE validates all its reads instead, so a lost lock does not matter.
       locks: this.locks.toCheck(

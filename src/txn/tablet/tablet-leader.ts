@@ -417,7 +417,9 @@ export class TabletLeader {
         if (command.type === "one-phase-commit" && result.type === "yes") this.#locks.free(command.transaction);
         break;
       case "decide":
-        if (result.type === "decided") this.#locks.decided(command.transaction); // participant/local-resolve
+        if (result.type !== "decided") break;
+        this.#locks.decided(command.transaction); // participant/local-resolve
+        if (result.decision.type === "committed") this.#locks.free(command.transaction);
         break;
       case "resolve":
         if (result.type !== "done") break;
