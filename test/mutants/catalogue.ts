@@ -1,6 +1,7 @@
 /** Every mutant, in the order in which they are hunted and listed. */
 
 import { accessMutants } from "./access.ts";
+import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { fileSpaceMutants } from "./file-space.ts";
@@ -61,4 +62,5 @@ export const mutants: readonly Mutant[] = [
   ...fileApiMutants,
   ...s3Mutants,
   ...sqlMutants,
+  ...catalogLeaseMutants,
 ];

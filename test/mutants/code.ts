@@ -12,7 +12,12 @@ const HUNT = "test/mutants/hunt.ts";
 const engineModules: Readonly<Partial<Record<Engine, readonly string[]>>> = {
   oracle: ["test/sim/lib/timestamp-oracle-scenario.ts"],
   txn: ["test/sim/txn/seeded-runs.ts"],
-  node: ["test/sim/lib/tablet-stories.ts", "test/sim/lib/files-scenario.ts", "test/sim/lib/deposed-leader.ts"],
+  node: [
+    "test/sim/lib/tablet-stories.ts",
+    "test/sim/lib/files-scenario.ts",
+    "test/sim/lib/deposed-leader.ts",
+    "test/sim/lib/catalog-load.ts",
+  ],
   saga: ["test/sim/lib/saga-stories.ts"],
 };
 

@@ -19,6 +19,7 @@
  *   node/split:raft:17      a split that comes late                        `test/sim/lib/tablet-stories.ts`
  *   node/claims:17          uploads of new names on all nodes at once      `test/sim/lib/file-claims.ts`
  *   node/deposed:17         SQL at a leader that has been replaced         `test/sim/lib/deposed-leader.ts`
+ *   node/catalog:17         DDL and DML under catalog leases               `test/sim/lib/catalog-load.ts`
  *   saga/story:17           sagas whose processes die and stand still      `test/sim/lib/saga-stories.ts`
  *   unit/src/a/b.test.ts    one test file, for a mutant that names it      `unit-test.ts`
  *
@@ -97,7 +98,7 @@ export function* attempts(engine: Engine): Generator<string> {
       continue;
     }
     if (engine === "node") {
-      yield* [`node/split:raft:${seed}`, `node/claims:${seed}`, `node/deposed:${seed}`];
+      yield* [`node/split:raft:${seed}`, `node/claims:${seed}`, `node/deposed:${seed}`, `node/catalog:${seed}`];
       yield* [`node/keyspace:${2 * seed - 1}`, `node/keyspace:${2 * seed}`];
       continue;
     }
@@ -227,6 +228,13 @@ export async function attempt(name: string): Promise<void> {
     const { deposedLeader } = await import("../sim/lib/deposed-leader.ts");
     await (await import("../../src/sql/syntax/parse-statement.ts")).loadParser();
     await runSimulation(keyspaceScenario(seed, deposedLeader("raft")));
+    return;
+  }
+  if (engine === "node" && killer === "catalog") {
+    const { keyspaceScenario } = await import("../sim/lib/keyspace-scenario.ts");
+    const { catalogRun } = await import("../sim/lib/catalog-load.ts");
+    await (await import("../../src/sql/syntax/parse-statement.ts")).loadParser();
+    await runSimulation(keyspaceScenario(seed, catalogRun(seed)));
     return;
   }
   if (engine === "node") {

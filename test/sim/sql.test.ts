@@ -48,8 +48,12 @@ beforeAll(loadParser); // the only thing that takes real time
 
 const allSeeds = Array.from({ length: seeds }, (_, i) => firstSeed + i);
 
+/** Half of the seeds use catalog leases from the first statement on. */
+const leasesOf = (seed: number): KeyspaceRunOptions["catalogLeases"] =>
+  seed % 4 < 2 ? { checksMin: 1, pauseMs: 0, leaseMs: 1_500 } : {};
+
 async function run(seed: number, options: KeyspaceRunOptions): Promise<Tally> {
-  const scenario = keyspaceScenario(seed, { ...options, engines });
+  const scenario = keyspaceScenario(seed, { catalogLeases: leasesOf(seed), ...options, engines });
   try {
     await runSimulation(scenario);
   } catch (cause) {

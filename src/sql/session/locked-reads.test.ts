@@ -61,6 +61,12 @@ test.each([
   ["DELETE FROM t WHERE id IN (SELECT id FROM u WHERE id = 2)", "t2"],
   ["UPDATE t SET n = 0 WHERE id IN (1, 2) AND n = 20", "t2"],
   ["UPDATE t SET id = 5 WHERE id IN (1, 1, NULL, 4)", "t1"],
+  ["SELECT n FROM t WHERE id IN (1, 2) FOR SHARE", "t1 t2"],
+  ["SELECT n FROM t WHERE id IN (1, 2) LIMIT 1 FOR UPDATE", "t1"],
+  ["SELECT n FROM t WHERE id = 1 LIMIT 0 FOR UPDATE", ""],
+  ["SELECT n FROM t WHERE id IN (1, 2) AND n = 20 FOR UPDATE", "t2"],
+  ["SELECT t.n FROM t, u WHERE t.id = 1 AND u.id = 2 FOR UPDATE OF u", "u2"],
+  ["SELECT (SELECT n FROM u WHERE id = 2) FROM t WHERE id = 1 FOR UPDATE", "t1"],
 ])("%s locks %s", async (text, locked) => {
   const { server, session } = await filled();
   const other = await server.connect();
@@ -71,4 +77,21 @@ test.each([
     if (heard?.startsWith("55P03") === true) busy.push(row);
   }
   expect(busy.join(" ")).toBe(locked);
+});
+
+test.each([
+  ["FOR UPDATE NOWAIT", '55P03 could not obtain lock on row in relation "t"'],
+  ["FOR SHARE SKIP LOCKED", "10"],
+  ["FOR KEY SHARE", "10\n20"],
+])("a query by key %s, while another transaction updates one of its rows", async (clause, result) => {
+  const { server, session } = await filled();
+  await (await server.connect()).run("BEGIN; UPDATE t SET n = 21 WHERE id = 2");
+  expect(await session.run(`BEGIN; SELECT n FROM t WHERE id IN (1, 2) ${clause}`)).toEqual(["BEGIN", result]);
+});
+
+test("the outer one of two locking clauses takes its stronger lock", async () => {
+  const { server, session } = await filled();
+  await session.run("BEGIN; SELECT * FROM (SELECT n FROM t WHERE id = 1 LIMIT 1 FOR SHARE) s FOR UPDATE");
+  const [result] = await (await server.connect()).run("SELECT n FROM t WHERE id = 1 FOR SHARE NOWAIT");
+  expect(result).toMatch(/^55P03/);
 });

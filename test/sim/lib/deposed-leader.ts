@@ -11,6 +11,7 @@ import type { ConsensusEngine } from "../../../src/config/node-config.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import type { SqlSession } from "../../../src/sql/contract/sql-session.ts";
 import { SqlError } from "../../../src/sql/sql-error.ts";
+import { tableRange } from "../../../src/sql/storage/row-keys.ts";
 import type { KeyspaceNode, KeyspaceRunOptions } from "./keyspace-scenario.ts";
 import { inSession, openSession, rowsOf } from "./sql-load.ts";
 import { lead, toFirst } from "./tablet-stories.ts";
@@ -24,26 +25,35 @@ const DEAF_MS = 50;
 
 const TABLE = `create table t (id int primary key, n int check (n >= 0));
   insert into t select id, 10 from generate_series(1, 6) id`;
-const CHANGES = "update t set n = 100; insert into t values (7, 100); alter table t alter n set default 100";
+const CHANGES = "update t set n = 100; insert into t values (7, 100)";
+const DEFINITION = "alter table t alter n set default 100";
 
 /** The statements of each transaction, and what its client may hear beside an error that tells it to try again. */
-const transactions: readonly (readonly [statements: string, right: string])[] = [
+const updatesAndReads: readonly (readonly [statements: string, right: string])[] = [
   ["update t set n = n + 1 where id = 1; commit; select n from t where id = 1", "UPDATE 1; COMMIT; 101"],
   ["update t set n = n + 1 where id = 2 returning n", "101"],
   ["update t set n = n + 1 where id = 3; select n from t where id = 3", "UPDATE 1; 101"],
   ["update t set n = n + 1 where id = 4; select n from t where id + 0 = 4", "UPDATE 1; 101"],
   ["update t set n = n - 50 where id = 5", "UPDATE 1"],
   ["update t set n = n + 1 where id = 7", "UPDATE 1"],
-  ["insert into t values (8); commit; select n from t where id = 8", "INSERT 0 1; COMMIT; 100"],
+  ["select n from t where id = 6 for share", "100"],
+  ["select n from t where id = 6 for key share", "100"],
 ];
+const INSERT = ["insert into t values (8); commit; select n from t where id = 8", "INSERT 0 1; COMMIT; 100"] as const;
 
-export function deposedLeader(consensus: ConsensusEngine): KeyspaceRunOptions {
+/** `leased`: the old leader has a catalog lease throughout, no DDL runs, and the rows have a tablet of their own. */
+export function deposedLeader(
+  consensus: ConsensusEngine,
+  catalog: "guarded" | "leased" = "guarded",
+): KeyspaceRunOptions {
+  const isLeased = catalog === "leased";
   return {
+    catalogLeases: isLeased ? { checksMin: 1, leaseMs: 90_000 } : { checksMin: Number.POSITIVE_INFINITY },
     consensus,
     durationMs: 17_000,
     loads: ["counter"],
     clients: 1,
-    operations: story,
+    operations: (client) => story(client, isLeased),
     tuning: { controller: { splitBytes: 2 ** 20, oracleWorkPerSecond: 0 } }, // the story places the leaders
     network: { datagram: undefined },
     faults: [
@@ -53,7 +63,8 @@ export function deposedLeader(consensus: ConsensusEngine): KeyspaceRunOptions {
   };
 }
 
-async function story(client: SimClient<KeyspaceNode>): Promise<void> {
+async function story(client: SimClient<KeyspaceNode>, isLeased: boolean): Promise<void> {
+  const transactions = isLeased ? updatesAndReads : [...updatesAndReads, INSERT];
   const beganMs = client.nowMs;
   const until = (ms: number): Promise<void> => {
     assert(client.nowMs < beganMs + ms, "each part of the story ends in time", { ms });
@@ -61,7 +72,10 @@ async function story(client: SimClient<KeyspaceNode>): Promise<void> {
   };
   await lead(client, undefined, NEW);
   await commit(client, NEW, TABLE);
-  await toFirst(client, NEW, (_, tablet) => lead(client, tablet, OLD));
+  await toFirst(client, NEW, async (admin, tablet) => {
+    const rows = isLeased ? (await admin.split(tablet, tableRange(1).from)).right : tablet;
+    await lead(client, rows, OLD);
+  });
   const sessions: SqlSession[] = [];
   for (const _ of transactions) {
     const call = await client.call(OLD, async ({ sql }) => {
@@ -73,7 +87,7 @@ async function story(client: SimClient<KeyspaceNode>): Promise<void> {
   }
   await until(PAUSE_AT_MS);
   await client.sleep(1_500);
-  await commit(client, NEW, CHANGES);
+  await commit(client, NEW, isLeased ? CHANGES : `${CHANGES}; ${DEFINITION}`);
   await until(PAUSE_AT_MS + PAUSE_MS - 10);
   await Promise.all(
     transactions.map(async ([statements, right], i) => {

@@ -34,6 +34,7 @@ import { simTimeZones } from "../../../src/sim/sim-time-zones.ts";
 import type { Scenario } from "../../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
 import type { QueryThreadOptions } from "../../../src/sql/contract/query-threads.ts";
+import type { SqlServerOptions } from "../../../src/sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../../../src/sql/contract/sql-session.ts";
 import { LocalSqlServer } from "../../../src/sql/session/sql-server.ts";
 import type { EngineOpener } from "../../../src/storage/engine/engine.ts";
@@ -57,7 +58,7 @@ export const operations = ["split", "move", "drain", "merge"] as const;
 /** `gather`: a node transfers the leadership of its tablets to the oracle's node. */
 export type Operation = (typeof operations)[number] | "gather";
 
-export interface KeyspaceRunOptions {
+export interface KeyspaceRunOptions extends Pick<SqlServerOptions, "catalogLeases" | "catalogLeaseCounts"> {
   readonly consensus: ConsensusEngine;
   readonly nodes?: number;
   readonly durationMs?: number;
@@ -458,7 +459,14 @@ function untidy(tablets: readonly Declared[], views: readonly ReplicaView[]): st
 async function startNode(
   ports: Ports,
   config: NodeConfig,
-  { tuning = {}, engines = memoryEngineOpener, queryThreads, readsNow = false, readsOnce = false }: KeyspaceRunOptions,
+  {
+    tuning = {},
+    engines = memoryEngineOpener,
+    queryThreads,
+    readsNow = false,
+    readsOnce = false,
+    ...options
+  }: KeyspaceRunOptions,
   answered: () => void,
 ): Promise<KeyspaceNode> {
   const controller = { splitBytes: 12 * 1024, splitRequestsPerSecond: 400, mergeBytes: 0, ...tuning.controller };
@@ -478,6 +486,8 @@ async function startNode(
     queryThreads: queryThreads?.(ports),
     plainRows: 1,
     backfillBatchRows: 1,
+    catalogLeases: options.catalogLeases,
+    catalogLeaseCounts: options.catalogLeaseCounts,
     placement: (range) =>
       keyspace.descriptors
         .filter((tablet) => rangesOverlap(tablet.range, range))
