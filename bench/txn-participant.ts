@@ -85,7 +85,7 @@ class Bench {
     let effects = this.#leader.step({ type: "request", id, request, nowMs: 0 });
     for (let [effect] = effects; effect !== undefined; [effect] = effects) {
       if (effect.type === "response") return effect.response;
-      if (effect.type === "blocked") break;
+      if (effect.type !== "propose") break;
       const index = logIndex(++this.#applied);
       const point = { index, term: term(1), session: sessionId(1), sequence: this.#applied };
       const result = this.#machine.apply(effect.command, point);

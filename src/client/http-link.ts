@@ -115,7 +115,5 @@ function limitsOf(json: unknown): Limits | undefined {
   const transactionBytesMax = fieldOf(json, "transactionBytesMax");
   const areNumbers =
     typeof keyBytesMax === "number" && typeof valueBytesMax === "number" && typeof transactionBytesMax === "number";
-  const transactionRowsMax = fieldOf(json, "transactionRowsMax");
-  const rows = typeof transactionRowsMax === "number" ? { transactionRowsMax } : {};
-  return areNumbers ? { keyBytesMax, valueBytesMax, transactionBytesMax, ...rows } : undefined;
+  return areNumbers ? { keyBytesMax, valueBytesMax, transactionBytesMax } : undefined;
 }

@@ -12,10 +12,13 @@ export interface Limits {
   /** The size of one key and of one value of the keyspace. The engine allows keys of at most 3,400 bytes. */
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
-  /** Bytes that one keyspace transaction may write. */
+  /**
+   * Bytes that a transaction may write in one call to its gateway, and in one request to a tablet. A transaction that
+   * has buffered a quarter of this flushes its writes to the tablets. Its total size has no limit.
+   */
   readonly transactionBytesMax: number;
-  /** Keys that one keyspace transaction may write. A tablet's leader checks them in one event-loop iteration. */
-  readonly transactionRowsMax: number;
+  /** A transaction with this many buffered writes, or row locks, flushes them to the tablets. */
+  readonly writeBufferRowsMax: number;
   /** Transactions that clients in other processes have open on this node, over all protocols together. */
   readonly openTransactionsMax: number;
   /** Commands of this node that wait for their result. */
@@ -79,7 +82,7 @@ export const defaultLimits: Limits = {
   keyBytesMax: 3_400,
   valueBytesMax: 1024 * 1024,
   transactionBytesMax: 16 * 1024 * 1024,
-  transactionRowsMax: 50_000,
+  writeBufferRowsMax: 10_000,
   openTransactionsMax: 1_000,
   pendingCommandsMax: 50_000,
   pendingBytesMax: 64 * 1024 * 1024,

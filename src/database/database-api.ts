@@ -76,6 +76,12 @@ export interface DatabaseTransaction<V = JsonCompatible> extends Reader<V> {
   /** Fails with ALREADY_EXISTS if the key exists. The transaction can continue after that error. */
   insert(key: Key, value: V, options?: never): Promise<void>;
   /**
+   * Resolves when all writes so far have left this process's buffer. It commits nothing. A transaction has no size
+   * limit, and sends its writes automatically. A loop that writes millions of keys awaits this every few thousand, so
+   * that it does not get ahead of the cluster and run out of memory.
+   */
+  flush(): Promise<void>;
+  /**
    * If `work` throws, rolls back its writes and locks and rethrows the error. The transaction continues if the caller
    * catches it. Await the savepoint before making any other call in the transaction.
    */

@@ -119,7 +119,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
         value: encodeValue("insert", this.#codec, value),
         ifAbsent: true,
       };
-      this.#calls.count("insert", write.key, write.value);
+      this.#calls.checkWrite("insert", write.key, write.value);
       return { type: "write", writes: [write] };
     };
     return this.#calls.call("insert", step, (response) => {
@@ -156,6 +156,10 @@ export class DatabaseTransaction<V> implements Reader<V> {
       reverse: options.reverse === true,
       ...lockOf("scan", options),
     });
+  }
+
+  flush(): Promise<void> {
+    return this.#calls.flush();
   }
 
   savepoint<R>(work: () => R | Promise<R>): Promise<R> {

@@ -578,12 +578,6 @@ describe("wrong arguments", () => {
     "a key that is too long": ["REQUEST_TOO_LARGE", (tx) => tx.put(long, 1)],
     "a long key that is read": ["REQUEST_TOO_LARGE", (tx) => tx.get(long)],
     "a value that is too large": ["REQUEST_TOO_LARGE", (tx) => tx.put("a", big)],
-    "a transaction that is too large": [
-      "REQUEST_TOO_LARGE",
-      (tx) => {
-        for (let i = 0; i < 17; i++) tx.put(["big", i], big.slice(10));
-      },
-    ],
     "no value": ["REQUEST_INVALID", (tx) => tx.put("a", undefined)],
     "a value that JSON would change": ["REQUEST_INVALID", (tx) => tx.put("a", { at: new Date(0) })],
     "no key": ["REQUEST_INVALID", (tx) => tx.get(undefined as unknown as string)],
@@ -667,20 +661,6 @@ describe("withValues()", () => {
     });
     await expect(db.transaction((tx) => tx.get("a", { locks: true } as object))).rejects.toThrow("did you mean lock?");
   });
-});
-
-it("rejects 100,000 deletions in one transaction by the name of the limit, before anything is sent", async () => {
-  const cluster = new MemoryCluster();
-  const work = cluster.db.transaction((tx) => {
-    for (let i = 0; i < 100_000; i++) tx.delete(["row", i]);
-  });
-  const message: unknown = expect.stringContaining("50000 keys (limits.transactionRowsMax)");
-  expect(await cluster.failureOf(work)).toMatchObject({ code: "REQUEST_TOO_LARGE", message });
-  // The gateway rejects them too, for clients that do not know the limit.
-  const writes = Array.from({ length: 50_001 }, (_, i) => ({ key: Uint8Array.of(i >> 8, i), value: undefined }));
-  const commit = cluster.gateway.begin({ level: "serializable" }).commit(writes);
-  expect(await cluster.failureOf(commit)).toMatchObject({ code: "REQUEST_TOO_LARGE", message });
-  expect(cluster.link.sent).toEqual([]);
 });
 
 describe("signal and timeoutMs of single calls", () => {

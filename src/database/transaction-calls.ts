@@ -1,11 +1,12 @@
 /**
  * One attempt of a transaction, at the byte level: it buffers writes, forwards calls to the gateway, and records
  * failures.
- * Owns    unsent writes, the size of all writes, savepoints, and the keys that the next attempt should lock first.
+ * Owns    unsent writes, savepoints, and the keys that the next attempt should lock first.
  * Leaves  typed keys and values to `database-transaction.ts`, retries to `transaction-runner.ts`.
  * Source  Kung & Robinson 1981, section 2 (a transaction writes to a private buffer until it commits).
  *
  * txn-calls/writes-first. Buffered writes are sent with the next call or with the commit, and are applied before it.
+ *     Many writes are sent by themselves, so no call exceeds the limit. If that fails, the transaction does not commit.
  * txn-calls/commit-awaits-all. The commit waits for every call, including those that the function did not await. If one
  *     of these fails, the transaction does not commit, because the function could not handle the failure.
  * txn-calls/failure-is-final. When the transaction as a whole has failed, nothing more is sent, and the commit fails
@@ -26,7 +27,6 @@ import type {
   TransactionService,
   TransactionStep,
 } from "../txn/transaction-service.ts";
-import { tooManyRows } from "../txn/txn-limits.ts";
 import { errorOf, type Failure, invalid, tooLarge } from "./database-errors.ts";
 
 export type StepSuccess = Exclude<StepResult, { readonly type: "rejected" | "failed" }>;
@@ -34,6 +34,8 @@ export type ScanResult = Extract<StepSuccess, { readonly type: "rows" }>;
 
 /** The maximum number of keys recorded for the next attempt (txn-runner/retry-locks-first). */
 const KEYS_MAX = 256;
+/** txn-calls/writes-first: the maximum number of writes in one call. */
+const BATCH_ROWS = 10_000;
 const NO_WRITES: readonly PlainWrite[] = [];
 const ignore = (): void => undefined;
 
@@ -56,10 +58,11 @@ export class TransactionCalls {
   #phase: "open" | "returned" | "over" = "open";
   /** Buffered, not sent yet. */
   #writes: PlainWrite[] = [];
-  readonly #sent: (readonly PlainWrite[])[] = [];
-  /** The bytes of all written keys and values, overwritten ones included, as the gateway counts them. */
+  /** The bytes of their keys and values. */
   #bytes = 0;
-  #rows = 0;
+  /** The first writes that were sent, for `contended`. */
+  readonly #sent: (readonly PlainWrite[])[] = [];
+  #sentRows = 0;
   readonly #reads: Uint8Array[] = [];
   readonly #locked: Uint8Array[] = [];
   #savepoints = 0;
@@ -87,23 +90,27 @@ export class TransactionCalls {
   /** Fails with AlthingError REQUEST_INVALID, REQUEST_TOO_LARGE, or the failure of the transaction. */
   write(action: string, key: Uint8Array, value: Uint8Array | undefined): void {
     this.#checkOpen(action);
-    this.count(action, key, value);
+    this.checkWrite(action, key, value);
     this.#writes.push({ key, value });
+    this.#bytes += key.length + (value?.length ?? 0);
   }
 
-  /** Adds a write to the size of the transaction. Fails with AlthingError REQUEST_INVALID, REQUEST_TOO_LARGE. */
-  count(action: string, key: Uint8Array, value: Uint8Array | undefined): void {
+  /** Sends the buffered writes. Resolves when the gateway has them and all earlier ones. */
+  flush(): Promise<void> {
+    return this.call("write", () => ({ type: "write", writes: [] }), ignore);
+  }
+
+  /** Checks a write that the next call will carry. Fails with AlthingError REQUEST_INVALID, REQUEST_TOO_LARGE. */
+  checkWrite(action: string, key: Uint8Array, value: Uint8Array | undefined): void {
     if (this.#isReadOnly) throw invalid(action, "a snapshot is read-only");
     checkSize(action, value, this.limits);
-    const { transactionBytesMax, transactionRowsMax: rowsMax = Number.POSITIVE_INFINITY } = this.limits;
-    if (this.#rows >= rowsMax)
-      throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${action}: ${tooManyRows(rowsMax)}`, {
-        details: { rowsMax },
-      });
     const bytes = this.#bytes + key.length + (value?.length ?? 0);
-    if (bytes > transactionBytesMax) throw tooLarge(action, "the transaction would write", bytes, transactionBytesMax);
-    this.#bytes = bytes;
-    this.#rows++;
+    const isFull = this.#writes.length >= BATCH_ROWS || bytes > this.limits.transactionBytesMax / 4;
+    if (!isFull || this.#writes.length === 0) return;
+    // txn-calls/writes-first. The gateway keeps a failure that a savepoint can undo, and returns it to the next call.
+    this.flush().catch((error: unknown) => {
+      if (error !== this.#lastFailure) this.#unhandled ??= { error };
+    });
   }
 
   noteRead(key: Uint8Array, isLocked: boolean): void {
@@ -179,7 +186,6 @@ export class TransactionCalls {
 
   async #savepoint<R>(work: () => R | Promise<R>): Promise<R> {
     const number = ++this.#savepoints;
-    const [bytes, rows] = [this.#bytes, this.#rows];
     await this.#call("begin a savepoint", () => ({ type: "savepoint", number }));
     this.#openSavepoints.push(number);
     try {
@@ -192,8 +198,7 @@ export class TransactionCalls {
       if (this.#failure !== undefined) throw error;
       this.#checkNewest(number);
       this.#writes = []; // all of them are newer than the savepoint, because older ones were sent with it
-      this.#bytes = bytes;
-      this.#rows = rows;
+      this.#bytes = 0;
       await this.#call("roll back to a savepoint", () => ({ type: "roll-back-to", number }));
       await this.#call("end a savepoint", () => ({ type: "release", number }));
       this.#openSavepoints.pop();
@@ -267,7 +272,9 @@ export class TransactionCalls {
     const writes = this.#writes;
     if (writes.length === 0) return NO_WRITES;
     this.#writes = [];
-    this.#sent.push(writes);
+    this.#bytes = 0;
+    if (this.#sentRows < BATCH_ROWS) this.#sent.push(writes);
+    this.#sentRows += writes.length;
     return writes;
   }
 

@@ -152,6 +152,33 @@ export function transactionMetrics(
   ];
 }
 
+export function runMetrics({
+  transactions,
+  flushedBytes,
+  runs,
+}: Readonly<Record<"transactions" | "flushedBytes" | "runs", number>>): readonly SampledMetric[] {
+  return [
+    one(
+      "althing_transactions_large",
+      "gauge",
+      "Open transactions of this node that have flushed rows to tablets.",
+      transactions,
+    ),
+    one(
+      "althing_transaction_flushed_bytes_total",
+      "counter",
+      "Bytes that large transactions of this node have flushed.",
+      flushedBytes,
+    ),
+    one(
+      "althing_provisional_runs",
+      "gauge",
+      "Uncommitted runs of large transactions in this node's tablet replicas.",
+      runs,
+    ),
+  ];
+}
+
 export function readMetrics({ fresh, proofs, follower }: ReadCounts): readonly SampledMetric[] {
   return [
     {

@@ -48,6 +48,7 @@ import {
   etcdMetrics,
   readMetrics,
   requestMetrics,
+  runMetrics,
   sqlMetrics,
   taskMetrics,
   transactionMetrics,
@@ -193,6 +194,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
+    metrics.addSource(() => runMetrics(keyspace.runCounts));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));

@@ -20,6 +20,9 @@
  *
  * safe-point/held-snapshot. The horizon does not pass a snapshot that is held (`database/held-snapshot.ts`). It was new
  *     when the hold began, so the horizon was not there yet.
+ * safe-point/open-runs. The horizon does not pass the start of a large transaction that a tablet reported in the last
+ *     round, so that it can still read and write in other tablets. Safety does not depend on this: a tablet keeps its
+ *     own horizon below its runs, and rejects a transaction that began before it.
  *
  * Example for safe-point/covers-all-keys: T has committed, and one intent of it, on z, is not resolved yet. The tablet
  * that holds m to the end has just been split at t in its log, and the directory still has the old range. It names two
@@ -27,13 +30,15 @@
  * T's record would be deleted, and with it the only proof that the write of z must stay.
  */
 import { compareBytes, EMPTY_BYTES } from "../base/bytes.ts";
-import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
+import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
 import { compareEnds, type KeyRange } from "../keyspace/key-range.ts";
 
 /** safe-point/settled */
 export interface SettledKeys {
   readonly range: KeyRange;
   readonly settled: Timestamp;
+  /** safe-point/open-runs: the start of the oldest transaction with a provisional run in the tablet. */
+  readonly oldestRun?: Timestamp;
 }
 
 export interface GcThresholds {
@@ -44,6 +49,8 @@ export interface GcThresholds {
 export class GcSafePoint {
   readonly #historyMs: number;
   #forget: Timestamp = TIMESTAMP_ZERO;
+  /** safe-point/open-runs */
+  #belowRuns: Timestamp = TIMESTAMP_MAX;
   /** safe-point/history-by-clock: timestamps received from the oracle, oldest first. */
   #samples: { readonly atMs: number; readonly now: Timestamp }[] = [];
 
@@ -68,12 +75,17 @@ export class GcSafePoint {
     const newest = this.#samples.findLastIndex(({ atMs }) => atMs <= nowMs - historyMs);
     if (newest > 0) this.#samples.splice(0, newest);
     const sample = newest < 0 ? undefined : this.#samples[0];
-    return sample === undefined ? undefined : { horizon: sample.now < held ? sample.now : held, forget: this.#forget };
+    if (sample === undefined) return undefined;
+    return { horizon: timestamp(Math.min(sample.now, held, this.#belowRuns)), forget: this.#forget };
   }
 
   /** Handles the tablets' responses, in any order. Some may be missing. */
   onResponses(responses: readonly SettledKeys[]): void {
     const settled = settledEverywhere(responses);
+    // A tablet that did not respond may still have its run.
+    if (settled !== undefined) this.#belowRuns = TIMESTAMP_MAX;
+    for (const { oldestRun } of responses)
+      if (oldestRun !== undefined && oldestRun <= this.#belowRuns) this.#belowRuns = timestamp(oldestRun - 1);
     if (settled !== undefined && settled > this.#forget) this.#forget = settled;
   }
 }

@@ -3,7 +3,9 @@
  * `tablet/participant.ts` are the two sides.
  *
  * A transaction lives at its gateway until it commits: writes are buffered there, and row locks exist only in the
- * memory of the tablets' leaders. Each request names a key, never a tablet's id, because tablets split, merge and move:
+ * memory of the tablets' leaders. A large one moves both to the tablets earlier (`RunRequest`).
+ *
+ * Each request names a key, never a tablet's id, because tablets split, merge and move:
  * the request goes to whichever tablet holds the key now.
  *
  * Source  Gray & Lamport 2006, "Consensus on Transaction Commit", section 4 (each participant's vote is chosen by a
@@ -111,13 +113,67 @@ export interface RequestedLock {
   readonly strength: LockStrength;
 }
 
+/** The sequence numbers in [from, to). With `keepsLocks` their rows stay locked. */
+export interface Discard {
+  readonly from: number;
+  readonly to: number;
+  readonly keepsLocks: boolean;
+}
+
+/** Adds rows to the transaction's run, in key order, up to the first key that another transaction holds. */
+export interface FlushRequest {
+  readonly type: "flush";
+  readonly transaction: TransactionId;
+  /** Rises after each `discard`, which rejects the flushes that were sent before it. */
+  readonly attempt: Attempt;
+  /** A key of the tablet that decides. */
+  readonly anchor: Uint8Array;
+  /** The tags of its rows are rules (`runs/run-rows.ts`). */
+  readonly segment: Uint8Array;
+  /** The sequence number of a row is this number plus its stamp. */
+  readonly firstSequence: number;
+  /** The snapshot for rows that must be unchanged. */
+  readonly since: Timestamp;
+  /** True: a row that has changed is locked and reported. False: it fails the request. */
+  readonly reportsChanged: boolean;
+  /** False if the rows only delete and lock. */
+  readonly addsData: boolean;
+}
+
+interface SpanRequest {
+  readonly transaction: TransactionId;
+  /** A part of the keys that the transaction has flushed. The request applies to the tablet's whole run. */
+  readonly range: KeyRange;
+}
+
+/** The requests of a large transaction (ADR 89, ADR 98). Each is idempotent, and is for one tablet. */
+export type RunRequest =
+  | FlushRequest
+  /** Rolls rows back, and rejects later flushes up to `attempt`. The response is `done`. */
+  | (SpanRequest & { readonly type: "discard"; readonly attempt: Attempt; readonly discards: readonly Discard[] })
+  /** From now on readers of the run's rows wait, and flushes up to `attempt` are rejected. The response is a vote. */
+  | (SpanRequest & { readonly type: "seal-run"; readonly attempt: Attempt })
+  /** Gives the run its timestamp or deletes it, and rejects all later flushes. The response is `done`. */
+  | (SpanRequest & { readonly type: "resolve-run"; readonly decision: Decision });
+
+export type FlushResponse =
+  /** The rows before `busy` are in the run; undefined: all are. Those in `changed` are there only as locks. */
+  | { readonly type: "flushed"; readonly changed: readonly Uint8Array[]; readonly busy: Uint8Array | undefined }
+  /** A key that must be absent has a value. Nothing was added. */
+  | { readonly type: "exists"; readonly key: Uint8Array };
+
+/** A read also sees the writes in its transaction's provisional run with a lower number (`runs/own-run.ts`). */
+export type Sequence = number;
+
 export type TabletRequest =
+  | RunRequest
   /** Waits for intents at or below `at`, and records the read in the timestamp cache, for absent keys too. */
   | {
       readonly type: "read";
       readonly at: Timestamp;
       readonly keys: readonly Uint8Array[];
       readonly transaction: TransactionId | undefined;
+      readonly sequence?: Sequence;
     }
   | {
       readonly type: "scan";
@@ -126,6 +182,7 @@ export type TabletRequest =
       readonly limit: number;
       readonly reverse: boolean;
       readonly transaction: TransactionId | undefined;
+      readonly sequence?: Sequence;
     }
   /** Scans the ranges in order, until the response has `rowsMax` rows or is full (`gateway/range-batch.ts`). */
   | {
@@ -135,6 +192,7 @@ export type TabletRequest =
       readonly reverse: boolean;
       readonly rowsMax: number;
       readonly transaction: TransactionId | undefined;
+      readonly sequence?: Sequence;
     }
   /**
    * A scan whose rows are processed by a pushed-down program at the tablet (`tablet/row-programs.ts`). `limit` applies
@@ -148,6 +206,7 @@ export type TabletRequest =
       readonly limit: number;
       readonly program: Uint8Array;
       readonly transaction: TransactionId | undefined;
+      readonly sequence?: Sequence;
     }
   /** Waits in the key's FIFO queue for at most `waitMs` (0: NOWAIT). The grant carries the newest version. */
   | {
@@ -202,6 +261,8 @@ export type TabletRequest =
       readonly transaction: TransactionId;
       readonly at: Timestamp;
       readonly work: TabletWork;
+      /** The transaction has sealed runs, so it does not wait for those of an older one (tablet-leader/wait-die). */
+      readonly isSealed?: true;
     }
   /** All writes of the transaction are in this tablet: it validates and writes them in one log entry. */
   | {
@@ -281,6 +342,7 @@ export type Rejection =
   | { readonly type: "forbidden" };
 
 export type TabletResponse =
+  | FlushResponse
   /** The values of the first keys, at least one. If they are large, the other keys need another request. */
   | { readonly type: "values"; readonly values: readonly (VersionedValue | undefined)[] }
   | ({ readonly type: "rows" } & VersionPage)
@@ -353,3 +415,7 @@ export type RowLockRequest = RequestOf<"lock">;
 export type LockedReadRequest = RequestOf<"locked-read">;
 /** A request for locks, which a tablet's leader can often grant immediately. */
 export type LockingRequest = RowLockRequest | LockedReadRequest | RequestOf<"try-locks">;
+
+/** True for a request that returns rows, or what a program has computed from them. */
+export const isRead = (request: TabletRequest): request is ReadRequest | ComputeRequest =>
+  request.type === "read" || request.type === "scan" || request.type === "scan-ranges" || request.type === "compute";

@@ -14,6 +14,7 @@ import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { decodeRange, encodeRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
 import { rankOf } from "./lock-strength.ts";
+import { putFlushResponse, putRunRequest, readFlush, readFlushResponse, readSpanRequest } from "./runs/run-wire.ts";
 import type {
   LockGrant,
   PartialUnlock,
@@ -22,6 +23,7 @@ import type {
   VersionedValue,
   VersionPage,
 } from "./tablet-protocol.ts";
+import { isRead } from "./tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId } from "./transaction-id.ts";
 import {
   putKeys,
@@ -73,6 +75,10 @@ const requestTags = [
   "overtake",
   "scan-ranges",
   "try-locks",
+  "flush",
+  "discard",
+  "seal-run",
+  "resolve-run",
 ] as const satisfies readonly TabletRequest["type"][];
 
 const responseTags = [
@@ -96,6 +102,8 @@ const responseTags = [
   "locked-values",
   "pages",
   "grants",
+  "flushed",
+  "exists",
 ] as const satisfies readonly TabletResponse["type"][];
 
 const messageTags = ["blocked", "probe", "victim"] as const satisfies readonly DeadlockMessage["type"][];
@@ -198,7 +206,15 @@ export function putRequest(out: ByteWriter, request: TabletRequest): ByteWriter 
     case "watch":
       putWatchedKeys(out.varint(request.watcher), request.keys);
       break;
+    case "flush":
+    case "discard":
+    case "seal-run":
+    case "resolve-run":
+      putRunRequest(out, request);
+      break;
   }
+  if (isRead(request)) out.varint(request.sequence === undefined ? 0 : request.sequence + 1);
+  if (request.type === "validate") out.u8(request.isSealed === true ? 1 : 0);
   return out;
 }
 
@@ -210,7 +226,13 @@ export function decodeRequest(bytes: Uint8Array): TabletRequest {
   return request;
 }
 
-export const takeRequest = (input: ByteReader): TabletRequest => readRequest(input, readTag(open(input), requestTags));
+export function takeRequest(input: ByteReader): TabletRequest {
+  const request = readRequest(input, readTag(open(input), requestTags));
+  if (!isRead(request))
+    return request.type === "validate" && readFlag(input) ? { ...request, isSealed: true } : request;
+  const sequence = input.varint() - 1;
+  return sequence < 0 ? request : { ...request, sequence };
+}
 
 function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequest {
   switch (type) {
@@ -308,6 +330,12 @@ function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       return { type, transaction: decodeTransactionId(input), anchor: input.bytes() };
     case "watch":
       return { type, watcher: input.varint(), keys: readWatchedKeys(input) };
+    case "flush":
+      return readFlush(input);
+    case "discard":
+    case "seal-run":
+    case "resolve-run":
+      return readSpanRequest(input, type);
   }
 }
 
@@ -393,6 +421,10 @@ export function putResponse(out: ByteWriter, response: TabletResponse): ByteWrit
     case "changed":
       putKeys(out, response.keys);
       break;
+    case "flushed":
+    case "exists":
+      putFlushResponse(out, response);
+      break;
   }
   return out;
 }
@@ -462,6 +494,9 @@ function readResponse(input: ByteReader, type: TabletResponse["type"]): TabletRe
       return { type, why: input.text() };
     case "changed":
       return { type, keys: readKeys(input) };
+    case "flushed":
+    case "exists":
+      return readFlushResponse(input, type);
     case "yes":
     case "prepared":
     case "forbidden":
@@ -585,6 +620,7 @@ function requestBytes(request: TabletRequest): number {
   else if ("keys" in request) for (const key of request.keys) size += key.length + 2;
   if (request.type === "locked-read") size += 64 + (request.guard?.value.length ?? 0);
   if (request.type === "scan-ranges") size += 48 * request.scans.length;
+  if (request.type === "flush") size += request.segment.length;
   if (request.type === "try-locks") size += 24 * request.locks.length;
   if (!("work" in request)) return size;
   const { writes, locks, absent, reads } = request.work;

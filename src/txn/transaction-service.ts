@@ -29,7 +29,7 @@ import type {
 import type { TxnLimits } from "./txn-limits.ts";
 
 export interface TransactionService {
-  /** Larger requests are rejected, so callers check first. */
+  /** Larger requests are rejected, so callers check first. `transactionBytesMax` limits the writes of one call. */
   readonly limits: Pick<TxnLimits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"> & {
     /** Maximum rows that a caller requests in one page of a scan. Default: the caller's own limit. */
     readonly pageRowsMax?: number;

@@ -5,8 +5,7 @@
  */
 import { defaultLimits, type Limits } from "../config/limits.ts";
 
-export interface TxnLimits
-  extends Pick<Limits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax" | "transactionRowsMax"> {
+export interface TxnLimits extends Pick<Limits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"> {
   /** Row locks of one tablet, and requests that wait for one. */
   readonly locksMax: number;
   /** Requests of one tablet that wait for other transactions' intents. */
@@ -19,6 +18,8 @@ export interface TxnLimits
   readonly heartbeatsMax: number;
   /** A transaction that holds row locks loses them after this time without a heartbeat. */
   readonly lockTtlMs: number;
+  /** A provisional run is reported to recovery after this time without a heartbeat. */
+  readonly runTtlMs: number;
   /** Slots of the timestamp cache for single keys: a power of two, 8 bytes each once all are in use. */
   readonly readSlotsMax: number;
   /** Ranges in the timestamp cache. */
@@ -47,9 +48,6 @@ export const TOO_MANY_LOCKS = "too many row locks in this tablet";
 export const LEADER_DISK_FULL = "the disk of the tablet's leader is full";
 /** The rejection reason for a statement that exceeds `bytesMax`. */
 export const TOO_MANY_BYTES = "its values are over the size limit";
-/** The rejection reason for a write that exceeds the row limit. */
-export const tooManyRows = (rowsMax: number): string =>
-  `a transaction may write ${rowsMax} keys (limits.transactionRowsMax); nothing of it was changed, so write them in several transactions`;
 /** With this many locks a transaction itself causes `TOO_MANY_LOCKS`, so its statement fails instead of waiting. */
 export const MANY_LOCKS = 10_000;
 
@@ -57,13 +55,13 @@ export const defaultTxnLimits: TxnLimits = {
   keyBytesMax: defaultLimits.keyBytesMax,
   valueBytesMax: defaultLimits.valueBytesMax,
   transactionBytesMax: defaultLimits.transactionBytesMax,
-  transactionRowsMax: defaultLimits.transactionRowsMax,
   locksMax: 100_000,
   waitingMax: 10_000,
   watchesMax: 100_000,
   watchKeysMax: 1_000,
   heartbeatsMax: 100_000,
   lockTtlMs: 3_000,
+  runTtlMs: 5_000,
   readSlotsMax: 16_384,
   readSpansMax: 128,
   scanBytesMax: 4 * 1024 * 1024,

@@ -383,8 +383,8 @@ export const mapreduceMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/gc-safe-point.ts",
-        find: "sample.now < held ? sample.now : held",
-        replace: "sample.now",
+        find: "Math.min(sample.now, held, ",
+        replace: "Math.min(sample.now, ",
       },
     ],
     why: "a job that takes longer than ten minutes loses the rows that it has not read yet",

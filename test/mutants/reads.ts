@@ -32,8 +32,8 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/tablet/tablet-server.ts",
-        find: '"at" in request && request.type !== "validate" ?',
-        replace: '"at" in request ?',
+        find: "isRead(request) && request.sequence === undefined ?",
+        replace: '"at" in request && !("sequence" in request) ?',
       },
     ],
     why: "a deposed leader confirms a lock, because the validation has an old timestamp",

@@ -474,15 +474,13 @@ export const txnMutants: readonly Mutant[] = [
     edits: [
       {
         file: transactionState,
-        find: "return { writes: this.buffer.position, locks: this.locks.position };",
-        replace:
-          "return { writes: this.buffer.position, locks: this.locks.position, back: this.#reads.mark() } as Savepoint;",
+        find: "return { writes, locks: this.locks.position, sequence:",
+        replace: "return { writes, locks: this.locks.position, ...{ back: this.#reads.mark() }, sequence:",
       },
       {
         file: transactionState,
-        find: "undoWrites({ writes }: Savepoint): void {",
-        replace:
-          "undoWrites({ writes, ...more }: Savepoint): void {\n    (more as unknown as { back: () => void }).back();",
+        find: "const { writes } = to;",
+        replace: "const { writes } = to;\n    (to as { back?: () => void }).back?.();",
       },
       {
         file: transactionState,
@@ -532,8 +530,8 @@ export const txnMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/txn/gateway/transaction-state.ts",
-        find: 'return this.options.level === "read-committed" && this.savepoints.length === 0;',
-        replace: 'return this.options.level === "read-committed";',
+        find: 'return this.options.level === "read-committed" && this.savepoints.length === 0 &&',
+        replace: 'return this.options.level === "read-committed" &&',
       },
     ],
     why: "a deposed leader shows an overwritten value, and after a rollback to a savepoint no commit detects it",

@@ -7,8 +7,10 @@ import { groupId } from "../../base/ids.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import { NaiveTablet } from "../../keyspace/testing/naive-tablet.ts";
+import { encodeRunMeta } from "../../txn/runs/run-records.ts";
 import { encodeIntent, setRecord } from "../../txn/tablet/transaction-records.ts";
 import type { RecordState } from "../../txn/tablet-protocol.ts";
+import { batchOf } from "../../txn/testing/programs.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import { SurvivingKeyspace } from "./surviving-keyspace.ts";
 
@@ -31,6 +33,14 @@ class Tablet extends NaiveTablet {
     const at = timestamp(100 * number);
     const intent = { transaction: txn(number), attempt: 1, at, anchor: utf8(anchor), stored: stored(`by ${number}`) };
     this.setRow("intent", utf8(key), encodeIntent(intent));
+    return this;
+  }
+
+  /** Transaction `number` has a run with these rows, and is decided at `anchor`. */
+  flush(rows: Readonly<Record<string, unknown>>, number: number, anchor: string, isSealed: boolean): this {
+    const { segment } = batchOf(Object.entries(rows), { strength: "update" });
+    const meta = encodeRunMeta({ anchor: utf8(anchor), isSealed });
+    this.addToRun(txn(number), { segment, range: this.range, firstSequence: 0, meta });
     return this;
   }
 
@@ -69,6 +79,21 @@ describe("SurvivingKeyspace", () => {
     const stale = new Tablet(range("m")).put("m", 20, "deleted long ago").put("n", 10, "old").put("p", 10, "gone");
     stale.put("q", 70, "only here");
     expect(rowsOf(keyspace(stale, grown))).toEqual({ b: "new", n: "here", q: "only here" });
+  });
+
+  test("recover/prepared-writes: a run counts if it is committed, or is sealed and its decision is lost", () => {
+    const many = Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`b${String(i).padStart(3, "0")}`, i]));
+    const left = new Tablet(range("", "m"))
+      .put("a", 1, "old")
+      .put("c", 1, "old")
+      .put("d", 1, "old")
+      .put("e", 900, "old");
+    left.flush({ a: undefined, ...many }, 1, "n", true).flush({ c: 2 }, 2, "n", true);
+    left.flush({ d: 3 }, 3, "z", false).flush({ e: 4 }, 4, "z", true);
+    const space = keyspace(left, new Tablet(range("m", "t")).decide(1, "n", committed(1)));
+    const values = Object.fromEntries(Object.entries(many).map(([key, value]) => [key, String(value)]));
+    expect(rowsOf(space)).toEqual({ ...values, c: "old", d: "old", e: "4" });
+    expect(space.unfinished).toEqual({ kept: 2, rolledBack: 2 });
   });
 
   test("recover/prepared-writes: a decided transaction counts as decided, and an undecided one is rolled back", () => {

@@ -10,7 +10,7 @@
  *     tombstone.
  * recover/prepared-writes. A prepared write is kept unless the node's own tablets show that its transaction did not
  *     commit. In that case all writes of the transaction are discarded. Acknowledged writes thus survive if the node
- *     has them.
+ *     has them. The same holds for a provisional run, which cannot have committed unless it is sealed.
  *
  * Example of recover/newest-version-wins. Tablet 1000 was merged into 999 an hour ago, but its replica here has not
  * applied the merge. Since then the key "m" was deleted, and the tombstone was garbage collected.
@@ -20,7 +20,7 @@
  */
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import type { GroupId } from "../../base/ids.ts";
-import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
+import { TIMESTAMP_MAX, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import {
   compareEnds,
   containsKey,
@@ -29,10 +29,15 @@ import {
   type KeyRange,
   successor,
 } from "../../keyspace/key-range.ts";
+import { RowKind } from "../../keyspace/runs/block.ts";
+import type { ProvisionalRun } from "../../keyspace/runs/provisional-run.ts";
 import type { TabletState, Version } from "../../keyspace/tablet-state.ts";
+import { anchorOf, isSealed, ownerOf } from "../../txn/runs/run-records.ts";
+import { lastWrite } from "../../txn/runs/run-rows.ts";
 import { valueOf } from "../../txn/tablet/stored-value.ts";
 import { decodeIntent, type Intent, intentOn, recordOf } from "../../txn/tablet/transaction-records.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
+import { startOf } from "../../txn/transaction-id.ts";
 import type { KeyspaceRow } from "../keyspace-rows.ts";
 
 export interface SurvivingState {
@@ -52,6 +57,13 @@ interface PreparedWrite {
   readonly version: Version;
 }
 
+/** A provisional run that is kept. `at` undefined: its decision is lost. */
+interface KeptRun {
+  readonly state: TabletState;
+  readonly owner: TransactionId;
+  readonly at: Timestamp | undefined;
+}
+
 const PAGE_ROWS = 128;
 
 export class SurvivingKeyspace {
@@ -59,6 +71,7 @@ export class SurvivingKeyspace {
   readonly #parts: readonly Part[];
   /** The prepared writes that are kept (recover/prepared-writes), in key order. */
   readonly #writes: readonly PreparedWrite[];
+  readonly #runs: KeptRun[] = [];
   /** The outcome of each transaction that has prepared writes. */
   readonly #outcomes = new Map<string, boolean>();
 
@@ -67,6 +80,7 @@ export class SurvivingKeyspace {
     this.#parts = partsOf(tablets.map(({ state }) => state));
     const writes: PreparedWrite[] = [];
     for (const { state } of tablets) {
+      for (const run of state.runs) this.#addRun(state, run);
       for (const [key, bytes] of state.rows("intent")) {
         const intent = decodeIntent(bytes);
         if (!this.#isKept(intent)) continue;
@@ -104,15 +118,21 @@ export class SurvivingKeyspace {
     for (const { range, states } of this.#parts) {
       if (states.length === 0) continue;
       const heads = states.map((state) => new Head(state, range));
+      const runs = this.#runs.flatMap((run) => (states.includes(run.state) ? [new RunHead(run, range)] : []));
+      const cursors = [...heads, ...runs];
       for (;;) {
         const prepared = this.#writes[next];
         let key = prepared !== undefined && containsKey(range, prepared.key) ? prepared.key : undefined;
-        for (const { row } of heads) {
+        for (const { row } of cursors) {
           if (row !== undefined && (key === undefined || compareBytes(row[0], key) < 0)) [key] = row;
         }
         if (key === undefined) break;
         let newest: Version | undefined;
         for (const head of heads) newest = newer(newest, head.take(key));
+        for (const run of runs) {
+          const version = run.take(key);
+          if (version !== undefined) newest = newer(newest, version);
+        }
         for (let write = this.#writes[next]; write !== undefined; write = this.#writes[++next]) {
           if (!equalBytes(write.key, key)) break;
           newest = newer(newest, write.version);
@@ -120,6 +140,17 @@ export class SurvivingKeyspace {
         if (newest?.value !== undefined) yield { key, value: valueOf(newest.value) };
       }
     }
+  }
+
+  /** recover/prepared-writes. */
+  #addRun(state: TabletState, run: ProvisionalRun): void {
+    const owner = ownerOf(run);
+    const anchors = this.#holding(anchorOf(run));
+    const [record] = anchors.flatMap((one) => recordOf(one, owner)?.state ?? []);
+    const at = record?.type === "committed" ? record.at : undefined;
+    const isKept = at !== undefined || (anchors.length === 0 && isSealed(run));
+    this.#outcomes.set(owner, isKept);
+    if (isKept) this.#runs.push({ state, owner, at });
   }
 
   /** recover/prepared-writes. */
@@ -211,6 +242,46 @@ class Head {
     this.#page = [...this.#state.scan(range, { at: TIMESTAMP_MAX, limit: PAGE_ROWS })];
     const last = this.#page.at(-1);
     this.#from = last === undefined || this.#page.length < PAGE_ROWS ? undefined : successor(last[0]);
+  }
+}
+
+/** A cursor over the last writes of a run. It reads pages, because a cursor of the run does not survive an `await`. */
+class RunHead {
+  readonly #run: KeptRun;
+  /** The next rows, in reverse order. */
+  #page: (readonly [key: Uint8Array, version: Version])[] = [];
+  #rest: KeyRange | undefined;
+
+  constructor(run: KeptRun, range: KeyRange) {
+    this.#run = run;
+    this.#rest = range;
+  }
+
+  get row(): readonly [key: Uint8Array, version: Version] | undefined {
+    if (this.#page.length === 0 && this.#rest !== undefined) this.#read(this.#rest);
+    return this.#page.at(-1);
+  }
+
+  /** Returns the run's write of `key`, which must not be above the cursor. */
+  take(key: Uint8Array): Version | undefined {
+    const { row } = this;
+    return row !== undefined && equalBytes(row[0], key) ? this.#page.pop()?.[1] : undefined;
+  }
+
+  #read(range: KeyRange): void {
+    const { state, owner, at } = this.#run;
+    const cursor = state.runCursor(owner, range);
+    for (; cursor.isValid && this.#page.length < PAGE_ROWS; cursor.next()) {
+      const row = lastWrite(cursor);
+      if (row === undefined) continue;
+      const key = cursor.key();
+      const value = row.kind === RowKind.put ? row.bytes.subarray(row.start, row.end) : undefined;
+      // The run has held the key, so its write is newer than every version in its tablet.
+      const after = Math.max(startOf(owner), state.horizon, state.latest(key)?.timestamp ?? 0);
+      this.#page.push([key, { timestamp: at ?? timestamp(after + 1), value }]);
+    }
+    this.#page.reverse();
+    this.#rest = cursor.isValid ? { from: cursor.key(), to: range.to } : undefined;
   }
 }
 

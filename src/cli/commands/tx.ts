@@ -154,6 +154,7 @@ function gatewayOf(transaction: string): string {
 function endOf({ transaction, view }: WaitStep): string {
   const node = gatewayOf(transaction);
   switch (view?.state) {
+    case "sealed":
     case "prepared":
     case "staging":
       return `${transaction} is being committed by node ${node}; if that node has failed, the others resolve it within seconds. To resolve it now: ${hint(`tx resolve ${transaction}`)}`;

@@ -332,11 +332,13 @@ function merged(a: TransactionInfo, b: TransactionInfo): TransactionInfo {
 const weight: Readonly<Record<TransactionInfo["state"], number>> = {
   open: 0,
   waiting: 1,
-  prepared: 2,
-  staging: 3,
-  forgotten: 4,
-  aborted: 5,
-  committed: 6,
+  flushed: 2,
+  sealed: 3,
+  prepared: 4,
+  staging: 5,
+  forgotten: 6,
+  aborted: 7,
+  committed: 8,
 };
 
 const invalid = (text: string): AlthingError => new AlthingError("REQUEST_INVALID", text);

@@ -85,8 +85,10 @@ export interface FullNodes {
 export function rejectingWrites(inner: PlainTransaction, nodes: FullNodes): PlainTransaction {
   const rejectionOf = (earlier: readonly PlainWrite[], step?: TransactionStep): AlthingError | undefined => {
     const writes = step?.type === "write" ? [...earlier, ...step.writes] : earlier;
-    if (writes.length === 0) return undefined;
-    if (!writes.every(freesSpace)) return fullError("write", nodes.full(), "reads and deletions still work");
+    const batch = step?.type === "ingest" ? step.batch : undefined;
+    if (writes.length === 0 && batch === undefined) return undefined;
+    if (batch?.addsData === true || !writes.every(freesSpace))
+      return fullError("write", nodes.full(), "reads and deletions still work");
     const next = "earlier deletions free space within half a minute; if there were none, free space on that disk";
     return fullError("delete", nodes.exhausted(), next);
   };

@@ -39,16 +39,26 @@ export interface NodeInfo extends NodeRecord {
   readonly tablets: number;
 }
 
-/** A transaction that has prepared in some tablet, or waits for a lock. */
+/** A transaction that has prepared or has a provisional run in some tablet, or waits for a lock. */
 export interface TransactionInfo {
   readonly transaction: TransactionId;
   readonly began: Timestamp;
   /** The node of its gateway. */
   readonly gateway: NodeId;
-  readonly state: "open" | "waiting" | "prepared" | "staging" | "committed" | "aborted" | "forgotten";
-  /** The first key that it writes, whose tablet has its record. Undefined until it has prepared. */
+  /** `flushed`: a large transaction is open, and has rows at tablets. `sealed`: it is committing. */
+  readonly state:
+    | "open"
+    | "waiting"
+    | "flushed"
+    | "sealed"
+    | "prepared"
+    | "staging"
+    | "committed"
+    | "aborted"
+    | "forgotten";
+  /** The first key that it writes, whose tablet has its record. Undefined until it has prepared or flushed. */
   readonly anchor: Uint8Array | undefined;
-  /** Some of the keys on which it has an intent. */
+  /** Some of the keys on which it has an intent, or the first key of each of its runs. */
   readonly keys: readonly Uint8Array[];
   readonly waitsFor: readonly { readonly transaction: TransactionId; readonly key: Uint8Array }[];
 }
@@ -73,7 +83,7 @@ export interface KeyspaceAdmin {
   drain(node: NodeId, drained: boolean): Promise<void>;
   place(node: NodeId, place: { readonly zone?: string; readonly weight?: number }): Promise<void>;
 
-  /** Transactions that block others or wait: prepared, staging or waiting. The oldest first. */
+  /** Transactions that block others or wait: flushed, sealed, prepared, staging or waiting. The oldest first. */
   transactions(options?: { readonly limit?: number }): Promise<readonly TransactionInfo[]>;
   /** Returns the tablets' view of one transaction, or undefined if it has ended or never existed. */
   transaction(id: TransactionId): Promise<TransactionInfo | undefined>;

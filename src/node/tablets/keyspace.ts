@@ -199,8 +199,8 @@ export class Keyspace {
     scope.own(recoveries);
     serveTabletCalls(calls, { nodeId, replicaOf, all: () => this.#replicas.services });
     const tabletCalls = new TabletCallClient({ calls, clock, leaderOf: (tablet) => replicaOf(tablet)?.leader });
-    const { keyBytesMax, valueBytesMax, transactionBytesMax, transactionRowsMax } = config.limits;
-    const limits = { ...defaultTxnLimits, keyBytesMax, valueBytesMax, transactionBytesMax, transactionRowsMax };
+    const { keyBytesMax, valueBytesMax, transactionBytesMax, writeBufferRowsMax } = config.limits;
+    const limits = { ...defaultTxnLimits, keyBytesMax, valueBytesMax, transactionBytesMax };
     const controller = { ...defaultTabletControllerLimits, ...options.controller };
     const shared = {
       ports,
@@ -247,7 +247,10 @@ export class Keyspace {
     );
     const commit = { ...defaultCoordinatorOptions, form: options.commitForm ?? "staged" };
     const { pageRowsMax = defaultTransactionOptions.pageRowsMax } = options;
-    const transaction = { limits, commit, pageRowsMax };
+    const bufferBytesMax = Math.ceil(transactionBytesMax / 4);
+    const flushBytes = Math.min(defaultTransactionOptions.flushBytes, bufferBytesMax);
+    const buffer = { bufferRowsMax: writeBufferRowsMax, bufferBytesMax, flushBytes, kernels: ports.kernels };
+    const transaction = { limits, commit, pageRowsMax, ...buffer };
     this.#gateway = new Gateway({ process, link, timestamps, clock, transaction });
     scope.own(this.#gateway);
     void runtime.failed.then(() => this.#gateway.abandon());
@@ -345,6 +348,13 @@ export class Keyspace {
   /** The number of this gateway's transactions by outcome. */
   get transactionOutcomes(): Readonly<Record<TransactionOutcome["type"], number>> {
     return this.#gateway.outcomes;
+  }
+
+  /** The large transactions whose gateway is this node, and the provisional runs in its replicas. */
+  get runCounts(): { readonly transactions: number; readonly flushedBytes: number; readonly runs: number } {
+    let runs = 0;
+    for (const { store } of this.#replicas.open) runs += store.runs.length;
+    return { transactions: this.#gateway.large, flushedBytes: this.#gateway.flushedBytes, runs };
   }
 
   /** The number of open transactions whose gateway is this node. */

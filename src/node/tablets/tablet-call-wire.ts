@@ -58,7 +58,7 @@ const callTags = [
   "close-locks",
   "admit",
 ] as const;
-const states = ["waiting", "prepared", "staging", "committed", "aborted"] as const;
+const states = ["waiting", "prepared", "staging", "committed", "aborted", "flushed", "sealed"] as const;
 const roles = ["voter", "learner"] as const;
 
 /** Lists the tablets that a node leads and that have waiting or prepared transactions. No other call has its tag. */
@@ -122,7 +122,7 @@ export function decodeTabletCall(bytes: Uint8Array): TabletCall {
       return { type, tablet, merge: readTimestamp(input), offset: input.varint(), bytesMax: input.varint() };
     case "propose": {
       const command = decodeCommand(input.raw(input.remaining));
-      if (command.type === "one-phase-commit" || command.type === "prepare") {
+      if ("term" in command) {
         throw new BytesError("a command that only a leader may propose");
       }
       return { type, tablet, command };

@@ -329,7 +329,7 @@ export class TabletReplicas<Service extends ReplicaService> {
         this.scheduleReconcile();
       },
     };
-    const machine = new TabletMachine({ store, children });
+    const machine = new TabletMachine({ store, children, kernels: this.#options.ports.kernels });
     const opened = (group: TabletGroup): void => {
       assert(!this.#replicas.has(tablet), "a tablet is opened once", { tablet });
       const replica: TabletReplica = { tablet, group, machine, store };

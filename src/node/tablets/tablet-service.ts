@@ -228,6 +228,9 @@ function keyOf(request: TabletRequest): Uint8Array {
       return request.keys[0] ?? EMPTY_BYTES;
     case "scan":
     case "compute":
+    case "discard":
+    case "seal-run":
+    case "resolve-run":
       return request.range.from;
     case "scan-ranges":
       return request.scans[0]?.range.from ?? EMPTY_BYTES;
@@ -243,6 +246,7 @@ function keyOf(request: TabletRequest): Uint8Array {
     case "prepare":
     case "stage":
       return request.work.writes[0]?.key ?? request.work.locks[0]?.key ?? EMPTY_BYTES;
+    case "flush":
     case "decide":
     case "inquire":
     case "heartbeat":

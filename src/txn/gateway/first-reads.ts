@@ -23,6 +23,8 @@ import type { WriteBuffer } from "./write-buffer.ts";
 export interface Reader {
   readonly id: TransactionId | undefined;
   readonly buffer: WriteBuffer | undefined;
+  /** Set if the transaction has flushed. Its reads name its runs, and are not predicted. */
+  readonly runs?: unknown;
   readonly routing: Routing;
   readonly options: { readonly pageRowsMax: number };
 }
@@ -31,7 +33,11 @@ export interface Reader {
 const KEYS_MAX = 256;
 
 /** The requests that `step` sends first, without their timestamp. Empty: it does not begin with a plain read. */
-export function firstReads(step: TransactionStep, { id, buffer, routing, options }: Reader): readonly ReadRequest[] {
+export function firstReads(
+  step: TransactionStep,
+  { id, buffer, runs, routing, options }: Reader,
+): readonly ReadRequest[] {
+  if (runs !== undefined) return [];
   if ((step.type !== "read" && step.type !== "scan") || step.lock !== undefined || step.at !== undefined) return [];
   if (step.type === "read") {
     if (step.keys.length > KEYS_MAX) return [];

@@ -21,6 +21,7 @@ import type { SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { ReadRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import type {
+  Ingest,
   PlainTransaction,
   PlainWrite,
   Statement,
@@ -114,6 +115,10 @@ export class GatewayTransaction implements PlainTransaction {
 
   get hasId(): boolean {
     return this.#machine !== undefined;
+  }
+
+  get isLarge(): boolean {
+    return this.#machine?.isLarge === true;
   }
 
   get outcome(): TransactionOutcome | undefined {
@@ -271,10 +276,15 @@ export class GatewayTransaction implements PlainTransaction {
       case "lock-rows":
       case "locked-read":
       case "write":
-        return this.#runStatement(machine, step);
       case "ingest":
-      case "undo-writes":
-        return this.#stepDone({ type: "rejected", why: "tablets do not store provisional runs" });
+        return this.#runStatement(machine, step);
+      case "undo-writes": {
+        const discards = machine.undoWrites(step.written);
+        if (discards === undefined)
+          return this.#stepDone({ type: "rejected", why: "the position is not after the last savepoint" });
+        this.#runEffects(discards);
+        return this.#stepDone(DONE);
+      }
       case "lease":
         return this.#stepDone({ type: machine.useLease(step) ? "locked" : "declined" });
       case "savepoint":
@@ -302,7 +312,7 @@ export class GatewayTransaction implements PlainTransaction {
     this.#stepDone(DONE);
   }
 
-  #runStatement(machine: Transaction, statement: Statement): void {
+  #runStatement(machine: Transaction, statement: Statement | Ingest): void {
     const at = "at" in statement ? statement.at : undefined;
     // Possibly read with `readNow`, outside the transaction
     if (at !== undefined && this.#gateway.hasSeen(at)) machine.hasRead(at);
@@ -411,6 +421,7 @@ export class GatewayTransaction implements PlainTransaction {
   /** gateway-txn/own-timestamp */
   #supplyTimestamp(machine: Transaction): void {
     const isCommit = this.#call?.type === "commit" && !this.#isBuffering;
+    if (machine.isLarge) this.#commitAt = undefined; // run-commit/timestamp-after-seals
     const at = isCommit ? this.#commitAt : this.#snapshot;
     if (isCommit) this.#commitAt = undefined;
     else this.#snapshot = undefined;

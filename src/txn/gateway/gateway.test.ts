@@ -280,7 +280,7 @@ describe("Gateway", () => {
   });
 
   it("rejects a commit that is too large, and says why", async () => {
-    const limits = { keyBytesMax: 8, valueBytesMax: 8, transactionBytesMax: 16, transactionRowsMax: 100 };
+    const limits = { keyBytesMax: 8, valueBytesMax: 8, transactionBytesMax: 16 };
     const cluster = new MemoryCluster([], { transaction: { limits } });
     const failure = await cluster.failureOf(begin(cluster.gateway).commit([put("a", "123456789")]));
     expect(failure).toMatchObject({ code: "REQUEST_TOO_LARGE" });
@@ -386,7 +386,7 @@ describe("Gateway.close()", () => {
 
 describe("a tablet that has no capacity for more locks", () => {
   it("fails the statement of a transaction that has many, and lets others wait for a while", async () => {
-    const cluster = new MemoryCluster();
+    const cluster = new MemoryCluster([], { transaction: { bufferRowsMax: 2 * MANY_LOCKS } });
     const patient = (): PlainTransaction => cluster.gateway.begin({ level: "read-committed", lockMs: 3_600_000 });
     const greedy = patient();
     const keys = Array.from({ length: MANY_LOCKS }, (_, i) => utf8(`k${i}`));

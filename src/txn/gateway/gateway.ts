@@ -72,6 +72,8 @@ const CLEANUP_MS = 2;
 const TIMEOUT_MS = 2_000;
 /** A lock request is resent after this time, as a message may have been lost (lock-table/retry-keeps-place). */
 export const LOCK_RESEND_MS = 5_000;
+/** A flush is large, and a retry only adds to the load that has delayed it. It gets this many times the timeout. */
+const FLUSH_TIMEOUTS = 3;
 const CLOSE_MS = 5_000;
 /** Maximum pending `watch` calls. A process uses a few of them for all its keys. */
 const WATCH_CALLS_MAX = 10_000;
@@ -149,6 +151,14 @@ export class Gateway implements TransactionService {
 
   /** For metrics: outcome counts of transactions that have sent a request. */
   readonly outcomes: Record<TransactionOutcome["type"], number> = { committed: 0, retry: 0, aborted: 0, unknown: 0 };
+
+  /** For metrics: the bytes that transactions have flushed to tablets, including retries. */
+  flushedBytes = 0;
+
+  /** For metrics: the number of unfinished transactions that have flushed. */
+  get large(): number {
+    return [...this.#transactions.values()].filter(({ isLarge }) => isLarge).length;
+  }
 
   /** For metrics: the number of unfinished transactions. */
   get open(): number {
@@ -335,7 +345,9 @@ export class Gateway implements TransactionService {
 
   #send(transaction: GatewayTransaction, { id, key, request }: SendEffect): () => void {
     if (this.#isClosed) return ignore;
-    const timeoutMs = this.#timeoutMs + (request.type === "lock" ? Math.min(request.waitMs, LOCK_RESEND_MS) : 0);
+    if (request.type === "flush") this.flushedBytes += request.segment.length;
+    const baseMs = request.type === "flush" ? FLUSH_TIMEOUTS * this.#timeoutMs : this.#timeoutMs;
+    const timeoutMs = baseMs + (request.type === "lock" ? Math.min(request.waitMs, LOCK_RESEND_MS) : 0);
     const send = (): (() => void) =>
       this.#options.link.send(key, request, timeoutMs, (response) => transaction.onResponse(id, response));
     if (transaction.outcome !== undefined && (request.type === "decide" || request.type === "resolve")) {

@@ -53,13 +53,15 @@ describe("HeldLocks", () => {
         const locks = new HeldLocks();
         let grants: Grant[] = [];
         let now = 0;
+        /** The position before each change that is not rolled back. */
+        const positions: number[] = [];
         const last = new Map<string, Pick<Grant, "seen" | "grant">>();
         for (const step of list) {
           if (step.type === "drop") {
             const changes = grants.filter(({ key, strength }, i) =>
               grants.slice(0, i).every((one) => one.key !== key || rankOf(one.strength) < rankOf(strength)),
             );
-            const gone = locks.rollBackTo(step.count).map(fromUtf8);
+            const gone = locks.rollBackTo(positions.splice(step.count)[0] ?? locks.position).map(fromUtf8);
             expect(new Set(gone)).toEqual(new Set(changes.slice(step.count).map(({ key }) => key)));
             grants = changes.slice(0, step.count);
             continue;
@@ -72,7 +74,9 @@ describe("HeldLocks", () => {
           last.set(key, response);
           grants.push({ key, strength, ...response });
           const first = grants.find((one) => one.key === key);
+          const { position } = locks;
           expect(locks.add(utf8(key), strength, response)).toBe(first !== undefined && response.seen > first.seen);
+          if (locks.position > position) positions.push(position);
         }
         const expected = [...new Set(grants.map(({ key }) => key))].sort().map((key) => {
           const own = grants.filter((one) => one.key === key);

@@ -39,6 +39,16 @@ export type SpareLock = Readonly<HeldLock>;
 interface LockChange {
   readonly lock: HeldLock;
   readonly from: LockStrength | undefined;
+  readonly to: LockStrength;
+  /** Never reused, so it also numbers the lock's row in a provisional run. */
+  readonly position: number;
+}
+
+/** A new lock or an upgrade, for a flush. */
+export interface LockRecord {
+  readonly key: Uint8Array;
+  readonly strength: LockStrength;
+  readonly position: number;
 }
 
 /** The version of a key that a grant reported. */
@@ -54,7 +64,9 @@ type Grant = Pick<HeldLock, "seen" | "grant"> & { readonly value?: Uint8Array | 
 const LEASED = 0;
 
 export class HeldLocks {
-  readonly #changes: LockChange[] = [];
+  #changes: LockChange[] = [];
+  #position = 0;
+  #keyBytes = 0;
   readonly #byName = new Map<string, HeldLock>();
 
   get count(): number {
@@ -63,7 +75,11 @@ export class HeldLocks {
 
   /** Marks a savepoint: see `rollBackTo`. */
   get position(): number {
-    return this.#changes.length;
+    return this.#position;
+  }
+
+  get keyBytes(): number {
+    return this.#keyBytes;
   }
 
   /** The keys that tablets have granted. */
@@ -120,14 +136,15 @@ export class HeldLocks {
     const before = this.#byName.get(name);
     if (before === undefined) {
       const lock: HeldLock = { key, name, strength, seen, grant, reported };
-      this.#changes.push({ lock, from: undefined });
+      this.#changes.push({ lock, from: undefined, to: strength, position: this.#position++ });
+      this.#keyBytes += key.length;
       this.#byName.set(name, lock);
       return false;
     }
     if (before.grant === LEASED) before.grant = grant;
     if (grant === before.grant && seen > before.seen) before.seen = seen;
     if (!strengthCovers(before.strength, strength)) {
-      this.#changes.push({ lock: before, from: before.strength });
+      this.#changes.push({ lock: before, from: before.strength, to: strength, position: this.#position++ });
       before.strength = combineStrengths(before.strength, strength);
     }
     before.reported ??= reported;
@@ -136,12 +153,12 @@ export class HeldLocks {
 
   /** The versions reported for locks taken or upgraded since `position`. None changes unless its lock is lost. */
   reportedAfter(position: number): ReportedVersion[] {
-    return [...new Set(this.#changes.slice(position).flatMap(({ lock }) => lock.reported ?? []))];
+    return [...new Set(this.#changes.slice(this.#indexOf(position)).flatMap(({ lock }) => lock.reported ?? []))];
   }
 
   /** Forgets the locks and the upgrades since `position`, and returns their keys. */
   rollBackTo(position: number): readonly Uint8Array[] {
-    return this.#undo(this.#changes.splice(position));
+    return this.#undo(this.#changes.splice(this.#indexOf(position)));
   }
 
   /**
@@ -150,7 +167,7 @@ export class HeldLocks {
    */
   abandon(position: number): readonly SpareLock[] {
     const undone: LockChange[] = [];
-    for (const change of this.#changes.splice(position))
+    for (const change of this.#changes.splice(this.#indexOf(position)))
       (change.lock.strength === "key-share" || isTableStrength(change.lock.strength) ? this.#changes : undone).push(
         change,
       );
@@ -166,10 +183,32 @@ export class HeldLocks {
     if (lock !== undefined && strength !== "key-share") lock.reported = spare.reported;
   }
 
+  /** The locks and upgrades that tablets have granted, in acquisition order. */
+  records(): readonly LockRecord[] {
+    return this.#changes.flatMap(({ lock: { key, grant }, to, position }) =>
+      grant === LEASED ? [] : [{ key, strength: to, position }],
+    );
+  }
+
+  /** Forgets the locks of `records`, which provisional runs hold now, and returns their keys. */
+  forget(records: readonly LockRecord[]): readonly Uint8Array[] {
+    const positions = new Set(records.map(({ position }) => position));
+    const flushed = this.#changes.filter(({ position }) => positions.has(position));
+    this.#changes = this.#changes.filter(({ position }) => !positions.has(position));
+    return this.#undo(flushed);
+  }
+
+  /** The index of the first change at or after `position`. */
+  #indexOf(position: number): number {
+    return this.#changes.findLastIndex((change) => change.position < position) + 1;
+  }
+
   #undo(undone: readonly LockChange[]): readonly Uint8Array[] {
     for (const { lock, from } of undone.toReversed()) {
-      if (from === undefined) this.#byName.delete(lock.name);
-      else lock.strength = from;
+      if (from === undefined) {
+        this.#byName.delete(lock.name);
+        this.#keyBytes -= lock.key.length;
+      } else lock.strength = from;
       if (from === "key-share") lock.reported = undefined;
     }
     return [...new Set(undone.map(({ lock }) => lock.key))];

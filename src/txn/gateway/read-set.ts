@@ -1,5 +1,6 @@
 /**
- * The read set of a serializable transaction: key ranges that must not have changed when it commits.
+ * The read set of a serializable transaction: key ranges that must not have changed when it commits. A large
+ * transaction keeps the spans of its runs in the same way.
  * Source  read sets of backward validation: Kung & Robinson 1981, section 3; ranges, against phantoms: Eswaran et al.
  *         1976, section 3.
  *

@@ -30,6 +30,7 @@ export function statementNow(
 ): StatementResult | undefined {
   if (state.options.level !== "read-committed") return undefined;
   if (statement.type === "locked-read") return lockedNow(statement, state, read, lockNow);
+  if (statement.type === "read" && state.runs !== undefined) return undefined; // its own rows are at the tablets
   if (statement.type === "read")
     return statement.lock === undefined && !state.isUnproved ? valuesNow(statement, state, read) : undefined;
   if (statement.type !== "write") return undefined;

@@ -269,6 +269,11 @@ export class StatementRun {
     return "written" in this.#statement ? this.#statement.written : undefined;
   }
 
+  /** The same for its flushed writes. isolation/key-exists compares committed versions only. */
+  get visibleWrites(): number {
+    return this.#duplicate === undefined ? (this.#written ?? this.#state.buffer.position) : 0;
+  }
+
   #unwritten(keys: readonly Uint8Array[]): readonly Uint8Array[] {
     return distinct(keys).filter((key) => this.#state.buffer.get(key, this.#written) === undefined);
   }

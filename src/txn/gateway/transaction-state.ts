@@ -8,6 +8,8 @@ import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { strengthCovers, strengthsConflict } from "../lock-strength.ts";
 import { keysByTablet, RequestIds, type RetryBackoff, type SendEffect } from "../retried-request.ts";
+import { FlushedRuns, type RunPosition } from "../runs/flushed-runs.ts";
+import type { Checksums } from "../runs/run-rows.ts";
 import type { Routing } from "../tablet-link.ts";
 import type {
   GrantedLock,
@@ -20,7 +22,7 @@ import type {
 } from "../tablet-protocol.ts";
 import type { IsolationLevel, Lease, LeaseUse, ReadBefore, WriteStatement } from "../transaction-service.ts";
 import type { CommitWork } from "./commit-work.ts";
-import { HeldLocks, type SpareLock } from "./held-locks.ts";
+import { HeldLocks, type LockRecord, type SpareLock } from "./held-locks.ts";
 import { ReadSet } from "./read-set.ts";
 import type { StatementLimits } from "./statement-check.ts";
 import { WriteBuffer } from "./write-buffer.ts";
@@ -40,12 +42,21 @@ export interface StatementOptions extends RetryBackoff {
   readonly readSpansMax: number;
   /** Maximum restarts of a locking scan at a newer snapshot, at READ COMMITTED. */
   readonly restartsMax: number;
+  /** With this many buffered writes or row locks, or bytes of both, the transaction flushes them (ADR 89). */
+  readonly bufferRowsMax: number;
+  readonly bufferBytesMax: number;
+  /** The approximate size of one request of a flush. */
+  readonly flushBytes: number;
+  readonly kernels: Checksums;
+  readonly commit: { readonly isBlocking?: boolean };
 }
 
 /** A point to roll back to. Valid until the transaction rolls back to an earlier one. */
 export interface Savepoint {
   readonly writes: number;
   readonly locks: number;
+  /** The sequence number of the next write. */
+  readonly sequence: number;
 }
 
 const NO_KEYS: readonly Uint8Array[] = [];
@@ -88,6 +99,8 @@ export class TransactionState {
   contended: Uint8Array | undefined;
   /** lock-table/unlock-epoch */
   lockEpoch: LockEpoch = 0;
+  /** undefined until the first flush. */
+  runs: FlushedRuns | undefined;
 
   constructor(id: TransactionId, routing: Routing, options: StatementOptions) {
     this.id = id;
@@ -98,7 +111,44 @@ export class TransactionState {
 
   /** isolation/locked-value: false if a statement must read the key again, instead of using the grant's value. */
   get usesLockedValues(): boolean {
-    return this.options.level === "read-committed" && this.savepoints.length === 0;
+    return this.options.level === "read-committed" && this.savepoints.length === 0 && this.runs === undefined;
+  }
+
+  get isBufferFull(): boolean {
+    const { buffer, locks, options } = this;
+    const { bufferRowsMax } = options;
+    return (
+      buffer.size >= bufferRowsMax ||
+      locks.count >= bufferRowsMax ||
+      buffer.bytes + locks.keyBytes >= options.bufferBytesMax
+    );
+  }
+
+  /** True if a flush has something to move. */
+  get hasUnflushed(): boolean {
+    return this.buffer.size > 0 || this.locks.keys.length > 0;
+  }
+
+  openRuns(): FlushedRuns {
+    this.runs ??= new FlushedRuns(this.id, this);
+    return this.runs;
+  }
+
+  /** The buffered writes and these locks are in provisional runs, and the locks were validated. */
+  flushed(locks: readonly LockRecord[]): readonly SendEffect[] {
+    this.buffer.clear();
+    this.#absent = undefined;
+    this.witnesses.length = 0;
+    return this.restoreLocks(this.locks.forget(locks));
+  }
+
+  mustBeAbsent(key: Uint8Array): boolean {
+    return this.#absent?.has(keyName(key)) === true;
+  }
+
+  /** True if a key that must be absent was written with `ifAbsent`. */
+  isInsert(key: Uint8Array): boolean {
+    return this.#absent?.get(keyName(key))?.isInsert === true;
   }
 
   /** locked-read/witness-validated */
@@ -154,13 +204,19 @@ export class TransactionState {
   }
 
   savepoint(): Savepoint {
-    return { writes: this.buffer.position, locks: this.locks.position };
+    const writes = this.buffer.position;
+    return { writes, locks: this.locks.position, sequence: this.runs?.sequenceOf(writes) ?? writes };
   }
 
-  /** Undoes writes and absence checks, but not locks (`dropLocks`) or reads (isolation/reads-validated). */
-  undoWrites({ writes }: Savepoint): void {
+  /**
+   * Undoes writes and absence checks, and what was flushed. It undoes neither the locks that the gateway holds
+   * (`dropLocks`) nor reads (isolation/reads-validated).
+   */
+  undoWrites(to: RunPosition): readonly SendEffect[] {
+    const { writes } = to;
     this.buffer.rollBackTo(writes);
     for (const [name, { position }] of this.#absent ?? []) if (position >= writes) this.#absent?.delete(name);
+    return this.runs?.rollBackTo(to) ?? NO_SENDS;
   }
 
   /** Undoes the locks and upgrades since `position`. The transaction continues. */
@@ -290,11 +346,11 @@ export class TransactionState {
         level !== "serializable",
       ),
       absent: this.#absent === undefined ? [] : [...this.#absent.values()].map(({ key }) => key),
-      isInsert: (key) => this.#absent?.get(keyName(key))?.isInsert === true,
+      isInsert: (key) => this.isInsert(key),
       reads: this.#reads.spans(),
       snapshot: this.snapshot,
       // Without writes, SERIALIZABLE commits at its snapshot.
-      lease: level === "serializable" && writes.length === 0 ? undefined : this.#lease,
+      lease: level === "serializable" && this.buffer.position === 0 ? undefined : this.#lease,
     };
   }
 }

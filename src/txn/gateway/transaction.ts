@@ -2,7 +2,8 @@
  * A transaction at its gateway, from its first statement to its end, as a state machine. It does one thing at a time.
  * Owns    whether the transaction is open, failed, committing or ended; savepoints; heartbeats for its locks.
  * Leaves  a statement to `statement-run.ts`, what has been read, written and locked to `transaction-state.ts`, the
- *         commit to `coordinator.ts`, deadlocks to `deadlock.ts`, and retrying the transaction to the client.
+ *         commit to `coordinator.ts`, flushes and the commit of a large transaction to `../runs/`, deadlocks to
+ *         `deadlock.ts`, and retrying the transaction to the client.
  * Source  Berenson et al. 1995 (isolation levels; snapshot isolation: the first to commit wins); PostgreSQL's
  *         documentation, chapter 13 (what each level shows).
  *
@@ -13,8 +14,9 @@
  *     validates what it read instead, so it may overwrite a newer version of a key that it never read.
  * isolation/reads-validated. SERIALIZABLE validates every key and range that a statement read, including what was
  *     rolled back to a savepoint.
- * isolation/buffered-writes. Until the commit, writes stay at the gateway: tablets only get reads and lock requests. So
- *     a transaction that fails before its commit has changed nothing.
+ * isolation/buffered-writes. Until the commit, writes stay at the gateway: tablets only get reads and lock requests. A
+ *     full buffer is flushed before the next statement, to provisional runs that no other transaction reads. So a
+ *     transaction that fails before its commit has changed nothing.
  * isolation/locked-value. READ COMMITTED returns a value that came with a lock only if the transaction keeps that lock
  *     until its end. A leader that was deposed, and does not know it yet, still grants locks and returns stale values;
  *     the commit detects that when it checks the lock. Under a savepoint the lock may be released before, so the
@@ -36,11 +38,16 @@
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import { defaultLimits } from "../../config/limits.ts";
+import { containsKey } from "../../keyspace/key-range.ts";
 import type { OwnLocks } from "../deadlock.ts";
 import { keysByTablet } from "../retried-request.ts";
+import { FlushRun } from "../runs/flush-run.ts";
+import { RunCoordinator } from "../runs/run-coordinator.ts";
+import { portableChecksums } from "../runs/run-rows.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { LockStrength, TabletResponse, TransactionId, Write } from "../tablet-protocol.ts";
-import type { LeaseUse, Statement, StatementResult, TransactionOutcome } from "../transaction-service.ts";
+import type { Ingest, LeaseUse, Statement, StatementResult, TransactionOutcome } from "../transaction-service.ts";
 import { defaultTxnLimits } from "../txn-limits.ts";
 import {
   Coordinator,
@@ -71,12 +78,16 @@ export const defaultTransactionOptions: TransactionOptions = {
   readSpansMax: 1_000,
   heartbeatMs: 750,
   restartsMax: 16,
+  bufferRowsMax: defaultLimits.writeBufferRowsMax,
+  bufferBytesMax: defaultLimits.transactionBytesMax / 4,
+  flushBytes: 1024 * 1024,
+  kernels: portableChecksums,
   retryMs: 10,
   retryMsMax: 500,
 };
 
 export type TransactionEvent =
-  | { readonly type: "statement"; readonly id: number; readonly statement: Statement; readonly nowMs: number }
+  | { readonly type: "statement"; readonly id: number; readonly statement: Statement | Ingest; readonly nowMs: number }
   | { readonly type: "commit"; readonly nowMs: number }
   | { readonly type: "rollback" }
   /** Ends the running statement, and not the transaction. */
@@ -99,15 +110,23 @@ export type TransactionEffect =
   /** The transaction no longer waits for the lock of this key: for `deadlock.ts`. */
   | { readonly type: "unblocked"; readonly key: Uint8Array };
 
+/** `next`: what has waited for this flush. */
+interface Running {
+  readonly type: "running";
+  readonly run: StatementRun | FlushRun;
+  readonly next: Statement | Ingest | "commit" | undefined;
+}
+
 type Phase =
   | { readonly type: "open" }
-  | { readonly type: "running"; readonly run: StatementRun }
+  | Running
   /** Only a rollback to a savepoint can recover the transaction. */
   | { readonly type: "failed"; readonly outcome: TransactionOutcome }
-  | { readonly type: "committing"; readonly coordinator: Coordinator }
+  | { readonly type: "committing"; readonly coordinator: Coordinator | RunCoordinator }
   | { readonly type: "ended"; readonly outcome: TransactionOutcome };
 
 const NOTHING: readonly TransactionEffect[] = [];
+const ENDED: readonly TransactionEffect[] = [{ type: "ended" }];
 const OPEN: Phase = { type: "open" };
 
 export class Transaction implements OwnLocks {
@@ -119,6 +138,10 @@ export class Transaction implements OwnLocks {
   #heartbeatAtMs: number | undefined;
   #outcome: TransactionOutcome | undefined;
   #transfer: LockTransfer | undefined;
+  /** The time of the last event that had one. */
+  #nowMs = 0;
+  /** Set while a transaction that has its outcome resolves its runs. After this time recovery does. */
+  #cleanupUntilMs: number | undefined;
 
   constructor(id: TransactionId, routing: Routing, options: TransactionOptions = defaultTransactionOptions) {
     this.id = id;
@@ -128,7 +151,12 @@ export class Transaction implements OwnLocks {
   }
 
   get isEnded(): boolean {
-    return this.#phase.type === "ended";
+    return this.#phase.type === "ended" && this.#cleanupUntilMs === undefined;
+  }
+
+  /** True once the transaction has begun to flush. */
+  get isLarge(): boolean {
+    return this.#state.runs !== undefined;
   }
 
   get phase(): string {
@@ -141,7 +169,7 @@ export class Transaction implements OwnLocks {
     return this.#state;
   }
 
-  /** Returns the writes that a commit would apply now, in key order. */
+  /** Returns the buffered writes, in key order. */
   written(): readonly Write[] {
     return this.#state.buffer.writes();
   }
@@ -152,13 +180,13 @@ export class Transaction implements OwnLocks {
   }
 
   /** The result of a statement that needs no request. undefined: `step` has to run it. */
-  runNow(statement: Statement, local: LocalAccess): StatementResult | undefined {
+  runNow(statement: Statement | Ingest, local: LocalAccess): StatementResult | undefined {
     if (
       this.#phase.type !== "open" ||
       (statement.type !== "read" && statement.type !== "write" && statement.type !== "locked-read")
     )
       return undefined;
-    if (statementError(statement, this.#state.buffer, this.#options.limits) !== undefined) return undefined;
+    if (this.#state.isBufferFull || statementError(statement, this.#options.limits) !== undefined) return undefined;
     return statementNow(statement, this.#state, local);
   }
 
@@ -192,7 +220,9 @@ export class Transaction implements OwnLocks {
     const phase = this.#phase;
     if (phase.type === "committing" || phase.type === "ended" || this.#state.blocks(key, strength)) return "held";
     const pending = phase.type === "running" ? phase.run.pendingLocks : [];
-    return pending.some((other) => equalBytes(other, key)) ? "requested" : "none";
+    if (pending.some((other) => equalBytes(other, key))) return "requested";
+    // The gateway does not know which keys its runs hold.
+    return this.#state.runs?.spans.some((span) => containsKey(span, key)) === true ? "held" : "none";
   }
 
   /** lock-order/spare-locks */
@@ -212,13 +242,21 @@ export class Transaction implements OwnLocks {
     const { type } = this.#phase;
     assert(type === "open" || type === "failed", "rolling back to a savepoint is done between statements", { type });
     this.#state.savepoints.length = this.#indexOf(savepoint) + 1;
-    this.#state.undoWrites(savepoint);
     this.#phase = OPEN;
-    return this.#state.dropLocks(savepoint.locks);
+    return [...this.#state.undoWrites(savepoint), ...this.#state.dropLocks(savepoint.locks)];
+  }
+
+  /** Undoes the writes from a position on, and keeps all locks. undefined: it is not after the last savepoint. */
+  undoWrites(writes: number): readonly TransactionEffect[] | undefined {
+    assert(this.#phase.type === "open", "writes are undone between statements", { phase: this.#phase.type });
+    const { savepoints, buffer, runs } = this.#state;
+    if (!(writes >= (savepoints.at(-1)?.writes ?? 0) && writes <= buffer.position)) return undefined;
+    return this.#state.undoWrites({ writes, sequence: runs?.sequenceOf(writes) ?? writes, locks: undefined });
   }
 
   step(event: TransactionEvent): readonly TransactionEffect[] {
     const phase = this.#phase;
+    if ("nowMs" in event) this.#nowMs = event.nowMs;
     switch (event.type) {
       case "statement":
         return this.#statement(event.id, event.statement, event.nowMs);
@@ -227,21 +265,23 @@ export class Transaction implements OwnLocks {
       case "rollback":
         return this.#rollback();
       case "cancel":
-        return phase.type === "running" ? this.#ran(phase.run, phase.run.cancel()) : NOTHING;
+        return phase.type === "running" && phase.next !== "commit" ? this.#ran(phase, phase.run.cancel()) : NOTHING;
       case "abort":
         return phase.type === "committing" ? this.#coordinated(phase.coordinator.step(event)) : this.#rollback();
       case "timestamp":
         if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
-        return phase.type === "running" ? this.#ran(phase.run, phase.run.timestamp(event.at, event.nowMs)) : NOTHING;
+        return phase.type === "running" ? this.#ran(phase, phase.run.timestamp(event.at, event.nowMs)) : NOTHING;
       case "response": {
         if (this.#state.onUnlockResponse(event.id, event.response)) return NOTHING;
+        const sends = this.#state.runs?.onResponse(event.id, event.response, event.nowMs);
+        if (sends !== undefined) return [...sends, ...this.#afterRunRequest()];
         if (this.isTransfer(event.id)) {
           this.#transfer?.onResponse(event.id, event.response, event.nowMs);
           return this.#afterTransfer(NOTHING);
         }
         if (phase.type === "committing") return this.#coordinated(phase.coordinator.step(event));
         const { id, response, nowMs } = event;
-        return phase.type === "running" ? this.#ran(phase.run, phase.run.onResponse(id, response, nowMs)) : NOTHING;
+        return phase.type === "running" ? this.#ran(phase, phase.run.onResponse(id, response, nowMs)) : NOTHING;
       }
       case "transfer":
         return this.#startTransfer();
@@ -252,7 +292,7 @@ export class Transaction implements OwnLocks {
       case "tick":
         if (phase.type !== "committing") return this.#tick(event.nowMs);
         // A blocking commit may take longer than its tablets keep the locks of an unresponsive transaction.
-        if (this.#options.commit.isBlocking !== true || this.#outcome !== undefined)
+        if (!this.isLarge && (this.#options.commit.isBlocking !== true || this.#outcome !== undefined))
           return this.#coordinated(phase.coordinator.step(event));
         return [...this.#tick(event.nowMs), ...this.#coordinated(phase.coordinator.step(event))];
     }
@@ -260,33 +300,63 @@ export class Transaction implements OwnLocks {
 
   // Statements
 
-  #statement(id: number, statement: Statement, nowMs: number): readonly TransactionEffect[] {
+  #statement(id: number, statement: Statement | Ingest, nowMs: number): readonly TransactionEffect[] {
     const phase = this.#phase;
     if (phase.type === "failed" || phase.type === "ended") {
       const isRecoverable = phase.type === "failed";
       return [{ type: "result", id, result: { type: "failed", outcome: phase.outcome, isRecoverable } }];
     }
     assert(phase.type === "open", "one statement at a time", { phase: phase.type });
-    const why = statementError(statement, this.#state.buffer, this.#options.limits);
+    const state = this.#state;
+    const why = statement.type === "ingest" ? undefined : statementError(statement, this.#options.limits);
     if (why !== undefined) return [{ type: "result", id, result: { type: "rejected", why } }];
-    const run = new StatementRun(id, statement, this.#state, nowMs);
-    this.#phase = { type: "running", run };
-    return this.#ran(run, run.start(nowMs));
+    const flushes = statement.type === "ingest" ? state.hasUnflushed : state.isBufferFull;
+    if (!flushes && state.runs?.isSettled !== false) return this.#start(id, statement);
+    return this.#run(new FlushRun(id, { type: flushes ? "buffer" : "settle" }, state, nowMs), statement);
   }
 
-  #ran(run: StatementRun, effects: readonly StatementEffect[]): readonly TransactionEffect[] {
+  #start(id: number, statement: Statement | Ingest): readonly TransactionEffect[] {
+    const [state, nowMs] = [this.#state, this.#nowMs];
+    const run =
+      statement.type === "ingest"
+        ? new FlushRun(id, statement, state, nowMs)
+        : new StatementRun(id, statement, state, nowMs);
+    return this.#run(run, undefined);
+  }
+
+  #run(run: Running["run"], next: Running["next"]): readonly TransactionEffect[] {
+    const running: Running = { type: "running", run, next };
+    this.#phase = running;
+    return this.#ran(running, run.start(this.#nowMs));
+  }
+
+  #ran(running: Running, effects: readonly StatementEffect[]): readonly TransactionEffect[] {
+    const { run, next } = running;
+    const { runs } = this.#state;
     const all: TransactionEffect[] = [];
     for (const effect of effects) {
       if (effect.type === "done") {
         this.#phase = OPEN;
-        all.push({ type: "result", id: run.id, result: effect.result });
-      } else if (effect.type === "failed") for (const each of this.#fail(run, effect.outcome)) all.push(each);
-      else all.push(effect);
+        if (next === undefined) all.push({ type: "result", id: run.id, result: effect.result });
+        else
+          for (const each of next === "commit" ? this.#commit(this.#nowMs) : this.#start(run.id, next)) all.push(each);
+      } else if (effect.type === "failed") for (const each of this.#fail(running, effect.outcome)) all.push(each);
+      else
+        all.push(runs !== undefined && effect.type === "send" ? runs.withOwnRows(effect, run.visibleWrites) : effect);
     }
     return all;
   }
 
-  #fail(run: StatementRun, outcome: TransactionOutcome): readonly TransactionEffect[] {
+  /** A discard or a resolve has a response. */
+  #afterRunRequest(): readonly TransactionEffect[] {
+    const phase = this.#phase;
+    if (phase.type === "running" && phase.run instanceof FlushRun)
+      return this.#ran(phase, phase.run.start(this.#nowMs));
+    return this.#cleanupUntilMs === undefined ? NOTHING : this.#cleanUp();
+  }
+
+  #fail({ run, next }: Running, outcome: TransactionOutcome): readonly TransactionEffect[] {
+    if (next === "commit") return this.#end(outcome, run.pendingLocks);
     const savepoint = this.#state.savepoints.at(-1);
     const isRecoverable = outcome.type === "aborted" && savepoint !== undefined;
     const result: StatementResult = { type: "failed", outcome, isRecoverable };
@@ -294,7 +364,9 @@ export class Transaction implements OwnLocks {
     if (!isRecoverable) return [failed, ...this.#end(outcome, run.pendingLocks)];
     const cancelled = run.cancelLockRequests();
     this.#phase = { type: "failed", outcome };
-    return [...cancelled, failed, ...this.#state.dropLocks(savepoint.locks)];
+    // Only a rollback can follow, and other transactions may wait for the flushed rows.
+    const discards = this.isLarge ? this.#state.undoWrites(savepoint) : NOTHING;
+    return [...cancelled, failed, ...discards, ...this.#state.dropLocks(savepoint.locks)];
   }
 
   #deadlock(cycle: readonly TransactionId[]): readonly TransactionEffect[] {
@@ -302,24 +374,28 @@ export class Transaction implements OwnLocks {
     // If it no longer waits for a lock, the cycle is broken already.
     if (phase.type !== "running" || phase.run.stage !== "locking") return NOTHING;
     const others = cycle.filter((id) => id !== this.id);
-    return this.#fail(phase.run, { type: "aborted", why: { type: "deadlock", with: others } });
+    return this.#fail(phase, { type: "aborted", why: { type: "deadlock", with: others } });
   }
 
   #tick(nowMs: number): readonly TransactionEffect[] {
     const phase = this.#phase;
+    const retries = this.#state.runs?.tick(nowMs) ?? NOTHING;
+    if (this.#cleanupUntilMs !== undefined) return [...retries, ...this.#cleanUp()];
     this.#heartbeatAtMs ??= nowMs + this.#options.heartbeatMs;
     const heartbeats = nowMs >= this.#heartbeatAtMs ? this.#sendHeartbeats(nowMs) : NOTHING;
     const transfer = this.#transfer === undefined ? NOTHING : this.#afterTransfer(this.#transfer.tick(nowMs));
-    const sends = phase.type === "ended" ? heartbeats : [...this.#state.retryLostUnlocks(), ...transfer, ...heartbeats];
-    return phase.type === "running" ? [...sends, ...this.#ran(phase.run, phase.run.tick(nowMs))] : sends;
+    const sends =
+      phase.type === "ended" ? heartbeats : [...this.#state.retryLostUnlocks(), ...retries, ...transfer, ...heartbeats];
+    return phase.type === "running" ? [...sends, ...this.#ran(phase, phase.run.tick(nowMs))] : sends;
   }
 
   /** Without heartbeats a tablet considers the gateway dead and releases the transaction's locks. */
   #sendHeartbeats(nowMs: number): readonly TransactionEffect[] {
     this.#heartbeatAtMs = nowMs + this.#options.heartbeatMs;
     const phase = this.#phase;
-    const { locks, spareKeys, routing, ids } = this.#state;
-    const keys = [...locks.keys, ...spareKeys, ...(phase.type === "running" ? phase.run.pendingLocks : [])];
+    const { locks, spareKeys, runs, routing, ids } = this.#state;
+    const pending = phase.type === "running" ? phase.run.pendingLocks : [];
+    const keys = [...locks.keys, ...spareKeys, ...pending, ...(runs?.heartbeatKeys() ?? [])];
     return keysByTablet(keys, routing).map(([anchor]) => {
       const request = { type: "heartbeat", transaction: this.id, anchor } as const;
       return { type: "send", id: ids.next(), key: anchor, request };
@@ -359,8 +435,18 @@ export class Transaction implements OwnLocks {
     if (phase.type === "failed") return this.#end(phase.outcome);
     if (phase.type === "ended") return NOTHING;
     assert(phase.type === "open", "a commit comes after the last statement", { phase: phase.type });
-    const { routing, ids } = this.#state;
-    const coordinator = new Coordinator(this.#state.commitWork(), routing, this.#options.commit, ids);
+    const state = this.#state;
+    const { routing, ids, runs, buffer } = state;
+    const isLarge = runs?.anchor !== undefined;
+    if (((isLarge || state.isBufferFull) && state.hasUnflushed) || runs?.isSettled === false)
+      return this.#run(new FlushRun(0, { type: "buffer" }, state, nowMs), "commit");
+    // Without writes, SERIALIZABLE commits at its snapshot, and does not depend on its locks.
+    if (isLarge && buffer.position === 0 && this.#options.level === "serializable")
+      return this.#end({ type: "committed", at: state.snapshot });
+    const options = this.#options.commit;
+    const coordinator = isLarge
+      ? new RunCoordinator(state.commitWork(), runs, { routing, ids, options })
+      : new Coordinator(state.commitWork(), routing, options, ids);
     this.#phase = { type: "committing", coordinator };
     let started = this.#coordinated(coordinator.step({ type: "start", nowMs }));
     if (this.#transfer !== undefined) started = [...this.#stopTransfer(), ...started];
@@ -373,8 +459,17 @@ export class Transaction implements OwnLocks {
       const outcome = this.#outcome;
       assert(outcome !== undefined, "a commit ends with an outcome");
       this.#phase = { type: "ended", outcome };
+      if (this.isLarge) return [...effects.slice(0, -1), ...this.#cleanUp()];
     }
     return effects;
+  }
+
+  /** Ends a transaction that has its outcome, as soon as its runs are resolved. */
+  #cleanUp(): readonly TransactionEffect[] {
+    const untilMs = this.#cleanupUntilMs ?? this.#nowMs + this.#options.commit.cleanupMs;
+    const isDone = this.#state.runs?.isSettled !== false || this.#nowMs >= untilMs;
+    this.#cleanupUntilMs = isDone ? undefined : untilMs;
+    return isDone ? ENDED : NOTHING;
   }
 
   #rollback(): readonly TransactionEffect[] {
@@ -385,14 +480,15 @@ export class Transaction implements OwnLocks {
     return this.#end({ type: "aborted", why: { type: "rollback" } }, requested);
   }
 
-  /** isolation/buffered-writes: nothing has changed, so only locks are left to release. */
+  /** isolation/buffered-writes: nothing has changed, so only locks and runs are left to release. */
   #end(outcome: TransactionOutcome, requested: readonly Uint8Array[] = []): readonly TransactionEffect[] {
     this.#phase = { type: "ended", outcome };
     return [
       ...this.#stopTransfer(),
       ...this.#state.releaseLocks(requested),
+      ...(this.#state.runs?.resolve({ type: "aborted" }) ?? NOTHING),
       { type: "outcome", outcome },
-      { type: "ended" },
+      ...this.#cleanUp(),
     ];
   }
 

@@ -1,5 +1,6 @@
 /**
- * A transaction's buffered writes. They stay at its gateway until the commit, so no other transaction sees them.
+ * A transaction's buffered writes. They stay at its gateway until the commit or a flush, and no other transaction sees
+ * them. Positions continue across flushes.
  * Source  savepoints as positions in a log of writes: Gray & Reuter 1993, section 4.9.
  *
  * write-buffer/rollback. After rolling back to a position, the buffer is what it was when the position was taken.
@@ -18,7 +19,14 @@ interface Entry extends Write {
   readonly before: number;
 }
 
+export interface PositionedWrite {
+  readonly write: Write;
+  readonly position: number;
+}
+
 export class WriteBuffer {
+  /** The position of the first write in the buffer. The earlier ones were flushed. */
+  #base = 0;
   /**
    * All writes, as long as keys arrive in ascending order and so are already sorted. A bulk load writes a thousand keys
    * that way and looks up none of them. undefined: the fields below hold the writes.
@@ -33,6 +41,11 @@ export class WriteBuffer {
 
   /** Also marks a savepoint. */
   get position(): number {
+    return this.#base + this.size;
+  }
+
+  /** The number of writes in the buffer, including overwritten ones. */
+  get size(): number {
     return this.#ascending?.length ?? this.#log.length;
   }
 
@@ -70,8 +83,9 @@ export class WriteBuffer {
     if (before < 0) this.#sorted = undefined;
   }
 
-  /** With `position`, reads the buffer as of that position. */
-  get(key: Uint8Array, position: number = this.position): Write | undefined {
+  /** With `absolute`, reads the buffer as of that position. */
+  get(key: Uint8Array, absolute: number = this.position): Write | undefined {
+    const position = Math.max(0, absolute - this.#base);
     const ascending = this.#ascending;
     if (ascending !== undefined) {
       const at = lowerBound(ascending, key);
@@ -82,7 +96,9 @@ export class WriteBuffer {
   }
 
   /** write-buffer/rollback */
-  rollBackTo(position: number): void {
+  rollBackTo(absolute: number): void {
+    this.#base = Math.min(this.#base, absolute);
+    const position = absolute - this.#base;
     for (let ascending = this.#ascending; ascending !== undefined && ascending.length > position; ) {
       this.#bytes -= sizeOf(ascending.pop() as Write); // its length is above 0
     }
@@ -109,8 +125,34 @@ export class WriteBuffer {
     return writes;
   }
 
-  /** With `position`, reads the buffer as of that position. */
-  within(range: KeyRange, position: number = this.position): readonly Write[] {
+  /** All writes of each key, the last one first, in key order. The buffer must not change meanwhile. */
+  *histories(): Iterable<readonly [PositionedWrite, ...PositionedWrite[]]> {
+    const base = this.#base;
+    for (const [at, write] of this.#ascending?.entries() ?? []) yield [{ write, position: base + at }];
+    for (const name of this.#names()) {
+      const history: PositionedWrite[] = [];
+      for (let at = this.#last.get(name) ?? -1, write = this.#log[at]; write !== undefined; write = this.#log[at]) {
+        history.push({ write, position: base + at });
+        at = write.before;
+      }
+      const [last, ...earlier] = history;
+      if (last !== undefined) yield [last, ...earlier];
+    }
+  }
+
+  /** Forgets the writes, which were flushed. `skipped`: more positions that were used for ingested rows. */
+  clear(skipped = 0): void {
+    this.#base = this.position + skipped;
+    this.#ascending = [];
+    this.#log.length = 0;
+    this.#last.clear();
+    this.#sorted = [];
+    this.#bytes = 0;
+  }
+
+  /** With `absolute`, reads the buffer as of that position. */
+  within(range: KeyRange, absolute: number = this.position): readonly Write[] {
+    const position = Math.max(0, absolute - this.#base);
     const ascending = this.#ascending;
     if (ascending !== undefined) {
       const end = range.to === undefined ? ascending.length : lowerBound(ascending, range.to);

@@ -43,6 +43,7 @@ export type RecoveryQueueEffect =
 
 interface Suspect {
   readonly anchor: Uint8Array;
+  readonly isRun: boolean;
   readonly keys: Map<string, Uint8Array>;
 }
 
@@ -90,11 +91,11 @@ export class RecoveryQueue {
     }
   }
 
-  #suspect({ transaction, anchor, keys }: Suspicion): void {
+  #suspect({ transaction, anchor, keys, isRun = false }: Suspicion): void {
     let suspect = this.#suspects.get(transaction);
     if (suspect === undefined) {
       if (this.#suspects.size >= this.#options.suspectsMax) return;
-      suspect = { anchor, keys: new Map() };
+      suspect = { anchor, isRun, keys: new Map() };
       this.#suspects.set(transaction, suspect);
     }
     for (const key of keys) suspect.keys.set(keyName(key), key);
@@ -102,11 +103,11 @@ export class RecoveryQueue {
 
   #startRecoveries(nowMs: number): readonly RecoveryQueueEffect[] {
     const effects: RecoveryQueueEffect[] = [];
-    for (const [transaction, { anchor, keys }] of this.#suspects) {
+    for (const [transaction, { anchor, keys, isRun }] of this.#suspects) {
       if (this.#running.size >= this.#options.recoveriesMax) break;
       if (this.#running.has(transaction)) continue;
       this.#suspects.delete(transaction);
-      const suspicion: Suspicion = { transaction, anchor, keys: [...keys.values()] };
+      const suspicion: Suspicion = { transaction, anchor, keys: [...keys.values()], isRun };
       const running: Running = {
         recovery: new Recovery(suspicion, this.#routing, this.#options, this.#ids),
         decision: undefined,

@@ -25,6 +25,7 @@
  *   resolve  at a and at m: the intents become values, or are removed. The reader continues.
  */
 import { assert } from "../../base/assert.ts";
+import { singleKeyRange } from "../../keyspace/key-range.ts";
 import {
   type FinalResponse,
   RequestIds,
@@ -48,6 +49,8 @@ export interface Suspicion {
   readonly anchor: Uint8Array;
   /** Keys with an intent of the transaction, as far as is known. */
   readonly keys: readonly Uint8Array[];
+  /** The transaction is large: `keys` are keys of tablets in which it has a provisional run. */
+  readonly isRun?: boolean;
 }
 
 export interface RecoveryOptions extends RetryBackoff {
@@ -83,13 +86,14 @@ export class Recovery {
   readonly transaction: TransactionId;
   readonly #anchor: Uint8Array;
   readonly #keys: readonly Uint8Array[];
+  readonly #isRun: boolean;
   readonly #routing: Routing;
   readonly #options: RecoveryOptions;
   readonly #ids: RequestIds;
   #phase: Phase = { type: "idle" };
 
   constructor(
-    { transaction, anchor, keys }: Suspicion,
+    { transaction, anchor, keys, isRun = false }: Suspicion,
     routing: Routing,
     options: RecoveryOptions,
     ids: RequestIds = new RequestIds(),
@@ -97,6 +101,7 @@ export class Recovery {
     this.transaction = transaction;
     this.#anchor = anchor;
     this.#keys = keys;
+    this.#isRun = isRun;
     this.#routing = routing;
     this.#options = options;
     this.#ids = ids;
@@ -210,12 +215,11 @@ export class Recovery {
   #resolve(decision: Decision, keys: readonly Uint8Array[]): readonly RecoveryEffect[] {
     const { transaction } = this;
     const decided: RecoveryEffect = { type: "decided", decision };
-    const call = new RetriedKeysRequest(
-      { keys, request: (part) => ({ type: "resolve", transaction, decision, keys: part }) },
-      this.#routing,
-      this.#ids,
-      this.#options,
-    );
+    const request = (part: readonly Uint8Array[]): TabletRequest =>
+      this.#isRun && part[0] !== undefined
+        ? { type: "resolve-run", transaction, decision, range: singleKeyRange(part[0]) }
+        : { type: "resolve", transaction, decision, keys: part };
+    const call = new RetriedKeysRequest({ keys, request }, this.#routing, this.#ids, this.#options);
     this.#phase = { type: "resolving", call };
     if (call.isDone) return [decided, ...this.#end("resolved")];
     return [decided, ...call.send()];

@@ -64,6 +64,7 @@ export class ClosedTimestamp {
     if (closed === undefined || request.at > closed.at) return undefined;
     // Only the leader is sure to have a transaction's own writes. A snapshot from before its start includes none.
     if (request.transaction !== undefined && request.at >= startOf(request.transaction)) return undefined;
+    if (request.sequence !== undefined) return undefined; // but its provisional run is seen at every snapshot
     return store.isReady && containsRange(closed.range, store.range) ? closed.reader.readNow(request) : undefined;
   }
 

@@ -38,6 +38,10 @@ export class KeyWatches {
     return this.#keys;
   }
 
+  names(): Iterable<string> {
+    return this.#byName.keys();
+  }
+
   /** tablet-watch/one-wait: returns the id of the watcher's previous request, which this one replaces. */
   add(id: number, watcher: number, names: readonly string[], nowMs: number): number | undefined {
     assert(!this.#watches.has(id), "a request waits once", { id });

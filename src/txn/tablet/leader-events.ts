@@ -18,9 +18,11 @@
  *   another term are omitted: the leader would mistake one for the outcome of its own entry of the same transaction.
  * - While `status().abandoned` is not 0, send a `resolve` without keys periodically. Once it is applied, every earlier
  *   entry of unknown outcome is settled.
+ * - While the tablet has provisional runs, keep the leader and send it ticks.
  * - Pass transactions that block a request and have an `anchor` to recovery, and the edges of `lockWaits` to deadlock
  *   detection.
  */
+import type { Suspicion } from "../recovery/recovery.ts";
 import type { TabletRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import type { TabletCommand, TabletResult } from "./tablet-command.ts";
 import type { Blocker } from "./write-conflicts.ts";
@@ -54,6 +56,8 @@ export type LeaderEffect =
       /** It adds no data, so it is also proposed when the disk is full. */
       readonly isUrgent: boolean;
     }
+  /** A provisional run seems abandoned. Pass it to recovery. */
+  | { readonly type: "suspect"; readonly suspicion: Suspicion }
   /** The request waits for these transactions. */
   | {
       readonly type: "blocked";

@@ -9,6 +9,8 @@ import { compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { compareEnds, containsKeys, containsRange, type KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
+import { type OwnRun, ownRunOf } from "../runs/own-run.ts";
+import { runOf } from "../runs/run-records.ts";
 import type { RequestOf, TabletResponse, TabletWork, VersionedValue } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
 import type { DeletedRanges } from "./deleted-ranges.ts";
@@ -25,6 +27,9 @@ export type ReadOnlyRequest = RequestOf<"read" | "scan" | "scan-ranges" | "compu
 /** A response, or the transactions that block the request. */
 type Found = TabletResponse | readonly Blocker[];
 
+/** A program reads only versions, so the gateway scans such a range itself. */
+const HAS_OWN: TabletResponse = { type: "unavailable", why: "the transaction has written in this range" };
+
 export const isBlocked = (found: Found): found is readonly Blocker[] => Array.isArray(found);
 
 export interface LeaderMemory {
@@ -37,17 +42,18 @@ export interface LeaderMemory {
 }
 
 export function evaluateRead(memory: LeaderMemory, request: ReadOnlyRequest): Found {
+  if (request.type === "validate") return validateWork(memory, request);
+  const own = request.sequence === undefined ? undefined : ownRunOf(memory.state, request, memory.deleted);
+  if (own === "lost") return FORBIDDEN; // own-run/not-lost
   switch (request.type) {
     case "read":
-      return valuesOf(memory, request);
+      return valuesOf(memory, request, own);
     case "scan":
-      return rowsOf(memory, request);
+      return rowsOf(memory, request, own);
     case "scan-ranges":
-      return pagesOf(memory, request);
+      return pagesOf(memory, request, own);
     case "compute":
-      return settleRange(memory, request);
-    case "validate":
-      return validateWork(memory, request);
+      return own?.mayWrite(request.range, memory.limits.scanSkipsMax) === true ? HAS_OWN : settleRange(memory, request);
   }
 }
 
@@ -58,7 +64,7 @@ export function recordReads(timestampCache: TimestampCache, { locks, absent, rea
   for (const range of reads) timestampCache.raiseRange(range, at);
 }
 
-function valuesOf(memory: LeaderMemory, { at, keys, transaction }: RequestOf<"read">): Found {
+function valuesOf(memory: LeaderMemory, { at, keys, transaction }: RequestOf<"read">, own?: OwnRun): Found {
   const { state, limits, timestampCache, conflicts } = memory;
   if (!containsKeys(state.range, keys)) return wrongTablet(state);
   if (at < state.horizon) return FORBIDDEN;
@@ -71,7 +77,7 @@ function valuesOf(memory: LeaderMemory, { at, keys, transaction }: RequestOf<"re
   for (const key of keys) {
     if (bytes > limits.scanBytesMax) break;
     timestampCache.raise(key, at);
-    const version = state.get(key, at);
+    const version = own?.get(key) ?? state.get(key, at);
     bytes += version?.value?.length ?? 0;
     values.push(
       version?.value === undefined ? undefined : { timestamp: version.timestamp, value: valueOf(version.value) },
@@ -80,11 +86,15 @@ function valuesOf(memory: LeaderMemory, { at, keys, transaction }: RequestOf<"re
   return { type: "values", values };
 }
 
-function rowsOf({ state, limits, timestampCache, conflicts, deleted }: LeaderMemory, scan: RequestOf<"scan">): Found {
+function rowsOf(
+  { state, limits, timestampCache, conflicts, deleted }: LeaderMemory,
+  scan: RequestOf<"scan">,
+  own?: OwnRun,
+): Found {
   const { at, range, transaction } = scan;
   if (!containsRange(state.range, range)) return wrongTablet(state);
   if (at < state.horizon) return FORBIDDEN;
-  const { rows, more, covered } = scanPage(deleted, scan, limits);
+  const { rows, more, covered } = scanPage(own ?? deleted, scan, limits);
   const blockers = conflicts.within(covered, at, transaction);
   if (blockers.length > 0) return blockers;
   timestampCache.raiseRange(covered, at);
@@ -92,7 +102,7 @@ function rowsOf({ state, limits, timestampCache, conflicts, deleted }: LeaderMem
 }
 
 /** The ranges share the limits of one scan. A range counts as a skipped key, so empty ranges are bounded too. */
-function pagesOf(memory: LeaderMemory, request: RequestOf<"scan-ranges">): Found {
+function pagesOf(memory: LeaderMemory, request: RequestOf<"scan-ranges">, own?: OwnRun): Found {
   const { state, limits, timestampCache, conflicts, deleted } = memory;
   const { at, scans, reverse, transaction } = request;
   if (!scans.every(({ range }) => containsRange(state.range, range))) return wrongTablet(state);
@@ -101,7 +111,7 @@ function pagesOf(memory: LeaderMemory, request: RequestOf<"scan-ranges">): Found
   const pages: ScanPage[] = [];
   for (const { range, limit } of scans) {
     const page = scanPage(
-      deleted,
+      own ?? deleted,
       { at, range, limit: Math.min(limit, remaining.rows), reverse, transaction },
       remaining,
     );
@@ -140,13 +150,19 @@ function settleRange({ state, timestampCache, conflicts }: LeaderMemory, request
   return DONE;
 }
 
-function validateWork(memory: LeaderMemory, { transaction, at, work }: RequestOf<"validate">): Found {
+function validateWork(memory: LeaderMemory, { transaction, at, work, isSealed }: RequestOf<"validate">): Found {
   const { state, locks, timestampCache, conflicts } = memory;
   if (!isWithin(state.range, work)) return wrongTablet(state);
   const blockers: Blocker[] = [];
   for (const range of work.reads) blockers.push(...conflicts.within(range, at, transaction));
   for (const { key, strength } of work.locks) conflicts.addInFlightWriter(blockers, key, transaction, strength);
   for (const key of work.absent) conflicts.addInFlightWriter(blockers, key, transaction, "update");
+  // tablet-leader/wait-die
+  const isOlderRun = (other: Blocker): boolean =>
+    other.transaction < transaction && runOf(state, other.transaction) !== undefined;
+  const older = isSealed === true ? blockers.find(isOlderRun) : undefined;
+  if (older !== undefined)
+    return { type: "no", rejection: { type: "intent", key: older.key, holder: older.transaction } };
   if (blockers.length > 0) return blockers;
 
   const rejection = locks.rejectionOf(transaction, work);

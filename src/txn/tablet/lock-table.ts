@@ -36,6 +36,14 @@ export interface LockTableOptions {
   readonly entriesMax: number;
   /** Hints are numbered from here: above all numbers of earlier lock tables. */
   readonly firstGrant?: number;
+  /** The holders of a key that the table does not store. When one of them ends, the caller calls `serveAll`. */
+  readonly runHolders?: (name: string) => readonly RunHolder[];
+}
+
+/** run/is-lock */
+export interface RunHolder {
+  readonly transaction: TransactionId;
+  readonly rank: StrengthRank;
 }
 
 export interface LockRequest {
@@ -91,6 +99,7 @@ const held = ({ hint, pin }: Holder): MaybeRank => combineRanks(hint, pin);
 
 export class LockTable {
   readonly #entriesMax: number;
+  readonly #runHolders: (name: string) => readonly RunHolder[];
   readonly #locks = new Map<string, Lock>();
   /** The locks that each transaction holds. */
   readonly #held = new Map<TransactionId, Set<Lock>>();
@@ -98,7 +107,8 @@ export class LockTable {
   #hints = 0;
   #nextGrant: number;
 
-  constructor({ entriesMax, firstGrant = 1 }: LockTableOptions) {
+  constructor({ entriesMax, firstGrant = 1, runHolders = () => NO_RUNS }: LockTableOptions) {
+    this.#runHolders = runHolders;
     this.#entriesMax = entriesMax;
     this.#nextGrant = firstGrant;
   }
@@ -141,13 +151,16 @@ export class LockTable {
       return "waiting";
     }
     if (this.entries >= this.#entriesMax && (own === undefined || own.hint < 0)) return "full";
-    if (lock === undefined) {
-      this.#hold(this.#lock(request.name), request.transaction, rank, epoch);
-      return "granted";
-    }
-    const position = own === undefined ? lock.waiters.length : firstWithoutHold(lock);
+    return this.#enqueue(lock ?? this.#lock(request.name), request, rank);
+  }
+
+  #enqueue(lock: Lock, request: LockRequest, rank: StrengthRank): LockReply {
+    const run = this.#runHolders(lock.name).find(({ transaction }) => transaction === request.transaction);
+    const isUpgrade = run !== undefined || lock.holders.has(request.transaction);
+    const isHeld = run !== undefined && rankCovers(run.rank, rank);
+    const position = isHeld ? 0 : isUpgrade ? firstWithoutHold(lock) : lock.waiters.length;
     if (this.#isFree(lock, request.transaction, rank, position)) {
-      this.#hold(lock, request.transaction, rank, epoch);
+      this.#hold(lock, request.transaction, rank, request.epoch);
       return "granted";
     }
     const waiter: Waiter = { ...request, rank, lock };
@@ -170,6 +183,7 @@ export class LockTable {
     }
     if (this.entries >= this.#entriesMax) return false;
     if (lock !== undefined && (lock.waiters.length > 0 || !this.#isFree(lock, transaction, rank, 0))) return false;
+    if (lock === undefined && this.#conflictingRuns(name, transaction, rank).length > 0) return false;
     this.#hold(lock ?? this.#lock(name), transaction, rank, epoch);
     return true;
   }
@@ -249,6 +263,22 @@ export class LockTable {
     return this.#serve(lock);
   }
 
+  /** Runs have released keys. Returns the requests that are granted by it. */
+  serveAll(): readonly number[] {
+    return [...new Set([...this.#waiters.values()].map(({ lock }) => lock))].flatMap((lock) => this.#serve(lock));
+  }
+
+  /** The keys in [from, to) that other transactions hold, except by their runs. */
+  *heldByOthers(transaction: TransactionId, from: string, to: string): Iterable<readonly [string, StrengthRank]> {
+    for (const [other, locks] of this.#held) {
+      if (other === transaction) continue;
+      for (const { name, holders } of locks) {
+        const holder = name >= from && name < to ? holders.get(other) : undefined;
+        if (holder !== undefined) yield [name, held(holder)];
+      }
+    }
+  }
+
   /** Removes a waiting request, if it is still there. Returns the requests that are granted by it. */
   cancel(id: number): readonly number[] {
     const waiter = this.#waiters.get(id);
@@ -310,12 +340,20 @@ export class LockTable {
   /** Another transaction whose hold conflicts with `strength`; undefined: none. */
   conflict(transaction: TransactionId, name: string, strength: LockStrength): TransactionId | undefined {
     const lock = this.#locks.get(name);
-    if (lock === undefined) return undefined;
     const rank = rankOf(strength);
-    for (const [other, holder] of lock.holders) {
-      if (other !== transaction && ranksConflict(held(holder), rank)) return other;
-    }
-    return undefined;
+    if (lock !== undefined)
+      for (const [other, holder] of lock.holders) {
+        if (other !== transaction && ranksConflict(held(holder), rank)) return other;
+      }
+    return this.#conflictingRuns(name, transaction, rank)[0];
+  }
+
+  #conflictingRuns(name: string, transaction: TransactionId, rank: StrengthRank): readonly TransactionId[] {
+    const runs = this.#runHolders(name);
+    if (runs.length === 0) return NO_TRANSACTIONS;
+    return runs.flatMap((run) =>
+      run.transaction !== transaction && ranksConflict(run.rank, rank) ? [run.transaction] : [],
+    );
   }
 
   /** lock-table/grant-number: numbers up to `grant` may have been issued for keys that this table did not have. */
@@ -340,7 +378,7 @@ export class LockTable {
     const waiter = this.#waiters.get(id);
     if (waiter === undefined) return [];
     const { lock, rank, transaction } = waiter;
-    const found = new Set<TransactionId>();
+    const found = new Set(this.#conflictingRuns(lock.name, transaction, rank));
     for (const [other, holder] of lock.holders) if (ranksConflict(held(holder), rank)) found.add(other);
     for (const before of lock.waiters) {
       if (before === waiter) break;
@@ -359,6 +397,8 @@ export class LockTable {
       const holding = [...lock.holders]
         .filter(([other, holder]) => other !== transaction && ranksConflict(held(holder), rank))
         .map(([other]) => other);
+      for (const other of this.#conflictingRuns(name, transaction, rank))
+        if (!holding.includes(other)) holding.push(other);
       const isQueued = holding.length === 0;
       const holders = isQueued ? this.blockers(waiter.id) : holding;
       edges.push({ transaction, name, sinceMs: waiter.sinceMs, holders, isQueued });
@@ -423,7 +463,7 @@ export class LockTable {
       const waiter = lock.waiters[i];
       if (waiter !== undefined && waiter.transaction !== transaction && ranksConflict(waiter.rank, rank)) return false;
     }
-    return true;
+    return this.#conflictingRuns(lock.name, transaction, rank).length === 0;
   }
 
   #serve(lock: Lock): readonly number[] {
@@ -505,6 +545,8 @@ export class LockTable {
 }
 
 const NONE: readonly number[] = [];
+const NO_RUNS: readonly RunHolder[] = [];
+const NO_TRANSACTIONS: readonly TransactionId[] = [];
 const NO_NAMES: readonly string[] = [];
 
 /** The position of an upgrade in the queue: behind the upgrades that are already queued. */

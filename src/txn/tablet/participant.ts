@@ -6,8 +6,8 @@
  * Source  Gray 1978 (participants in doubt); Mohan, Lindsay & Obermarck 1986 (presumed abort); Gray & Lamport 2006,
  *         section 4. Beyond them: recovery may forbid a prepare that has not arrived, and so end the transaction.
  *
- * participant/version-origin. A version is created only by a one-phase commit, or from an intent by its own
- *     transaction's decision, at the attempt and timestamp of that decision.
+ * participant/version-origin. A version is created only by a one-phase commit, or from an intent or a provisional run
+ *     by its own transaction's decision, at the attempt and timestamp of that decision.
  * participant/final-decision. A record that says COMMITTED or ABORTED never changes.
  * participant/intent-ends. An intent ends only by a decision, or by a later attempt of the same transaction.
  * participant/forbidden. What was forbidden is never prepared. Rejections and ABORTED records ensure this. Once they
@@ -17,7 +17,7 @@
  * participant/deterministic. The result of an entry depends only on state, command and term. Applying a command again
  *     changes nothing.
  * participant/horizon-below. The horizon stays below every intent: once it is decided, its timestamp must still be
- *     readable.
+ *     readable. It does not pass the start of a transaction with a run, which continues to read and flush.
  * participant/local-resolve. The decision about a staged transaction also resolves the intents in its own tablet, so
  *     requests that wait for them wait for one entry less. Intents in other tablets need a `resolve`.
  *
@@ -34,6 +34,9 @@ import { ROW_UNITS, runToEnd, type SliceMeter, type Steps, unlimited } from "../
 import type { Timestamp } from "../../base/timestamp.ts";
 import { containsKey, containsKeys } from "../../keyspace/key-range.ts";
 import type { MergeableTablet, TabletState } from "../../keyspace/tablet-state.ts";
+import { applyRunCommand } from "../runs/run-commands.ts";
+import { oldestRunOf, RUN_ATTEMPT } from "../runs/run-records.ts";
+import { type Checksums, portableChecksums } from "../runs/run-rows.ts";
 import type { Decision, RequestOf, TransactionId } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import type { RightMerge } from "./merge-records.ts";
@@ -66,6 +69,7 @@ export interface ParticipantOptions {
   readonly state: MergeableTablet;
   /** Moves the keys from `at` on into the new tablet. Afterwards `state.range` ends at `at`. */
   readonly split: (plan: SplitPlan) => void;
+  readonly kernels?: Checksums | undefined;
 }
 
 const DONE: TabletResult = { type: "done" };
@@ -76,8 +80,10 @@ export class Participant {
   readonly #state: MergeableTablet;
   readonly #split: (plan: SplitPlan) => void;
   readonly #merging: TabletMerge;
+  readonly #kernels: Checksums;
 
-  constructor({ state, split }: ParticipantOptions) {
+  constructor({ state, split, kernels = portableChecksums }: ParticipantOptions) {
+    this.#kernels = kernels;
     this.#state = state;
     this.#split = split;
     this.#merging = new TabletMerge(state);
@@ -116,6 +122,11 @@ export class Participant {
         return yield* this.#resolve(command, meter);
       case "forbid":
         return this.#forbid(command);
+      case "flush":
+      case "discard":
+      case "seal-run":
+      case "resolve-run":
+        return yield* applyRunCommand(command, { state: this.#state, kernels: this.#kernels, term, meter });
       case "collect":
         return this.#collect(command.horizon, command.forget);
       case "split":
@@ -174,7 +185,10 @@ export class Participant {
       if (startOf(transaction) < metadataOf(state).forgotten) return { type: "forgotten" };
       if (ifAttempt !== undefined && (ifAttempt !== 0 || decision.type === "committed")) return UNDECIDED;
       // The anchor never commits without its own intent: recovery has forbidden the prepare, or there was none.
-      const isValid = decision.type === "aborted" || isIntentOf(intentOn(state, anchor), transaction, decision);
+      // Runs need no such check, because they are deleted only after a decision (run-commit/decide-then-resolve).
+      const isRun = decision.type === "committed" && decision.attempt === RUN_ATTEMPT;
+      const isValid =
+        decision.type === "aborted" || isRun || isIntentOf(intentOn(state, anchor), transaction, decision);
       return this.#decided(transaction, anchor, isValid ? decision : ABORTED);
     }
     if (ifAttempt !== undefined && ifAttempt !== before.attempt) return UNDECIDED;
@@ -258,7 +272,9 @@ export class Participant {
       const start = startOf(decodeIntent(bytes).transaction);
       if (start < settled) settled = start;
     }
-    return { type: "collected", range, settled };
+    const oldestRun = oldestRunOf(this.#state);
+    if (oldestRun === undefined) return { type: "collected", range, settled };
+    return { type: "collected", range, settled, oldestRun }; // no run began before the horizon
   }
 
   #splitAt({ at, child, epoch, meta }: Extract<TabletCommand, { readonly type: "split" }>): TabletResult {

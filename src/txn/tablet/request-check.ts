@@ -5,6 +5,7 @@
  */
 import { compareBytes } from "../../base/bytes.ts";
 import type { TabletRequest, TabletWork } from "../tablet-protocol.ts";
+import { startOf } from "../transaction-id.ts";
 import type { TxnLimits } from "../txn-limits.ts";
 
 /** Returns why the request is malformed, or undefined if it is well formed. */
@@ -54,12 +55,27 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
     case "inquire":
     case "heartbeat":
       return isLong(request.anchor) ? LONG_KEY : undefined;
+    case "flush":
+      if (request.segment.length > limits.transactionBytesMax + SEGMENT_OVERHEAD_BYTES)
+        return "its rows are over the limit";
+      return isLong(request.anchor) ? LONG_KEY : isAttempt(request.attempt) ? undefined : ATTEMPT;
+    case "discard":
+    case "seal-run":
+      return isAttempt(request.attempt) ? undefined : ATTEMPT;
+    case "resolve-run": {
+      const { decision, transaction } = request;
+      return decision.type === "committed" && decision.at <= startOf(transaction)
+        ? "it commits before its start"
+        : undefined;
+    }
     case "watch":
       if (request.keys.length > limits.watchKeysMax) return "it watches too many keys";
       return request.keys.some(({ key }) => isLong(key)) ? LONG_KEY : undefined;
   }
 }
 
+/** A piece of a flush ends after the key with which it is full. */
+const SEGMENT_OVERHEAD_BYTES = 4 * 1024 * 1024;
 const LONG_KEY = "a key is over the limit";
 const LIMIT = "its limit is no positive number";
 const ATTEMPT = "attempts count from 1";

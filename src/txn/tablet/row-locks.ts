@@ -22,10 +22,12 @@
  */
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
-import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
-import { containsKey } from "../../keyspace/key-range.ts";
+import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
+import { containsKey, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState, Version } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
+import { sealedWriter } from "../runs/run-records.ts";
+import type { Span } from "../runs/run-rows.ts";
 import type {
   Guard,
   LockEpoch,
@@ -40,7 +42,7 @@ import type {
 } from "../tablet-protocol.ts";
 import { TOO_MANY_LOCKS, type TxnLimits } from "../txn-limits.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
-import { LockTable, type WaitEdge } from "./lock-table.ts";
+import { LockTable, type RunHolder, type WaitEdge } from "./lock-table.ts";
 import { valueOf } from "./stored-value.ts";
 import { TransactionHeartbeats } from "./transaction-heartbeats.ts";
 import { intentOn, intentStrength } from "./transaction-records.ts";
@@ -56,6 +58,8 @@ export interface RowLocksPort {
    */
   readonly low: Timestamp;
   readonly latin1: (bytes: Uint8Array) => string;
+  /** run/is-lock */
+  readonly runHolders: (name: string) => readonly RunHolder[];
   respond(id: number, response: TabletResponse): void;
   /** Called when the request has to wait. */
   blocked(id: number, transaction: TransactionId, by: readonly Blocker[]): void;
@@ -87,7 +91,11 @@ export class RowLocks {
 
   constructor(port: RowLocksPort) {
     this.#port = port;
-    this.#table = new LockTable({ entriesMax: port.limits.locksMax, firstGrant: port.low + 1 });
+    this.#table = new LockTable({
+      entriesMax: port.limits.locksMax,
+      firstGrant: port.low + 1,
+      runHolders: port.runHolders,
+    });
     this.#heartbeats = new TransactionHeartbeats(port.limits.heartbeatsMax);
   }
 
@@ -190,6 +198,8 @@ export class RowLocks {
     const { state, inFlight, latin1 } = this.#port;
     if (!containsKey(state.range, key)) return false;
     if (intentOn(state, key) !== undefined || inFlight.on(latin1(key)) !== undefined) return false;
+    if (state.runs.length > 0 && sealedWriter(state, singleKeyRange(key), TIMESTAMP_MAX, undefined) !== undefined)
+      return false;
     const newest = state.latest(key)?.value;
     return newest !== undefined && equalBytes(valueOf(newest), value);
   }
@@ -286,6 +296,16 @@ export class RowLocks {
   free(transaction: TransactionId): void {
     this.#heartbeats.forget(transaction);
     this.#granted(this.#table.releaseAll(transaction));
+  }
+
+  /** leader-runs/respects-locks */
+  heldByOthers(transaction: TransactionId, { from, to }: Span): ReturnType<LockTable["heldByOthers"]> {
+    return this.#table.heldByOthers(transaction, this.#port.latin1(from), this.#port.latin1(to));
+  }
+
+  /** Called when a run or a flush in flight may have released keys. */
+  runsReleased(): void {
+    this.#granted(this.#table.serveAll());
   }
 
   // Heartbeats

@@ -2,11 +2,17 @@
  * One page of a scan: as many rows as the request and the tablet's limits allow, and the range that they cover.
  * Source  reads of multiversion timestamp ordering: Bernstein & Goodman 1983, section 3.
  */
+import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
+import type { Version } from "../../keyspace/tablet-state.ts";
 import type { RequestOf, VersionedValue } from "../tablet-protocol.ts";
 import type { TxnLimits } from "../txn-limits.ts";
-import type { DeletedRanges } from "./deleted-ranges.ts";
 import { valueOf } from "./stored-value.ts";
+
+export interface ScanSource {
+  /** The keys of the range with their versions at `at`, including keys without a value. */
+  scan(range: KeyRange, at: Timestamp, reverse: boolean): Iterable<readonly [key: Uint8Array, version: Version]>;
+}
 
 export interface ScanPage {
   readonly rows: readonly (readonly [Uint8Array, VersionedValue])[];
@@ -19,7 +25,7 @@ export interface ScanPage {
 }
 
 export function scanPage(
-  source: DeletedRanges,
+  source: ScanSource,
   { at, range, limit, reverse }: Omit<RequestOf<"scan">, "type">,
   { scanBytesMax, scanSkipsMax }: Pick<TxnLimits, "scanBytesMax" | "scanSkipsMax">,
 ): ScanPage {

@@ -11,9 +11,19 @@ import { groupId, term } from "../../base/ids.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import { decodeRange, encodeRange, type KeyRange } from "../../keyspace/key-range.ts";
 import { rankOf } from "../lock-strength.ts";
+import { putFlushResponse, putRunRequest, readFlush, readFlushResponse, readSpanRequest } from "../runs/run-wire.ts";
 import type { LockedKey, TabletWork, Write } from "../tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId } from "../transaction-id.ts";
-import { putKeys, putRejection, readKeys, readRejection, readStrength, readTimestamp } from "../wire-parts.ts";
+import {
+  putKeys,
+  putOptional,
+  putRejection,
+  readKeys,
+  readOptional,
+  readRejection,
+  readStrength,
+  readTimestamp,
+} from "../wire-parts.ts";
 import { strengthByte, strengthOf } from "./stored-value.ts";
 import {
   changeRejections,
@@ -42,6 +52,10 @@ const commandTags = [
   "seal",
   "unseal",
   "retire",
+  "flush",
+  "discard",
+  "seal-run",
+  "resolve-run",
 ] as const;
 
 export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
@@ -76,6 +90,15 @@ export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
     case "forbid":
       encodeTransactionId(out, command.transaction);
       putKeys(out.varint(command.attempt).u53(command.at), command.keys);
+      break;
+    case "flush":
+      putOptional(out.varint(command.term), command.busy);
+      putRunRequest(out, command);
+      break;
+    case "discard":
+    case "seal-run":
+    case "resolve-run":
+      putRunRequest(out, command);
       break;
     case "collect":
       out.u53(command.horizon).u53(command.forget);
@@ -147,6 +170,12 @@ function readCommand(input: ByteReader): TabletCommand {
       const transaction = decodeTransactionId(input);
       return { type, transaction, attempt: input.varint(), at: readTimestamp(input), keys: readKeys(input) };
     }
+    case "flush":
+      return { term: term(input.varint()), busy: readOptional(input), ...readFlush(input) };
+    case "discard":
+    case "seal-run":
+    case "resolve-run":
+      return readSpanRequest(input, type);
     case "collect":
       return { type, horizon: readTimestamp(input), forget: readTimestamp(input) };
     case "split":
@@ -241,6 +270,7 @@ const NO_READS: readonly KeyRange[] = [];
 /** An initial buffer size that fits most commands, because growing a buffer copies it. */
 function sizeOf(command: TabletCommand<Write>): number {
   if (command.type === "split") return 64 + command.meta.length + command.at.length;
+  if (command.type === "flush") return 128 + 2 * command.anchor.length + command.segment.length;
   if (command.type === "merge-part") return 32 + command.bytes.length;
   if (command.type !== "one-phase-commit" && command.type !== "prepare") return 128;
   return sizeOfWork(command.work);
@@ -266,6 +296,8 @@ const resultTags = [
   "stale-term",
   "collected",
   "rejected",
+  "flushed",
+  "exists",
 ] as const;
 
 export function encodeResult(result: TabletResult): Uint8Array {
@@ -286,7 +318,11 @@ export function encodeResult(result: TabletResult): Uint8Array {
       break;
     case "collected":
       encodeRange(out, result.range);
-      out.u53(result.settled);
+      out.u53(result.settled).u53(result.oldestRun ?? TIMESTAMP_ZERO);
+      break;
+    case "flushed":
+    case "exists":
+      putFlushResponse(out, result);
       break;
     case "rejected":
       out.u8(changeRejections.indexOf(result.why));
@@ -317,8 +353,14 @@ export function decodeResult(bytes: Uint8Array): TabletResult {
       return { type, decision: decodeDecision(input) };
     case "wrong-tablet":
       return { type, range: decodeRange(input), epoch: input.varint() };
-    case "collected":
-      return { type, range: decodeRange(input), settled: readTimestamp(input) };
+    case "collected": {
+      const collected = { type, range: decodeRange(input), settled: readTimestamp(input) };
+      const oldestRun = readTimestamp(input);
+      return oldestRun === TIMESTAMP_ZERO ? collected : { ...collected, oldestRun };
+    }
+    case "flushed":
+    case "exists":
+      return readFlushResponse(new ByteReader(bytes.slice(1)), type); // copied, as above
     case "rejected": {
       const why = changeRejections[input.u8()];
       if (why === undefined) throw new BytesError("unknown reason for rejecting a change");

@@ -10,7 +10,16 @@ import type { GroupId, Term } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { freesSpace } from "../../keyspace/full-disk-writes.ts";
 import type { SettledKeys } from "../gc-safe-point.ts";
-import type { Attempt, RequestOf, TabletResponse, TabletWork, TransactionId, Write } from "../tablet-protocol.ts";
+import type {
+  Attempt,
+  FlushRequest,
+  FlushResponse,
+  RequestOf,
+  TabletResponse,
+  TabletWork,
+  TransactionId,
+  Write,
+} from "../tablet-protocol.ts";
 import type { StoredValue } from "./stored-value.ts";
 
 /** A write as it comes out of the log, with the value as it will be stored. */
@@ -44,6 +53,14 @@ export interface Prepare<W> {
   readonly staged: readonly Uint8Array[] | undefined;
   readonly work: Work<W>;
 }
+
+export interface FlushCommand extends FlushRequest {
+  readonly term: Term;
+  /** The first key that another transaction has locked in the leader's memory. Only the rows before it count. */
+  readonly busy: Uint8Array | undefined;
+}
+
+export type RunCommand = FlushCommand | RequestOf<"discard" | "seal-run" | "resolve-run">;
 
 /** Identifies a merge of two neighbours: a timestamp taken for it, so later merges have higher ids. */
 export type MergeId = Timestamp;
@@ -90,6 +107,7 @@ export type MergeCommand = LeftMergeCommand | RightMergeCommand;
 export type TabletCommand<W = StoredWrite> =
   | OnePhaseCommit<W>
   | Prepare<W>
+  | RunCommand
   | RequestOf<"decide" | "resolve" | "forbid">
   /**
    * Garbage collection. `horizon`: no read below it is served any more, and no transaction that began before it can
@@ -125,6 +143,7 @@ export const changeRejections = [
 export type ChangeRejection = (typeof changeRejections)[number];
 
 export type TabletResult =
+  | FlushResponse
   | Extract<TabletResponse, { readonly type: "yes" | "write-too-old" | "no" | "decided" | "prepared" | "forbidden" }>
   | Extract<TabletResponse, { readonly type: "done" | "wrong-tablet" }>
   /** The condition of the decision does not hold, so nothing was decided. */
@@ -144,6 +163,8 @@ export function addsData(command: TabletCommand<Write>): boolean {
     case "one-phase-commit":
     case "prepare":
       return !command.work.writes.every(freesSpace);
+    case "flush":
+      return command.addsData;
     case "split":
     case "open-merge":
     case "merge-part":

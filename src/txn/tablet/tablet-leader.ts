@@ -19,6 +19,8 @@
  *     help: a one-phase commit, or a `decide` or `resolve` of another transaction. It never waits for an undecided
  *     transaction. A `validate` may wait for one, but holds nothing that others wait for. So only locks can cause a
  *     deadlock.
+ * tablet-leader/wait-die. A large transaction validates after it has sealed its runs, which readers wait for. So it
+ *     waits only for the sealed runs of younger transactions, and is rejected by those of older ones.
  * tablet-leader/read-waits. A read is served only when no other transaction's intent at or below its timestamp is left
  *     in the range. It raises the timestamp cache for the whole range, including the gaps between keys.
  * tablet-leader/one-response. Every request gets one response, also when the leader stops. If its log entry may still
@@ -40,12 +42,16 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Term } from "../../base/ids.ts";
-import type { Timestamp } from "../../base/timestamp.ts";
-import { containsKey, containsKeys } from "../../keyspace/key-range.ts";
+import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
+import { containsKey, containsKeys, containsRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
+import { LeaderRuns } from "../runs/leader-runs.ts";
+import { sealedWriter } from "../runs/run-records.ts";
+import { type Checksums, portableChecksums } from "../runs/run-rows.ts";
 import type {
   CommitRequest,
+  FlushRequest,
   LockingRequest,
   ReadRequest,
   Rejection,
@@ -85,6 +91,7 @@ export interface TabletLeaderOptions {
   readonly limits: TxnLimits;
   /** Converts a key to a string with one character per byte: `kernels.latin1`. */
   readonly latin1: (bytes: Uint8Array) => string;
+  readonly kernels?: Checksums;
 }
 
 /** Requests that may wait for writes of other transactions. */
@@ -107,6 +114,7 @@ export class TabletLeader {
   readonly #limits: TxnLimits;
   readonly #latin1: (bytes: Uint8Array) => string;
   readonly #locks: RowLocks;
+  readonly #runs: LeaderRuns;
   readonly #timestampCache: TimestampCache;
   readonly #inFlight = new InFlightWrites();
   readonly #conflicts: WriteConflicts;
@@ -124,7 +132,8 @@ export class TabletLeader {
   #phase: RightMerge["type"];
   #effects: LeaderEffect[] = [];
 
-  constructor({ state, term, low, limits, latin1 }: TabletLeaderOptions) {
+  constructor({ state, term, low, limits, latin1, kernels = portableChecksums }: TabletLeaderOptions) {
+    this.#runs = new LeaderRuns(state, kernels, limits.runTtlMs);
     this.#state = state;
     this.#term = term;
     this.#limits = limits;
@@ -140,6 +149,7 @@ export class TabletLeader {
       limits,
       low: served,
       latin1,
+      runHolders: (name) => this.#runs.holders(name),
       respond: (id, response) => this.#respond(id, response),
       blocked: (id, transaction, by) => void this.#effects.push({ type: "blocked", id, transaction, by }),
     });
@@ -157,7 +167,8 @@ export class TabletLeader {
   /** Counts for metrics and tests. */
   status(): Readonly<Record<"locks" | "waiting" | "inFlight" | "abandoned", number>> {
     const waiting = this.#waiting.size + this.#locks.waiting;
-    return { locks: this.#locks.size, waiting, inFlight: this.#inFlight.size, abandoned: this.#inFlight.abandoned };
+    const inFlight = this.#inFlight.size + this.#runs.inFlight;
+    return { locks: this.#locks.size, waiting, inFlight, abandoned: this.#inFlight.abandoned + this.#runs.abandoned };
   }
 
   lockHolders(from?: Uint8Array): Iterable<TransactionId> {
@@ -187,6 +198,7 @@ export class TabletLeader {
         break;
       case "tick":
         this.#locks.tick(event.nowMs);
+        for (const suspicion of this.#runs.tick(event.nowMs)) this.#effects.push({ type: "suspect", suspicion });
         for (const id of this.#watches.expired(event.nowMs)) this.#respond(id, NO_CHANGE);
         break;
       case "cancel":
@@ -240,11 +252,19 @@ export class TabletLeader {
       case "forbid":
         if (!containsKeys(this.#state.range, request.keys)) return this.#respond(id, this.#wrongTablet());
         return this.#propose(id, request, request);
+      case "flush":
+        return this.#flush(id, request, nowMs);
+      case "discard":
+      case "seal-run":
+      case "resolve-run":
+        if (!containsRange(this.#state.range, request.range)) return this.#respond(id, this.#wrongTablet());
+        return this.#propose(id, request, request);
       case "inquire":
         return this.#respond(id, this.#recordResponse(request.transaction, request.anchor, nowMs));
       case "heartbeat":
         if (!containsKey(this.#state.range, request.anchor)) return this.#respond(id, this.#wrongTablet());
         this.#locks.heartbeat(request.transaction, nowMs);
+        this.#runs.heartbeat(request.transaction, nowMs);
         return this.#respond(id, DONE);
       case "watch":
         return this.#watch(id, request, nowMs);
@@ -284,7 +304,7 @@ export class TabletLeader {
       const newest = state.latest(key);
       if (newest !== undefined && newest.timestamp > after) return true;
       if (newest === undefined && after < state.horizon) return true; // its deletion may be garbage collected
-      return intentOn(state, key) !== undefined;
+      return intentOn(state, key) !== undefined || this.#isSealed(key);
     };
     const changed = keys.filter(hasChanged).map(({ key }) => key);
     if (changed.length > 0) return this.#respond(id, { type: "changed", keys: changed });
@@ -298,6 +318,10 @@ export class TabletLeader {
     const names = writes.map(({ key }) => this.#latin1(key));
     for (const [id, changed] of this.#watches.changed(names))
       this.#respond(id, { type: "changed", keys: changed.map(keyOfName) });
+  }
+
+  #isSealed(key: Uint8Array): boolean {
+    return sealedWriter(this.#state, singleKeyRange(key), TIMESTAMP_MAX, undefined) !== undefined;
   }
 
   /** The keys may be in another tablet now, or at another leader. */
@@ -397,6 +421,13 @@ export class TabletLeader {
     this.#propose(id, request, request);
   }
 
+  #flush(id: number, request: FlushRequest, nowMs: number): void {
+    this.#runs.heartbeat(request.transaction, nowMs);
+    const verdict = this.#runs.admit(request, this.#proposals + 1, (own, span) => this.#locks.heldByOthers(own, span));
+    if (verdict.type !== "admitted") this.#respond(id, verdict);
+    else this.#propose(id, request, { ...request, term: this.#term, busy: verdict.busy });
+  }
+
   // The log
 
   #propose(id: number, request: TabletRequest, command: TabletCommand<Write>): void {
@@ -426,14 +457,35 @@ export class TabletLeader {
         for (const key of command.keys) this.#unpin(command.transaction, key, this.#latin1(key));
         this.#locks.free(command.transaction);
         break;
+      case "discard":
+        return this.#locks.runsReleased();
+      case "seal-run": {
+        // tablet-watch/no-missed-commit
+        const keys = [...this.#watches.names()].map(keyOfName).filter((key) => this.#isSealed(key));
+        return this.#notifyWatchers(keys.map((key) => ({ key })));
+      }
+      case "resolve-run":
+        if (result.type === "done") this.#afterRun(command);
+        break;
       case "split":
         if (result.type === "done") this.#afterSplit();
         return;
+      case "flush":
       case "forbid":
       case "collect":
         return;
     }
     this.#wake(command.transaction);
+  }
+
+  #afterRun({ transaction, decision }: RequestOf<"resolve-run">): void {
+    if (decision.type === "committed") {
+      this.#deleted.forget(); // tablet-leader/deleted-ranges
+      // The keys that the run has only locked count as read at its timestamp, as in `recordReads`.
+      this.#timestampCache.raiseLow(decision.at);
+    }
+    this.#locks.free(transaction);
+    this.#locks.runsReleased();
   }
 
   /** The entry has ended. Keys on which it left an intent stay pinned. */
@@ -498,6 +550,7 @@ export class TabletLeader {
     assert(pending !== undefined, "a proposal ends once", { id });
     this.#pending.delete(id);
     const { transaction, request, sequence } = pending;
+    if (this.#runs.proposalEnded(sequence, outcome.type)) this.#locks.runsReleased();
     if (isEnd(request)) this.#endApplied(transaction);
     switch (outcome.type) {
       case "committed":
@@ -560,7 +613,7 @@ export class TabletLeader {
 const isCommit = (request: WaitingRequest): request is CommitRequest =>
   request.type === "one-phase-commit" || request.type === "prepare" || request.type === "stage";
 
-const isEnd = ({ type }: TabletRequest): boolean => type === "decide" || type === "resolve";
+const isEnd = ({ type }: TabletRequest): boolean => type === "decide" || type === "resolve" || type === "resolve-run";
 
 function commandOf(request: CommitRequest, term: Term): TabletCommand<Write> {
   const { transaction, at, work } = request;

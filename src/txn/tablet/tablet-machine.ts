@@ -12,6 +12,7 @@ import type { ApplyPoint, Codec, DurableState, MachineSnapshot, StateMachine } f
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletSplit } from "../../keyspace/tablet-split.ts";
 import type { MergeableTablet, TabletState } from "../../keyspace/tablet-state.ts";
+import type { Checksums } from "../runs/run-rows.ts";
 import type { Attempt, RecordState, TransactionId } from "../tablet-protocol.ts";
 import { type LeftMerge, leftMergeOf, type RightMerge, rightMergeOf } from "./merge-records.ts";
 import { Participant, type SplitPlan } from "./participant.ts";
@@ -41,6 +42,7 @@ export interface ChildHost {
 export interface TabletMachineOptions {
   readonly store: TabletBackend;
   readonly children: ChildHost;
+  readonly kernels?: Checksums;
 }
 
 /** Queries of this replica's applied state. */
@@ -103,10 +105,10 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
   /** The content of a sealed tablet, cached on first use. It does not change while the tablet is sealed. */
   #content: Uint8Array | undefined;
 
-  constructor({ store, children }: TabletMachineOptions) {
+  constructor({ store, children, kernels }: TabletMachineOptions) {
     this.#store = store;
     this.durable = store.durable;
-    this.#participant = new Participant({ state: store, split: (plan) => splitStore(store, children, plan) });
+    this.#participant = new Participant({ state: store, kernels, split: (plan) => splitStore(store, children, plan) });
   }
 
   get state(): TabletState {
@@ -195,9 +197,13 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
   }
 }
 
+/** The size of the offsets of a row in a segment. */
+const FLUSHED_ROW_BYTES_MIN = 4;
+
 /** How many keys a command may write or check; 0 for those that are never time-sliced. */
 function rowsOf(command: TabletCommand, state: TabletState): number {
   if ("work" in command) return rowsOfWork(command.work);
+  if (command.type === "flush") return command.segment.length / FLUSHED_ROW_BYTES_MIN;
   if (command.type === "resolve") return command.keys.length;
   const record = command.type === "decide" ? recordOf(state, command.transaction)?.state : undefined;
   return record?.type === "staging" ? record.keys.length : 0;

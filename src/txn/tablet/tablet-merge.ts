@@ -41,6 +41,7 @@
 import { equalBytes } from "../../base/bytes.ts";
 import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { MergeableTablet } from "../../keyspace/tablet-state.ts";
+import { oldestRunOf } from "../runs/run-records.ts";
 import {
   addPart,
   deleteParts,
@@ -215,6 +216,7 @@ export class TabletMerge {
     if (!equalBytes(state.range.from, from)) return wrongTablet(state);
     const own = leftMergeOf(state);
     if (own !== undefined && (own.type === "open" || !own.isNotified)) return BUSY;
+    if (state.runs.length > 0) return BUSY; // its content does not include provisional runs
     if (state.contentBytes(bytesMax) > bytesMax) return rejected("too-large");
     return raiseHorizon(state, horizon) === horizon ? undefined : rejected("horizon"); // tablet-merge/same-horizon
   }
@@ -247,10 +249,10 @@ export class TabletMerge {
 const endedAs = ({ type }: LeftMerge, expected: LeftMerge["type"]): TabletResult =>
   type === expected ? DONE : OBSOLETE;
 
-/** Raises the horizon to `horizon`, but not to an intent (participant/horizon-below). Returns the new horizon. */
+/** Raises the horizon to `horizon`, but not to an intent or a run (participant/horizon-below). Returns the result. */
 export function raiseHorizon(state: MergeableTablet, horizon: Timestamp): Timestamp {
   if (horizon > state.horizon) {
-    let least = horizon;
+    let least = timestamp(Math.min(horizon, (oldestRunOf(state) ?? Number.POSITIVE_INFINITY) - 1));
     for (const [, bytes] of state.rows("intent")) {
       const { at } = decodeIntent(bytes);
       if (at <= least) least = timestamp(at - 1);

@@ -22,7 +22,8 @@
  *     elected after the request was sent, so its low-water mark is above the request's timestamp.
  * tablet-server/proved-timestamp. A proof that began after a timestamp was issued holds for all reads at or below that
  *     timestamp in the same term, because every later leader writes only above it. So a snapshot needs one proof per
- *     tablet. A validation of locks is about the present, and always needs a new proof.
+ *     tablet. A validation of locks is about the present, and always needs a new proof. So does a read of the
+ *     transaction's own run, to which a later leader may have added rows.
  *
  * What tablet-server/proof-then-read prevents: n1 leads, and is suspended for a minute. n2 is elected, and commits
  * a=new. n1 wakes up with a read of a in its queue, and still believes that it leads. The round of heartbeats, which
@@ -52,6 +53,7 @@ import type {
   TransactionId,
   Write,
 } from "../tablet-protocol.ts";
+import { isRead } from "../tablet-protocol.ts";
 import { processOf, transactionId } from "../transaction-id.ts";
 import { defaultTxnLimits, LEADER_DISK_FULL, type TxnLimits } from "../txn-limits.ts";
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
@@ -83,7 +85,7 @@ export interface TabletServerOptions {
 }
 
 /** Commands that no leader has to evaluate: they may be applied in any term. */
-export type FreeCommand = Exclude<TabletCommand<Write>, { readonly type: "one-phase-commit" | "prepare" }>;
+export type FreeCommand = Exclude<TabletCommand<Write>, { readonly type: "one-phase-commit" | "prepare" | "flush" }>;
 
 export interface TabletStatus {
   readonly leader: NodeId | undefined;
@@ -157,7 +159,7 @@ export class TabletServer {
         group,
         timestamps,
         clock,
-        create: (term, low) => new TabletLeader({ state: machine.state, term, low, limits, latin1 }),
+        create: (term, low) => new TabletLeader({ state: machine.state, term, low, limits, latin1, kernels }),
       },
       {
         isNeeded: () => this.#queue.size > 0,
@@ -228,7 +230,7 @@ export class TabletServer {
   /** tablet-server/read-then-proof */
   readNow(request: ReadRequest): TabletResponse | undefined {
     const { group } = this.#options;
-    if (this.#isProvedAt(request.at)) return this.readInTerm(request, group.term);
+    if (request.sequence === undefined && this.#isProvedAt(request.at)) return this.readInTerm(request, group.term);
     if (!group.mayReadNow()) return undefined; // a read that is discarded would still raise the timestamp cache
     const response = this.readInTerm(request, group.term);
     if (response === undefined || !this.#options.group.mayReadNow()) return undefined;
@@ -312,7 +314,7 @@ export class TabletServer {
    * Whether `transactions` has any. A leader without locks or known intents (stuck-txn/intents-checked) reads no row.
    */
   get hasTransactions(): boolean {
-    const hasNoIntent = this.#term !== undefined && this.#stuck.dueMs === undefined;
+    const hasNoIntent = this.#term !== undefined && this.#stuck.dueMs === undefined && !this.#hasRuns;
     if (hasNoIntent && (this.#lifecycle.leader?.status().locks ?? 0) === 0) return false;
     return this.transactions(1).length > 0;
   }
@@ -336,7 +338,7 @@ export class TabletServer {
     const { type } = request;
     const isLocking = type === "lock" || type === "locked-read" || type === "try-locks";
     if (isLocking && !this.lockGate.admits(request.transaction, nowMs)) return this.#calls.respond(call, GATE_CLOSED);
-    if (isLocking || type === "watch") this.#tickWithin(LOCK_TICK_MS, nowMs);
+    if (isLocking || type === "watch" || type === "flush") this.#tickWithin(LOCK_TICK_MS, nowMs);
     if (type === "watch") this.#calls.wait(call); // so that the leader is notified when the caller times out
     // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. A watcher at a deposed
     // leader learns of the change as soon as that leader does.
@@ -349,7 +351,7 @@ export class TabletServer {
   #prove(leader: TabletLeader, call: PendingRequest): void {
     const { group, clock } = this.#options;
     const { id, request, timeoutMs, confirmation } = call;
-    const at = "at" in request && request.type !== "validate" ? request.at : undefined;
+    const at = isRead(request) && request.sequence === undefined ? request.at : undefined;
     const proved = (error: AlthingError | undefined): void => {
       if (this.#calls.get(id) === undefined) return; // cancelled
       if (error !== undefined) this.#calls.respond(call, { type: "unavailable", why: error.message });
@@ -418,7 +420,7 @@ export class TabletServer {
   #leaderStarted(leader: TabletLeader): void {
     const nowMs = this.#options.clock.monotonicMs();
     const calls = [...this.#queue];
-    this.#tickWithin(IDLE_MS, nowMs); // rearmed until the leader is stopped
+    this.#tickWithin(this.#hasRuns ? LOCK_TICK_MS : IDLE_MS, nowMs); // rearmed until the leader is stopped
     this.#queue.clear();
     for (const call of calls) {
       this.#calls.stopWaiting(call.id);
@@ -441,6 +443,8 @@ export class TabletServer {
       case "propose":
         this.#stopWaiting(effect.id);
         return this.#propose(leader, effect);
+      case "suspect":
+        return this.#recoveries.suspect(effect.suspicion);
       case "blocked": {
         const call = this.#calls.get(effect.id);
         if (call === undefined) return;
@@ -505,6 +509,11 @@ export class TabletServer {
     this.#tick = { timer, atMs };
   }
 
+  /** leader-runs/abandoned */
+  get #hasRuns(): boolean {
+    return this.#options.machine.state.runs.length > 0;
+  }
+
   #tickForStuck(nowMs: number): void {
     const { dueMs } = this.#stuck;
     if (dueMs !== undefined) this.#tickWithin(Math.max(0, dueMs - nowMs), nowMs);
@@ -528,7 +537,8 @@ export class TabletServer {
     if (abandoned > 0) this.#proposeFence(leader, nowMs);
     const idleMs = nowMs - this.#lastRequestMs;
     if (waiting + abandoned > 0) this.#tickWithin(BUSY_TICK_MS, nowMs);
-    else if (locks + this.#proposalsInFlight + this.#calls.size > 0) this.#tickWithin(LOCK_TICK_MS, nowMs);
+    else if (locks + this.#proposalsInFlight + this.#calls.size > 0 || this.#hasRuns)
+      this.#tickWithin(LOCK_TICK_MS, nowMs);
     else if (idleMs < IDLE_MS) this.#tickWithin(IDLE_MS - idleMs, nowMs);
     else this.#lifecycle.stopIdle(); // tablet-server/quiescent
   }

@@ -1,11 +1,12 @@
 /**
- * Lists the transactions that have prepared in a tablet or wait for its locks, for diagnostics.
+ * Lists the transactions that have prepared or flushed in a tablet, or wait for its locks, for diagnostics.
  * Source  the wait-for graph of Holt 1972, as a list.
  */
 
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import { keyOfName } from "../key-name.ts";
+import { anchorOf, isSealed, ownerOf, runOf } from "../runs/run-records.ts";
 import type { TransactionId } from "../tablet-protocol.ts";
 import { compareAges } from "../transaction-id.ts";
 import type { WaitEdge } from "./lock-table.ts";
@@ -13,11 +14,11 @@ import type { TabletMachine } from "./tablet-machine.ts";
 
 export interface TransactionSummary {
   readonly transaction: TransactionId;
-  /** The state of its record, if the record is in this tablet. `prepared`: it is not. */
-  readonly state: "waiting" | "prepared" | "staging" | "committed" | "aborted";
-  /** undefined until it has prepared. */
+  /** The state of its record, if the record is in this tablet. Otherwise `prepared`, or the state of its run. */
+  readonly state: "waiting" | "flushed" | "sealed" | "prepared" | "staging" | "committed" | "aborted";
+  /** undefined until it has prepared or flushed. */
   readonly anchor: Uint8Array | undefined;
-  /** Some of the keys on which it has an intent in this tablet. */
+  /** Some of the keys on which it has an intent in this tablet, or the start of its run. */
   readonly keys: readonly Uint8Array[];
   readonly waitsFor: readonly { readonly transaction: TransactionId; readonly key: Uint8Array }[];
 }
@@ -43,6 +44,7 @@ export function listTransactions(machine: Machine, edges: readonly WaitEdge[]): 
     if (known === undefined) found.set(transaction, { anchor, keys: [key] });
     else if (known.keys.length < LISTED_KEYS_MAX) known.keys.push(key);
   }
+  for (const run of machine.state.runs) found.set(ownerOf(run), { anchor: anchorOf(run), keys: [run.span.from] });
   const waits = new Map<TransactionId, TransactionSummary["waitsFor"]>();
   for (const { transaction, holders, name } of edges) {
     const key = keyOfName(name);
@@ -61,8 +63,10 @@ export function listTransactions(machine: Machine, edges: readonly WaitEdge[]): 
 }
 
 function stateAt(machine: Machine, transaction: TransactionId, anchor: Uint8Array): TransactionSummary["state"] {
-  if (!containsKey(machine.state.range, anchor)) return "prepared";
+  const run = runOf(machine.state, transaction);
+  const undecided = run === undefined ? "prepared" : isSealed(run) ? "sealed" : "flushed";
+  if (!containsKey(machine.state.range, anchor)) return undecided;
   const report = machine.query({ type: "record", transaction });
   const state = report.type === "record" ? report.state.type : "none";
-  return state === "none" ? "prepared" : state;
+  return state === "none" ? undecided : state;
 }

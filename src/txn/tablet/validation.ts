@@ -26,11 +26,12 @@ import { ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, containsRange, isOneKey, type KeyRange, successor } from "../../keyspace/key-range.ts";
 import type { TabletState, Version, VersionReader } from "../../keyspace/tablet-state.ts";
-import { strengthsConflict } from "../lock-strength.ts";
-import type { Attempt, LockStrength, TransactionId } from "../tablet-protocol.ts";
+import { rankOf, ranksConflict, strengthsConflict } from "../lock-strength.ts";
+import { runHolders, sealedWriter } from "../runs/run-records.ts";
+import type { Attempt, LockStrength, TransactionId, Write } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
-import { strengthOf } from "./stored-value.ts";
-import type { TabletResult, Work } from "./tablet-command.ts";
+import { strengthOf, strengthOfWrite } from "./stored-value.ts";
+import type { StoredWrite, TabletResult, Work } from "./tablet-command.ts";
 import {
   decodeIntent,
   type Intent,
@@ -41,9 +42,8 @@ import {
   rejectedAttempt,
 } from "./transaction-records.ts";
 
-export interface KeyedWrite {
-  readonly key: Uint8Array;
-}
+/** A write before or after the log. */
+export type KeyedWrite = Write | StoredWrite;
 
 export interface ValidationInput {
   readonly transaction: TransactionId;
@@ -79,7 +79,8 @@ export function validate(state: TabletState, input: ValidationInput): TabletResu
     }
   }
   if (own > 0 && own === work.writes.length) return YES;
-  const verdict = checkReads(state, transaction, at, work, untouched);
+  const held = state.runs.length === 0 ? undefined : checkRuns(state, transaction, at, work);
+  const verdict = held ?? checkReads(state, transaction, at, work, untouched);
   return verdict ?? (untouched === undefined ? checkWrites(state, at, work, newest) : undefined);
 }
 
@@ -167,6 +168,25 @@ export function lacksRecord(
   return record === undefined || (record.type === "staging" && record.attempt < attempt);
 }
 
+/** run/is-lock, run/sealed-blocks-reads. A key that must be absent is also written. */
+function checkRuns(
+  state: TabletState,
+  transaction: TransactionId,
+  at: Timestamp,
+  { writes, locks, reads }: Work<KeyedWrite>,
+): TabletResult | undefined {
+  for (const held of [...writes, ...locks]) {
+    const rank = rankOf("value" in held ? strengthOfWrite(held) : held.strength);
+    for (const holder of runHolders(state, held.key))
+      if (holder.transaction !== transaction && ranksConflict(holder.rank, rank)) return blockedBy(held.key, holder);
+  }
+  for (const range of reads) {
+    const writer = sealedWriter(state, range, at, transaction);
+    if (writer !== undefined) return blockedBy(writer.key, writer);
+  }
+  return undefined;
+}
+
 /** Validates locks, absent keys and reads. `untouched`: a range without versions and intents. */
 function checkReads(
   state: TabletState,
@@ -223,7 +243,7 @@ function checkWrites(
 }
 
 /** validation/locked-version: true if all versions above `seen` are of writes that do not conflict with the lock. */
-function onlyCompatibleWrites(
+export function onlyCompatibleWrites(
   state: TabletState,
   key: Uint8Array,
   strength: LockStrength,
@@ -294,7 +314,7 @@ export function wrongTablet(
 
 // Results outlive the entry's bytes, so they copy keys.
 
-function blockedBy(key: Uint8Array, { transaction }: Intent): TabletResult {
+function blockedBy(key: Uint8Array, { transaction }: Pick<Intent, "transaction">): TabletResult {
   return { type: "no", rejection: { type: "intent", key: key.slice(), holder: transaction } };
 }
 

@@ -1,12 +1,14 @@
 /**
- * Finds other transactions' writes that conflict with a request: intents, and entries that the leader has proposed.
+ * Finds other transactions' writes that conflict with a request: intents, sealed runs, and entries that the leader
+ * has proposed.
  * Source  conflicts of basic timestamp ordering with prewrites: Bernstein & Goodman 1981, section 4.
  */
 
 import type { Timestamp } from "../../base/timestamp.ts";
-import type { KeyRange } from "../../keyspace/key-range.ts";
+import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { strengthsConflict } from "../lock-strength.ts";
+import { sealedWriter } from "../runs/run-records.ts";
 import type { CommitRequest, LockStrength, TransactionId } from "../tablet-protocol.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
 import { decodeIntent, intentOn } from "./transaction-records.ts";
@@ -45,6 +47,7 @@ export class WriteConflicts {
     if (intent !== undefined && intent.at <= at && intent.transaction !== transaction) {
       blockers.push({ transaction: intent.transaction, key, anchor: intent.anchor });
     }
+    if (this.#state.runs.length > 0) this.#addSealed(blockers, singleKeyRange(key), at, transaction);
     if (this.#inFlight.size === 0) return;
     const flight = this.#inFlight.on(this.#latin1(key));
     if (flight !== undefined && flight.at <= at && flight.transaction !== transaction) {
@@ -61,6 +64,7 @@ export class WriteConflicts {
       blockers.push({ transaction: intent.transaction, key, anchor: intent.anchor });
       if (blockers.length === BLOCKERS_MAX) return blockers;
     }
+    if (this.#state.runs.length > 0) this.#addSealed(blockers, range, at, transaction);
     if (this.#inFlight.size === 0) return blockers;
     for (const [flight, key] of this.#inFlight.within(range)) {
       if (flight.at > at || flight.transaction === transaction) continue;
@@ -68,6 +72,12 @@ export class WriteConflicts {
       if (blockers.length === BLOCKERS_MAX) break;
     }
     return blockers;
+  }
+
+  /** run/sealed-blocks-reads. Recovery finds such a transaction by its missing heartbeats (leader-runs/abandoned). */
+  #addSealed(blockers: Blocker[], range: KeyRange, at: Timestamp, transaction: TransactionId | undefined): void {
+    const writer = sealedWriter(this.#state, range, at, transaction);
+    if (writer !== undefined) blockers.push({ ...writer, anchor: undefined });
   }
 
   /** Adds the transaction whose entry in flight changes a key that this work needs unchanged. */

@@ -27,6 +27,8 @@ export interface Faults {
   readonly merge: number;
   /** Probability that merges in progress are aborted. */
   readonly abortMerge: number;
+  /** Probability that the disk of a tablet becomes full for a while. */
+  readonly fullDisk?: number;
 }
 
 export const noFaults: Faults = {

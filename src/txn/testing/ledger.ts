@@ -5,7 +5,7 @@
  * ledger/atomic. Every key of a transaction has the same outcome.
  * ledger/durable-decision. A version comes only from a durable decision, at its timestamp.
  * ledger/final-decision. A decision never changes.
- * ledger/nothing-left. After a time limit nothing is left: no intent, no lock, no record without a decision.
+ * ledger/nothing-left. After a time limit nothing is left: no intent, no run, no lock, no record without a decision.
  * ledger/true-outcome. The outcome that a client got is true, and stays true. It gets one.
  * ledger/stable-reads. What a tablet returned for a timestamp is still there at the end: no write was placed below a
  *     read.
@@ -19,7 +19,14 @@ import type { TabletState, Version } from "../../keyspace/tablet-state.ts";
 import { keyName } from "../key-name.ts";
 import { valueOf } from "../tablet/stored-value.ts";
 import type { TabletCommand, TabletResult } from "../tablet/tablet-command.ts";
-import type { Decision, TabletRequest, TabletResponse, TransactionId, Write } from "../tablet-protocol.ts";
+import {
+  type Decision,
+  isRead,
+  type TabletRequest,
+  type TabletResponse,
+  type TransactionId,
+  type Write,
+} from "../tablet-protocol.ts";
 import type { TransactionOutcome } from "../transaction-service.ts";
 
 interface Entry {
@@ -43,11 +50,17 @@ export class Ledger {
 
   /** The writes that a transaction is about to commit. */
   writes(transaction: TransactionId, writes: readonly Write[]): void {
-    this.#entries.set(transaction, { writes, decision: undefined, reported: undefined });
+    this.#entries.set(transaction, {
+      decision: undefined,
+      reported: undefined,
+      ...this.#entries.get(transaction),
+      writes,
+    });
   }
 
   /** Called for each response of a tablet's leader, whether it is delivered or not. */
   onResponse(request: TabletRequest, response: TabletResponse): void {
+    if (isRead(request) && request.sequence !== undefined) return; // ledger/own-writes
     if (request.type === "try-locks" && response.type === "grants") {
       for (const [i, lock] of request.locks.entries()) {
         const [single, grant] = [{ ...lock, transaction: request.transaction, waitMs: 0 }, response.grants[i]];
@@ -123,6 +136,21 @@ export class Ledger {
         assert(isStanding, "ledger/durable-decision: resolved by a decision that stands", { command, decision });
         return;
       }
+      case "resolve-run": {
+        if (result.type !== "done") return;
+        // run-commit/decide-then-resolve: an abort by the gateway needs no record, but is as final as one.
+        if (command.decision.type === "aborted") return this.#decided(command.transaction, command.decision);
+        const { decision } = this.#entry(command.transaction);
+        const isStanding = decision !== undefined && same(decision, command.decision);
+        assert(isStanding, "ledger/durable-decision: a run is committed by a decision that stands", {
+          command,
+          decision,
+        });
+        return;
+      }
+      case "flush":
+      case "discard":
+      case "seal-run":
       case "prepare":
       case "forbid":
       case "collect":

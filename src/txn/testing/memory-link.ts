@@ -192,12 +192,12 @@ export class MemoryLink implements TabletLink {
     for (const tablet of this.#tablets.values()) tablet.changeLeader(this.#next());
   }
 
-  /** Number of locks, waiting requests and entries in flight, in all tablets. */
+  /** Number of locks, waiting requests, entries in flight and provisional runs, in all tablets. */
   get busy(): number {
     let busy = 0;
-    for (const { leader } of this.#tablets.values()) {
+    for (const { leader, state } of this.#tablets.values()) {
       const { locks, waiting, inFlight } = leader.status();
-      busy += locks + waiting + inFlight;
+      busy += locks + waiting + inFlight + state.runs.length;
     }
     return busy;
   }

@@ -2,8 +2,9 @@
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { prefixRange } from "../../keyspace/key-range.ts";
 import type { Savepoint } from "../gateway/transaction-state.ts";
+import { IngestWriter, type RowRuleOptions, rowRule } from "../ingest-writer.ts";
 import type { LockStrength } from "../tablet-protocol.ts";
-import type { Statement, StatementResult } from "../transaction-service.ts";
+import type { IngestBatch, Statement, StatementResult } from "../transaction-service.ts";
 import type { Program, Step } from "./world-gateway.ts";
 
 export const bytesOf = (value: unknown): Uint8Array => utf8(JSON.stringify(value));
@@ -63,6 +64,20 @@ export function* scanRanges(
     all.push([...rows, ...(more?.rows ?? [])].map(([key, value]) => [fromUtf8(key), valueFrom(value)]));
   }
   return all;
+}
+
+/** Rows in key order, for an `ingest`. A value of undefined deletes its key. */
+export function batchOf(
+  rows: readonly (readonly [key: string, value: unknown])[],
+  options: RowRuleOptions,
+): IngestBatch {
+  const [writer, rule] = [new IngestWriter(), rowRule(options)];
+  for (const [text, value] of rows) {
+    const [key, bytes] = [utf8(text), value === undefined ? undefined : bytesOf(value)];
+    if (bytes === undefined) writer.delete(key, 0, key.length, rule);
+    else writer.put(key, 0, key.length, bytes, 0, bytes.length, rule);
+  }
+  return writer.finish();
 }
 
 /** Writes several keys and commits. */

@@ -65,6 +65,7 @@ export class TabletRig {
   leader: TabletLeader;
   log: Proposal[] = [];
   readonly responses = new Map<number, TabletResponse>();
+  readonly suspects: TransactionId[] = [];
   readonly blocked = new Map<number, Extract<LeaderEffect, { readonly type: "blocked" }>>();
   /** The new tablets after splits, for both replicas. */
   readonly children: NaiveTablet[][] = [];
@@ -125,6 +126,9 @@ export class TabletRig {
           break;
         case "blocked":
           this.blocked.set(effect.id, effect);
+          break;
+        case "suspect":
+          this.suspects.push(effect.suspicion.transaction);
           break;
       }
     }

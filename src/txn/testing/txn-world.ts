@@ -35,6 +35,8 @@ export interface WorldOptions {
   /** Called at each message of a gateway, and at each log entry before and after it is applied. */
   readonly at?: (point: CrashPoint) => void;
   readonly hasRecovery?: boolean;
+  /** ledger/own-writes: no value is written twice. */
+  readonly hasUniqueValues?: boolean;
   /** How long old versions can be read. Records are deleted a little later. Default: unlimited. */
   readonly historyMs?: number;
   /**
@@ -170,7 +172,9 @@ export class TxnWorld implements TabletWorld, GatewayWorld {
   }
 
   #injectFaults(): void {
-    const { leaderLoss, gatewayLoss, gatewayPause, split, merge, abortMerge } = this.faults;
+    const { leaderLoss, gatewayLoss, gatewayPause, split, merge, abortMerge, fullDisk } = this.faults;
+    if (fullDisk !== undefined && this.prng.chance(fullDisk))
+      this.prng.pick(this.tablets).fullUntilMs = this.nowMs + this.prng.between(20, 1_500);
     if (this.prng.chance(leaderLoss)) this.prng.pick(this.tablets).loseLeader();
     if (this.prng.chance(gatewayLoss)) this.prng.pick(this.gateways).crash();
     if (this.prng.chance(gatewayPause)) this.prng.pick(this.gateways).pause(this.prng.between(100, 2_500));
@@ -207,6 +211,8 @@ export class TxnWorld implements TabletWorld, GatewayWorld {
       if (recovery !== undefined) return { name, recovery };
       const intent = [...state.rows("intent")][0];
       if (intent !== undefined) return { name, intent: decodeIntent(intent[1]).transaction };
+      const [run] = state.runs;
+      if (run !== undefined) return { name, run: run.owner };
       for (const [transaction, record] of recordsOf(state)) {
         if (record.state.type === "staging") return { name, transaction, record: "staging" };
       }

@@ -6,8 +6,9 @@ import type { Savepoint } from "../gateway/transaction-state.ts";
 import type { SendEffect } from "../retried-request.ts";
 import type { TabletRequest, TransactionId } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
-import type { Statement, StatementResult, TransactionOutcome } from "../transaction-service.ts";
+import type { Ingest, Statement, StatementResult, TransactionOutcome } from "../transaction-service.ts";
 import type { Ledger } from "./ledger.ts";
+import { OwnWrites } from "./own-writes.ts";
 import { CachedMap } from "./world-directory.ts";
 import { type NetworkWorld, send } from "./world-network.ts";
 
@@ -15,6 +16,8 @@ import { type NetworkWorld, send } from "./world-network.ts";
 export type Program = Generator<Step, "commit" | "rollback", StatementResult>;
 export type Step =
   | Statement
+  | Ingest
+  | { readonly type: "undo-writes"; readonly written: number }
   | { readonly type: "savepoint"; readonly keep: (savepoint: Savepoint) => void }
   | { readonly type: "roll-back-to"; readonly savepoint: Savepoint };
 
@@ -32,6 +35,7 @@ export interface GatewayPoint {
 
 /** The part of `txn-world.ts` that the gateway uses. */
 export interface GatewayWorld extends NetworkWorld {
+  readonly options: { readonly hasUniqueValues?: boolean };
   readonly transactionOptions: TransactionOptions;
   readonly nowMs: number;
   readonly ledger: Ledger;
@@ -45,6 +49,10 @@ interface Running {
   readonly transaction: Transaction;
   readonly program: Program;
   readonly done: (end: RunEnd) => void;
+  readonly writes: OwnWrites;
+  /** The position of `writes` at each savepoint. */
+  readonly savepoints: Map<Savepoint, number>;
+  statement: Statement | Ingest | undefined;
   statements: number;
   isCommitting: boolean;
 }
@@ -80,7 +88,16 @@ export class WorldGateway {
       this.#starting.delete(done);
       const id = transactionId({ start: world.oracle(), process, counter: this.#begun++ % 2 ** 24 });
       const transaction = new Transaction(id, this.#map, { ...world.transactionOptions, ...options });
-      const running: Running = { transaction, program, done, statements: 0, isCommitting: false };
+      const model = { writes: new OwnWrites(world.options.hasUniqueValues === true), savepoints: new Map() };
+      const running: Running = {
+        transaction,
+        program,
+        done,
+        ...model,
+        statement: undefined,
+        statements: 0,
+        isCommitting: false,
+      };
       this.#running.set(id, running);
       this.#detector.step({ type: "begun", transaction: id, locks: transaction });
       this.#advance(running, undefined);
@@ -161,8 +178,9 @@ export class WorldGateway {
   }
 
   #advance(running: Running, result: StatementResult | undefined): void {
-    const { transaction, program } = running;
+    const { transaction, program, writes, savepoints, statement } = running;
     const { nowMs } = this.world;
+    if (statement !== undefined && result !== undefined) writes.ended(statement, result);
     for (let input = result; ; input = undefined) {
       // The first call of `next` takes no value, and the result after a savepoint is not used.
       const step = program.next(input ?? { type: "written" });
@@ -175,9 +193,18 @@ export class WorldGateway {
         return;
       }
       const { value } = step;
-      if (value.type === "savepoint") value.keep(transaction.savepoint());
-      else if (value.type === "roll-back-to") this.#runEffects(running, transaction.rollBackTo(value.savepoint));
-      else {
+      if (value.type === "savepoint") {
+        const savepoint = transaction.savepoint();
+        savepoints.set(savepoint, writes.position);
+        value.keep(savepoint);
+      } else if (value.type === "roll-back-to") {
+        writes.rollBackTo(savepoints.get(value.savepoint) ?? 0);
+        this.#runEffects(running, transaction.rollBackTo(value.savepoint));
+      } else if (value.type === "undo-writes") {
+        writes.rollBackTo(value.written);
+        this.#runEffects(running, transaction.undoWrites(value.written) ?? []);
+      } else {
+        running.statement = value;
         const id = ++running.statements;
         return this.#runEffects(running, transaction.step({ type: "statement", id, statement: value, nowMs }));
       }
@@ -209,6 +236,8 @@ export class WorldGateway {
           world.ledger.reported(transaction.id, effect.outcome);
           running.done({ outcome: effect.outcome, transaction });
           break;
+        case "transferred":
+          break; // these transactions have no lease
         case "ended":
           this.#running.delete(transaction.id);
           this.#detector.step({ type: "ended", transaction: transaction.id });
@@ -227,6 +256,9 @@ export class WorldGateway {
       if (world.ledger.isUnknown(running.transaction.id))
         world.ledger.writes(running.transaction.id, running.transaction.written());
     }
+    if (request.type === "flush" && world.ledger.isUnknown(request.transaction))
+      world.ledger.writes(request.transaction, []);
+    if (request.type === "seal-run") world.ledger.writes(request.transaction, [...running.writes.visible().values()]);
     world.at({ type: "send", gateway: this, request });
     if (this.process !== process) return;
     send(world, this.#map, effect, (response) => {

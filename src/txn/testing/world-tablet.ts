@@ -31,7 +31,7 @@ import type { MergeReport } from "../tablet/tablet-machine.ts";
 import { decodeIntent, metadataOf, sideOf } from "../tablet/transaction-records.ts";
 import type { TabletRequest, TabletResponse, Write } from "../tablet-protocol.ts";
 import { processOf } from "../transaction-id.ts";
-import { defaultTxnLimits } from "../txn-limits.ts";
+import { defaultTxnLimits, LEADER_DISK_FULL } from "../txn-limits.ts";
 import type { Faults } from "./faults.ts";
 import type { Ledger } from "./ledger.ts";
 import { CachedMap } from "./world-directory.ts";
@@ -106,6 +106,8 @@ export class WorldTablet {
   state: NaiveTablet;
   participant: Participant;
   leader: TabletLeader | undefined;
+  /** Until then only entries that add no data are accepted. */
+  fullUntilMs = 0;
   /** txn-world/deposed-leader */
   #deposed: TabletLeader | undefined;
   readonly recoveries: RecoveryQueue;
@@ -161,7 +163,7 @@ export class WorldTablet {
       state: this.state,
       term: term(next),
       low: this.world.oracle(),
-      limits: LIMITS,
+      limits: { ...LIMITS, runTtlMs: 2 * (this.world.options.heartbeatTimeoutMs ?? HEARTBEAT_TIMEOUT_MS) },
       latin1: keyName,
     });
   }
@@ -383,7 +385,11 @@ export class WorldTablet {
           break;
         }
         case "propose":
-          this.#propose(leader, effect.id, effect.command);
+          this.#propose(leader, effect);
+          break;
+        case "suspect":
+          if (world.options.hasRecovery !== false)
+            this.#runRecovery(this.recoveries.step({ ...effect, nowMs: world.nowMs }));
           break;
         case "blocked":
           for (const { transaction, key, anchor } of effect.by) {
@@ -396,12 +402,16 @@ export class WorldTablet {
     }
   }
 
-  #propose(proposer: TabletLeader, id: number, bytes: Uint8Array): void {
+  #propose(proposer: TabletLeader, { id, command: bytes, isUrgent }: Extract<LeaderEffect, { type: "propose" }>): void {
     const { world } = this;
     const { unknownOutcome, fullLog } = world.faults;
     const entry: LogEntry = { id, bytes, proposer, term: this.#term, isUnreported: false };
     if (proposer !== this.leader || world.prng.chance(fullLog)) {
       world.after(0, () => this.#ended(entry, { type: "rejected", why: "too much is proposed" }));
+      return;
+    }
+    if (!isUrgent && world.nowMs < this.fullUntilMs) {
+      world.after(0, () => this.#ended(entry, { type: "rejected", why: LEADER_DISK_FULL }));
       return;
     }
     if (!this.#append(entry)) {

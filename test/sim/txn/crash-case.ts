@@ -4,10 +4,10 @@
  */
 import { assert } from "../../../src/base/assert.ts";
 import { defaultCoordinatorOptions } from "../../../src/txn/gateway/coordinator.ts";
-import { read, readAll, write, writeAll } from "../../../src/txn/testing/programs.ts";
+import { orRollBack, read, readAll, undone, write, writeAll } from "../../../src/txn/testing/programs.ts";
 import { type CrashPoint, TxnWorld } from "../../../src/txn/testing/txn-world.ts";
-import type { Program, RunEnd } from "../../../src/txn/testing/world-gateway.ts";
-import type { TransactionOutcome } from "../../../src/txn/transaction-service.ts";
+import type { Program, RunEnd, Step } from "../../../src/txn/testing/world-gateway.ts";
+import type { StatementResult, TransactionOutcome } from "../../../src/txn/transaction-service.ts";
 
 export interface CrashCase {
   readonly tablets: readonly string[];
@@ -17,6 +17,8 @@ export interface CrashCase {
   readonly crashAt: number | undefined;
   /** For a leader: log entries that are not applied yet survive. */
   readonly keepsLog: boolean;
+  /** The transaction flushes every write and lock, and rolls one back. */
+  readonly isLarge?: boolean;
 }
 
 export interface CrashEnd {
@@ -30,21 +32,27 @@ export interface CrashEnd {
 const CLEANUP_MS = 6_000;
 
 /** Reads one key, locks another, and writes one in every tablet. */
-function* transfer(keys: readonly string[]): Program {
+function* transfer(keys: readonly string[], isLarge: boolean): Program {
   const [first, second] = keys;
   if (first === undefined || second === undefined) return "rollback";
   yield* read("r-only-read");
   yield* read(first);
   yield* read(second, "update");
   for (const key of keys) yield* write(key, "new", key === second);
+  if (isLarge) yield* undone(replace(first));
   return "commit";
+}
+
+function* replace(key: string): Generator<Step, void, StatementResult> {
+  yield* write(key, "rolled back");
+  yield* read(key); // after the flush
 }
 
 /**
  * Asserts that the transaction has one outcome in all tablets, that the client got that outcome, and that it took less
  * than `CLEANUP_MS`.
  */
-export function runCrashCase({ tablets, form, victim, crashAt, keepsLog }: CrashCase): CrashEnd {
+export function runCrashCase({ tablets, form, victim, crashAt, keepsLog, isLarge = false }: CrashCase): CrashEnd {
   let points = 0;
   let isOn = false;
   const at = (point: CrashPoint): void => {
@@ -71,9 +79,10 @@ export function runCrashCase({ tablets, form, victim, crashAt, keepsLog }: Crash
   isOn = true;
   const beganMs = world.nowMs;
   let told: RunEnd["outcome"]["type"] = "crashed";
-  gateway.run(transfer(keys), ({ outcome }) => {
+  const ended = ({ outcome }: RunEnd): void => {
     if (told === "crashed") told = outcome.type;
-  });
+  };
+  gateway.run(orRollBack(transfer(keys, isLarge)), ended, isLarge ? { bufferRowsMax: 1 } : {});
   world.run(beganMs + 4_000, () => world.leftovers() === undefined);
   world.settle(8_000);
   const tookMs = world.nowMs - beganMs;

@@ -29,6 +29,8 @@ export interface LoadShape extends Partial<Omit<WorldOptions, "transaction">> {
   readonly level: IsolationLevel;
   /** The commit of SQL at READ COMMITTED. */
   readonly isBlocking?: boolean;
+  /** A transaction with this many writes or locks flushes them. Every other run has one key per request. */
+  readonly bufferRowsMax?: number;
 }
 
 /** Shorter than most runs, so that old versions and records are garbage collected during the faults. */
@@ -41,11 +43,13 @@ export function worldOf({
   form,
   level,
   isBlocking = false,
+  bufferRowsMax = defaultTransactionOptions.bufferRowsMax,
   ...options
 }: LoadShape & Pick<WorldOptions, "splits">): TxnWorld {
   const commit = { ...defaultCoordinatorOptions, form, isBlocking, commitMs: 3_000, cleanupMs: 2_000 };
   const pageRowsMax = options.seed % 3 === 0 ? 1 : defaultTransactionOptions.pageRowsMax;
-  const transaction = { level, commit, pageRowsMax };
+  const flushBytes = options.seed % 2 === 0 ? 1 : defaultTransactionOptions.flushBytes;
+  const transaction = { level, commit, pageRowsMax, bufferRowsMax, flushBytes };
   return new TxnWorld({ gateways: 3, faults: allFaults, historyMs: HISTORY_MS, ...options, transaction });
 }
 

@@ -5,6 +5,9 @@
 export const txnKinds = [
   ...([
     "crash",
+    "steps",
+    "increments",
+    "large",
     "names",
     "meters",
     "late",

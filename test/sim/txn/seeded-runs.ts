@@ -8,6 +8,8 @@
  *   hasty                 recovery that starts although the gateways are alive
  *   moves                 tablets that split and merge all the time, with little history
  *   bank, journal, names, meters   data with a property of its own                 `loads.ts`
+ *   large                 any of the above, with transactions that flush after one to three rows
+ *   steps, increments     ingests, savepoints and reads of flushed rows            `large-loads.ts`
  *   crash                 one transaction and one crash                            `crash-case.ts`
  */
 import { assert } from "../../../src/base/assert.ts";
@@ -20,8 +22,9 @@ import { allFaults, type Faults } from "../../../src/txn/testing/faults.ts";
 import type { IsolationLevel } from "../../../src/txn/transaction-service.ts";
 import { type CrashCase, runCrashCase } from "./crash-case.ts";
 import { runListAppend, runRegister } from "./histories.ts";
+import { runIncrements, runRandomSteps } from "./large-loads.ts";
 import { type LoadShape, runBank, runJournal, runMeters, runNames, worldOf } from "./loads.ts";
-import type { TxnKind } from "./run-kinds.ts";
+import { type TxnKind, txnKinds } from "./run-kinds.ts";
 
 const modelOf = {
   serializable: "strict-serializable",
@@ -37,6 +40,7 @@ const moving: Faults = { ...allFaults, stall: 0.08, stallMs: 290, split: 0.8, me
 const short: Faults = { ...late, split: 0.3, merge: 1 };
 /** Leaders that are deposed often, and do not know it. */
 const restless: Faults = { ...allFaults, leaderLoss: 0.15, deposed: 1 };
+const fullDisks: Faults = { ...allFaults, fullDisk: 0.05 };
 const HISTORY_MS = 300;
 /** Shorter than many requests take, so recovery starts too early: the outcome must still be right. */
 const HASTY_MS = 20;
@@ -76,7 +80,30 @@ export function runTxn(kind: TxnKind, setting: Setting): void {
       return void runMeters({ ...setting, faults: restless, level: "read-committed" });
     case "crash":
       return crash(setting);
+    case "large": {
+      const others = txnKinds.filter((other) => !["large", "steps", "increments"].includes(other));
+      const prng = new Prng(seed);
+      return runTxn(prng.pick(others), { faults: fullDisks, ...setting, bufferRowsMax: prng.between(1, 3) });
+    }
+    case "steps":
+      return void runRandomSteps({ ...largeSetting(setting), level });
+    case "increments":
+      return void runIncrements({ ...largeSetting(setting), level });
   }
+}
+
+/** Crosses flush thresholds with the fault profiles. */
+export function largeSetting(setting: Setting): Setting {
+  const prng = new Prng(setting.seed);
+  const profile = prng.pick<Partial<Setting>>([
+    { faults: fullDisks },
+    { faults: restless },
+    { faults: coups },
+    { faults: slow, heartbeatTimeoutMs: HASTY_MS },
+    { faults: short, historyMs: HISTORY_MS },
+    { faults: moving, historyMs: HISTORY_MS },
+  ]);
+  return { ...setting, ...profile, bufferRowsMax: prng.pick([1, 2, 4]) };
 }
 
 /** The store of a tablet, on a disk that loses power. */
@@ -107,7 +134,7 @@ function registers(setting: Setting): void {
   assert(verdict.type === "ok", verdictText(verdict));
 }
 
-function crash({ seed, form }: Setting): void {
+function crash({ seed, form, bufferRowsMax }: Setting): void {
   const prng = new Prng(seed);
   const untouched: CrashCase = {
     tablets: prng.pick([
@@ -118,6 +145,7 @@ function crash({ seed, form }: Setting): void {
     victim: prng.pick(["gateway", "leader"]),
     keepsLog: prng.chance(0.5),
     crashAt: undefined,
+    isLarge: bufferRowsMax !== undefined,
   };
   const { points } = runCrashCase(untouched);
   for (let i = 0; i < 4; i++) runCrashCase({ ...untouched, crashAt: prng.below(points) });

@@ -322,7 +322,7 @@ describe("writes", () => {
 
   it("over a limit are rejected, and the transaction can continue", () => {
     const story = new Story({
-      transaction: { limits: { keyBytesMax: 8, valueBytesMax: 8, transactionBytesMax: 16, transactionRowsMax: 100 } },
+      transaction: { limits: { keyBytesMax: 8, valueBytesMax: 8, transactionBytesMax: 16 } },
     });
     const results: string[] = [];
     const put = (key: string, value: string): { type: "write"; writes: { key: Uint8Array; value: Uint8Array }[] } => ({

@@ -1,0 +1,103 @@
+/** `db.transaction` beyond the size of a call and of the write buffer, embedded and through a remote gateway. */
+import { describe, expect, it } from "vitest";
+import { Prng } from "../base/prng.ts";
+import { defaultTxnLimits, LEADER_DISK_FULL } from "../txn/txn-limits.ts";
+import { type Database, openDatabase } from "./database.ts";
+import { OpenTransactions } from "./remote/open-transactions.ts";
+import { RemoteTransactions } from "./remote/remote-transactions.ts";
+import { TransactionSessions } from "./remote/transaction-sessions.ts";
+import { MemoryCluster } from "./testing/memory-database.ts";
+import { RemoteLink } from "./testing/remote-link.ts";
+
+const ROWS = 120;
+const limits = { ...defaultTxnLimits, transactionBytesMax: 1_000 };
+const transaction = { limits, bufferRowsMax: 16, bufferBytesMax: 250, flushBytes: 100 };
+const keyOf = (i: number): string => `${i % 2 === 0 ? "a" : "ü"}${String(i).padStart(3, "0")}`;
+const keys = Array.from({ length: ROWS }, (_, i) => keyOf(i));
+
+function remoteOf(cluster: MemoryCluster): Database {
+  const { clock } = cluster.link;
+  const sessions = new TransactionSessions(cluster.gateway, new OpenTransactions({ clock, openMax: 10 }));
+  const prng = new Prng(1);
+  const random = {
+    unit: () => prng.unit(),
+    below: (bound: number) => prng.below(bound),
+    bytes: (length: number) => Uint8Array.from({ length }, () => prng.below(256)),
+  };
+  const link = new RemoteLink([sessions], clock);
+  return openDatabase(new RemoteTransactions({ link, limits, clock, random }), { clock, random });
+}
+
+describe.each(["embedded", "remote"] as const)("a large transaction, %s", (kind) => {
+  function open(): { cluster: MemoryCluster; db: Database; count: () => Promise<number> } {
+    const cluster = new MemoryCluster(["m"], { transaction });
+    const count = async (): Promise<number> => (await cluster.collect(cluster.db.scan())).length;
+    return { cluster, db: kind === "remote" ? remoteOf(cluster) : cluster.db, count };
+  }
+
+  it.each(["serializable", "repeatable read", "read committed"] as const)(
+    "reads its own writes, is invisible until its commit, and survives new leaders, at %s",
+    async (isolation) => {
+      const { cluster, db, count } = open();
+      const work = db.transaction(
+        async (tx) => {
+          for (const key of keys) tx.put(key, key);
+          await tx.flush();
+          cluster.link.changeLeaders();
+          expect(await cluster.db.getMany([keyOf(0), keyOf(1)])).toEqual([undefined, undefined]);
+          const undone = tx.savepoint(async () => {
+            for (const key of keys) tx.delete(key);
+            expect(await tx.get(keyOf(0))).toBeUndefined();
+            throw new Error("undo");
+          });
+          await expect(undone).rejects.toThrow("undo");
+          await expect(tx.insert(keyOf(3), 0)).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
+          tx.delete(keyOf(0));
+          const seen: unknown[] = [];
+          for await (const [, value] of tx.scan({ reverse: true })) seen.push(value);
+          expect(seen).toEqual(keys.slice(1).sort().reverse());
+        },
+        { isolation, maxAttempts: 1 },
+      );
+      await cluster.until(work);
+      expect(await count()).toBe(ROWS - 1);
+      expect([cluster.gateway.open, cluster.link.busy]).toEqual([0, 0]);
+    },
+  );
+
+  it("holds more locks than its gateway and the leaders keep in memory", async () => {
+    const { cluster, db } = open();
+    const work = db.transaction(
+      async (tx) => {
+        for (const key of keys) await tx.get(key, { lock: "share" });
+        expect(cluster.link.busy).toBeLessThanOrEqual(transaction.bufferRowsMax + 2);
+        const lock = (strength: "share" | "update"): Promise<unknown> =>
+          cluster.db.transaction((other) => other.get(keyOf(1), { lock: strength, waitMs: 0 }));
+        await lock("share");
+        await expect(lock("update")).rejects.toMatchObject({ code: "TXN_LOCK_TIMEOUT" });
+      },
+      { isolation: "read committed", maxAttempts: 1 },
+    );
+    await cluster.until(work);
+    await cluster.until(cluster.db.put(keyOf(1), 1));
+  });
+
+  it("leaves nothing behind if its function throws, or a disk fills up while it does not await its writes", async () => {
+    const { cluster, db, count } = open();
+    const failing = db.transaction(async (tx) => {
+      for (const key of keys) tx.put(key, key);
+      await tx.flush();
+      throw new Error("the last row is wrong");
+    });
+    expect(await cluster.failureOf(failing)).toMatchObject({ message: "the last row is wrong" });
+    let flushes = 0;
+    cluster.link.onSend = ({ type }) =>
+      type === "flush" && ++flushes > 3 ? { type: "unavailable", why: LEADER_DISK_FULL } : undefined;
+    const filling = db.transaction((tx) => {
+      for (const key of keys) tx.put(key, key);
+    });
+    expect(await cluster.failureOf(filling)).toMatchObject({ code: "DISK_FULL" });
+    await cluster.pass(100);
+    expect([await count(), cluster.gateway.open, cluster.link.busy]).toEqual([0, 0, 0]);
+  });
+});
