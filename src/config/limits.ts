@@ -128,6 +128,8 @@ export interface Timings {
    * fifths of `electionMs`, or twice `electionMs` while the node is the only member and has no leadership to lose.
    */
   readonly sqlStepMs: number;
+  /** The shortest time between two automatic runs of ANALYZE on a table. 0: this node starts none. */
+  readonly sqlAnalyzeMs: number;
 }
 
 export const defaultTimings: Timings = {
@@ -140,4 +142,5 @@ export const defaultTimings: Timings = {
   watchProgressMs: 600_000,
   unreadMs: 5_000,
   sqlStepMs: 0,
+  sqlAnalyzeMs: 60_000,
 };

@@ -10,7 +10,14 @@ import { promisify } from "node:util";
 import { zstdDecompress } from "node:zlib";
 import type { PGlite } from "@electric-sql/pglite";
 import type { MirrorReply, MirrorRequest } from "./schema-mirror.ts";
-import { addRoles, dropOtherRoles, missingSizes, prepareMetadata, setSizes } from "./schema-mirror-metadata.ts";
+import {
+  addRoles,
+  dropOtherRoles,
+  missingSizes,
+  prepareMetadata,
+  setSizes,
+  setStatistics,
+} from "./schema-mirror-metadata.ts";
 
 let database: Promise<PGlite> | undefined;
 
@@ -143,6 +150,7 @@ async function result(request: MirrorRequest): Promise<unknown> {
     await nameDatabases(pg, databases);
     databaseNames = JSON.stringify(databases);
   }
+  if (request.statistics !== undefined) await setStatistics(pg, request.statistics);
   await pg.query("SELECT set_config('search_path', $1, false)", [searchPath]);
   if (parameters === undefined) {
     const { queryParams, resultFields } = await pg.describeQuery(text);

@@ -1,5 +1,6 @@
-/** The schema mirror's metadata other than the schema: the cluster's users, and the sizes of tables. */
+/** The schema mirror's metadata other than the schema: the cluster's users, and the sizes and statistics of tables. */
 import type { PGlite } from "@electric-sql/pglite";
+import type { MirrorStatistics } from "../sql/contract/schema-mirror.ts";
 
 /** Only `pg_toast` hides functions from `\dn`, `\df` and `pg_dump`. Catalog queries redirect their calls there. */
 const sizeFunctions = `
@@ -24,6 +25,48 @@ const sizeFunctions = `
 export async function prepareMetadata(pg: PGlite): Promise<void> {
   await pg.exec(sizeFunctions);
   await pg.exec("UPDATE pg_catalog.pg_authid SET rolname = 'pg_system', rolcanlogin = false WHERE oid = 10");
+}
+
+/** The functions that `pg_stat_all_tables` calls, and their replacements over a `MirrorStatistics` named `s`. */
+const statisticsColumns = {
+  live_tuples: "greatest(0, coalesce((s ->> 'rowCount')::int8, 0) + (s ->> 'grown')::int8)",
+  mod_since_analyze: "coalesce((s ->> 'changed')::int8, 0)",
+  last_analyze_time: "to_timestamp((s #>> '{manual,lastAtMs}')::float8 / 1000)",
+  last_autoanalyze_time: "to_timestamp((s #>> '{automatic,lastAtMs}')::float8 / 1000)",
+  analyze_count: "coalesce((s #>> '{manual,count}')::int8, 0)",
+  autoanalyze_count: "coalesce((s #>> '{automatic,count}')::int8, 0)",
+};
+
+/** Each table has a setting with its statistics, because a system view cannot read a table of ours. */
+async function replaceStatisticsView(pg: PGlite): Promise<void> {
+  const { rows } = await pg.query<{ readonly text: string }>(
+    "SELECT pg_get_viewdef('pg_catalog.pg_stat_all_tables') AS text",
+  );
+  const source = "(SELECT nullif(current_setting('althing.table_' || c.oid, true), '')::jsonb) AS it (s)";
+  const text = Object.entries(statisticsColumns).reduce(
+    (view, [name, value]) => view.replace(`pg_stat_get_${name}(c.oid)`, () => `(SELECT ${value} FROM ${source})`),
+    rows[0]?.text ?? "",
+  );
+  await pg.exec(`SET allow_system_table_mods = on; CREATE OR REPLACE VIEW pg_catalog.pg_stat_all_tables AS ${text}
+    RESET allow_system_table_mods`);
+}
+
+let hasStatisticsView = false;
+
+/** Call before the transaction of a query. `reltuples` is −1 before the first ANALYZE. */
+export async function setStatistics(pg: PGlite, statistics: readonly MirrorStatistics[]): Promise<void> {
+  if (!hasStatisticsView) await replaceStatisticsView(pg);
+  hasStatisticsView = true;
+  await pg.query(
+    `WITH known AS MATERIALIZED (
+       SELECT c.oid, coalesce((s ->> 'rowCount')::float4, -1) AS count, set_config('althing.table_' || c.oid, coalesce(s::text, ''), false)
+       FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
+         LEFT JOIN jsonb_array_elements($1::text::jsonb) s ON s ->> 'schema' = nspname::text AND s ->> 'table' = relname::text
+       WHERE c.oid >= 16384 AND relkind = 'r'),
+     updated AS (UPDATE pg_catalog.pg_class c SET reltuples = count FROM known WHERE c.oid = known.oid AND reltuples <> count)
+     SELECT count(*) FROM known`,
+    [JSON.stringify(statistics)],
+  );
 }
 
 /** Call in the transaction of a query. */

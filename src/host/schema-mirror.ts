@@ -11,6 +11,7 @@ import { siblingModule } from "./sibling-module.ts";
 /** A request to the process: what to do in which schema. `statements` is set only if it has another schema loaded. */
 export interface MirrorRequest {
   readonly statements?: readonly string[];
+  readonly statistics?: MirrorQuery["statistics"];
   readonly databases: readonly string[];
   readonly roles: readonly string[];
   readonly sizes: Readonly<Record<string, number>>;

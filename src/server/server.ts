@@ -245,6 +245,7 @@ function dataServices(
           .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
       parser,
       ...budget,
+      analyzeMs: options.node.timings.sqlAnalyzeMs,
       counts: sqlCounts,
       catalogLeaseCounts,
       pause: () => node.store.lane.pause("a query of SQL"),

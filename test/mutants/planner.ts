@@ -3,6 +3,7 @@ import type { Mutant } from "./mutant.ts";
 
 const batchedReads = "src/sql/session/batched-reads.test.ts";
 const rewrites = "src/sql/query/plan/rewrites.test.ts";
+const analyzer = "src/sql/statistics/analyzer.test.ts";
 const rescan = "src/sql/query/run/hashed-rescan.ts";
 
 export const plannerMutants: readonly Mutant[] = [
@@ -83,5 +84,23 @@ export const plannerMutants: readonly Mutant[] = [
       { file: "src/sql/query/plan/join-order.ts", find: "if (!next.after.every(has)) return undefined;", replace: "" },
     ],
     why: "a left join is planned before the table that its condition reads",
+  },
+  {
+    name: "analysis-forgets-concurrent-changes",
+    engine: "unit",
+    invariant: "auto-analyze/changes-kept",
+    test: analyzer,
+    edits: [{ file: "src/sql/statistics/analyzer.ts", find: "(before?.changed ?? 0) - claim.changed", replace: "0" }],
+    why: "a table that is loaded during its analysis keeps the statistics of its first rows",
+  },
+  {
+    name: "cached-plan-ignores-statistics",
+    engine: "unit",
+    invariant: "statement-plan/same-context",
+    test: analyzer,
+    edits: [
+      { file: "src/sql/execution/statement-plans.ts", find: "known.statistics !== this.statistics", replace: "false" },
+    ],
+    why: "a statement keeps the plan from before ANALYZE",
   },
 ];

@@ -233,7 +233,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "CREATE TABLE … AS", sql: "create table copy as select * from people" },
     { name: "SELECT … INTO", sql: "select id into ids from people union select id from orders" },
     {
-      name: "storage parameters and UNLOGGED: stored in the catalog, without effect",
+      name: "storage parameters and UNLOGGED: stored in the catalog; only those of automatic ANALYZE have an effect",
       sql: "create unlogged table a (id int primary key with (fillfactor = 70)) with (autovacuum_enabled = off)",
     },
     { name: "CREATE TABLE … LIKE", sql: "create table a (like people including all)" },

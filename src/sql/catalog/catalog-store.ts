@@ -5,6 +5,7 @@
  *     60 00000000 · database · OID           one object, as JSON
  *     60 00000000 · 00000000 · OID           a database
  *     60 00000000 · fffffff0 · …             catalog leases (`lease-rows.ts`)
+ *     60 00000000 · fffffff1 · …             table statistics (`statistics/statistics-store.ts`)
  *     60 00000000 · ffffffff · storage id    a dropped storage whose rows have to be removed
  *
  * catalog/own-snapshot. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the
@@ -48,6 +49,8 @@ const FIRST_HEADER: CatalogHeader = { version: 1, nextOid: FIRST_OID };
 /** Databases are listed as the objects of database 0. */
 const CLUSTER = 0;
 const STORAGE_COUNTER = 1;
+/** Where the statistics of tables are stored, by database. */
+export const statisticsDatabase = 0xffff_fff1;
 /** Where dropped storages are listed. */
 export const garbageDatabase = 0xffff_ffff;
 /** How many storage ids a process reserves per batch. */
@@ -196,6 +199,8 @@ export class CatalogStore {
             statement.update(garbageKey(storage), encodeCatalogValue({}));
         }
       }
+      for await (const page of transaction.statement().scan(prefixRange(objectKey(statisticsDatabase, oid))))
+        for (const [key] of page) statement.remove(key);
       statement.remove(objectKey(CLUSTER, oid));
       await statement.finish();
     });

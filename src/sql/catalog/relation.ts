@@ -46,7 +46,7 @@ export interface Relation {
   readonly parameters?: StorageParameters;
 }
 
-/** `WITH (fillfactor = 70)`. Only recorded, for the catalog and for dumps (`ddl/storage-options.ts`). */
+/** `WITH (fillfactor = 70)`. Apart from those of ANALYZE, they are only recorded (`ddl/storage-options.ts`). */
 export type StorageParameters = Readonly<Record<string, string>>;
 
 export interface Table extends Relation {
@@ -63,8 +63,6 @@ export interface Table extends Relation {
   readonly constraints: readonly Constraint[];
   /** Only recorded in the catalog: the rows are replicated like all others. */
   readonly isUnlogged?: boolean;
-  /** The source of the planner's row and page estimates. undefined before the first ANALYZE. */
-  readonly statistics?: TableStatistics;
   /** Checks that writers already enforce while an ALTER TABLE validates them (`announced-checks.ts`). */
   readonly announced?: {
     readonly id: number;
@@ -208,6 +206,14 @@ export interface Sequence extends Relation {
   readonly isCycled: boolean;
   /** Table and column that own it: it is dropped with them. */
   readonly ownedBy?: { readonly table: Oid; readonly column: number };
+}
+
+/** The statistics that a node has of a database (`statistics/`). They are no part of its catalog. */
+export interface DatabaseStatistics {
+  /** Unique on the node. */
+  readonly version: number;
+  /** By the storage id of a table's rows. */
+  readonly tables: ReadonlyMap<number, TableStatistics>;
 }
 
 export interface TableStatistics {

@@ -1,6 +1,6 @@
 /** A summary of tables and views for the console. Unlike `information_schema`, it needs no schema mirror. */
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Column, Index, Table, View } from "../catalog/relation.ts";
+import type { Column, DatabaseStatistics, Index, Table, View } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 
 export interface ColumnOutline {
@@ -32,22 +32,28 @@ export interface RelationOutline {
 }
 
 /** Lists the tables and views, ordered by schema and name. */
-export function outlineOf(catalog: Catalog): readonly RelationOutline[] {
+export function outlineOf(catalog: Catalog, { tables }: DatabaseStatistics): readonly RelationOutline[] {
   const found: RelationOutline[] = [];
   for (const object of catalog.objects()) {
-    if (object.kind === "table" || object.kind === "view") found.push(relationOutline(catalog, object));
+    if (object.kind === "table" || object.kind === "view")
+      found.push(
+        relationOutline(
+          catalog,
+          object,
+          object.kind === "table" ? tables.get(object.rows.storage)?.rowCount : undefined,
+        ),
+      );
   }
   const sortKey = ({ schema, name }: RelationOutline): string => `${schema}\0${name}`;
   return found.sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
 }
 
-function relationOutline(catalog: Catalog, relation: Table | View): RelationOutline {
+function relationOutline(catalog: Catalog, relation: Table | View, rowCount: number | undefined): RelationOutline {
   const table = relation.kind === "table" ? relation : undefined;
   const columns: readonly (View["columns"][number] & Partial<Column>)[] = relation.columns;
   const indexes = table?.indexes.filter(({ state }) => state === "public") ?? [];
   const keys = new Set(indexes.find(({ isPrimary }) => isPrimary)?.key.map(({ column }) => column));
   const names = new Map(columns.map(({ number, name }) => [number, quoteIdentifier(name)]));
-  const rowCount = table?.statistics?.rowCount;
   return {
     schema: catalog.schemaOf(relation.schema)?.name ?? "",
     name: relation.name,

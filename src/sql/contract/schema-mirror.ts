@@ -20,6 +20,18 @@ export interface MirrorResponse {
   readonly missingSizes: readonly string[];
 }
 
+/** For `pg_class.reltuples` and `pg_stat_user_tables`. Times are in milliseconds since 1970. */
+export interface MirrorStatistics {
+  readonly schema: string;
+  readonly table: string;
+  /** As of the last ANALYZE. */
+  readonly rowCount: number | undefined;
+  readonly changed: number;
+  readonly grown: number;
+  readonly manual: { readonly count: number; readonly lastAtMs: number } | undefined;
+  readonly automatic: MirrorStatistics["manual"];
+}
+
 export interface MirrorQuery {
   /** Identifies the schema: equal strings mean the same schema. */
   readonly schema: string;
@@ -31,6 +43,8 @@ export interface MirrorQuery {
   readonly roles: readonly string[];
   /** Sizes in bytes, keyed by the entries of `missingSizes`. */
   readonly sizes: Readonly<Record<string, number>>;
+  /** Only for tables that were changed or analyzed. undefined: the query does not read them. */
+  readonly statistics?: readonly MirrorStatistics[] | undefined;
   readonly searchPath: string;
   readonly text: string;
   /** On abort, the query fails immediately with 57014 and no longer delays the queries of other sessions. */

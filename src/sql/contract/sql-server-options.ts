@@ -55,6 +55,8 @@ export interface SqlServerOptions {
   readonly backfillBatchRows?: number;
   /** How many raw rows a scan reads before it pushes filters and aggregates down. At least 1. Default 640. */
   readonly plainRows?: number;
+  /** The shortest time between two automatic analyses of a table. Default 0: there are none. */
+  readonly analyzeMs?: number;
   readonly batchSizes?: BatchSizes;
   /** Incremented by the sessions, for metrics. */
   readonly counts?: StatementCounts;

@@ -29,6 +29,8 @@ export interface ChangeSession extends TableLocks {
    * other transactions see the table, or a savepoint could undo the rows.
    */
   loadsInto(table: Table): TransactionService | undefined;
+  /** Counts the rows that a statement has changed, and by how many the table has grown, for automatic ANALYZE. */
+  countChanges(table: Table, changed: number, grown: number): void;
   /** Runs another statement in the same transaction, which sees this one's changes. Used for referential actions. */
   run(sql: string, parameters: readonly SqlValue[], types: readonly number[]): Promise<readonly SqlRow[]>;
   /**

@@ -1,6 +1,7 @@
 /** Plans of INSERT, UPDATE and DELETE, for a statement of its own and for one in WITH. */
 import type { DeleteStmt, InsertStmt, Node, UpdateStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
+import { andThen } from "../maybe-promise.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
 import { parameterTypesOf } from "../query/plan-query.ts";
@@ -9,6 +10,7 @@ import { notSupported } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { MoreRows, ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
+import { changing } from "./change-execution.ts";
 import { planDelete } from "./plan-delete.ts";
 import { planInsert } from "./plan-insert.ts";
 import { planUpdate } from "./plan-update.ts";
@@ -49,7 +51,8 @@ function withMoreRows(
     for (let part = 0; part < more.count; part++) {
       const valuesLists = [...more.lists(part)];
       const statement = { ...insert, selectStmt: { SelectStmt: { ...select, valuesLists } } };
-      count += await planInsert(statement, new ChangeBinding(context, text, statement), context).run(execution, emit);
+      const planned = planInsert(statement, new ChangeBinding(context, text, statement), context);
+      count += await counted(planned, 1)(execution, emit);
     }
     return count;
   };
@@ -60,7 +63,17 @@ const statementOf = (node: Node): InsertStmt | UpdateStmt | DeleteStmt =>
 
 function planNode(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {
   const planned = planWithoutCtes(node, change, context);
-  return { ...planned, run: change.within(planned.run) };
+  const growth = "InsertStmt" in node ? 1 : "DeleteStmt" in node ? -1 : 0;
+  return { ...planned, run: change.within(counted(planned, growth)) };
+}
+
+/** `growth`: by how many rows each changed row grows the table. An upsert counts as an insert. */
+function counted({ run, table }: PlannedChange, growth: number): PlannedChange["run"] {
+  return (execution, emit) =>
+    andThen(run(execution, emit), (count) => {
+      changing(execution).session.countChanges(table, count, growth * count);
+      return count;
+    });
 }
 
 function planWithoutCtes(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {

@@ -14,6 +14,7 @@ export function planDelete(statement: DeleteStmt, change: ChangeBinding, context
   const width = table.columns.length;
   return {
     columns: returning?.columns,
+    table,
     description: { title: `Delete on ${table.name}`, source: targets.operator },
     byKey: targets.isByKey ? { table, strength: "update" } : undefined,
     run: changeLocked(targets, "update", (row, execution) => {

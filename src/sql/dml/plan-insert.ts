@@ -42,6 +42,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   const plan = { writer, source, allDefaults, complete, conflict, returning, mayLoad };
   return {
     columns: returning?.columns,
+    table,
     description: { title: `Insert on ${table.name}`, source: source?.operator },
     run: (execution, emit) => runCoroutine(insertRows(plan, changing(execution), emit)),
   };

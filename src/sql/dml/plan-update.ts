@@ -37,6 +37,7 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
         : strengthOf;
   return {
     columns: returning?.columns,
+    table,
     description: { title: `Update on ${table.name}`, source: targets.operator },
     byKey: targets.isByKey && typeof strength === "string" ? { table, strength } : undefined,
     run: changeLocked(targets, strength, (row, execution) => {

@@ -6,6 +6,7 @@ import type { ResultColumn } from "../values/sql-row.ts";
 export type ChangeRun = ChangePlan["run"];
 
 export interface PlannedChange {
+  readonly table: Table;
   /** undefined: there is no RETURNING. */
   readonly columns: readonly ResultColumn[] | undefined;
   readonly run: ChangeRun;

@@ -33,7 +33,7 @@ export function intoOf(select: SelectStmt): IntoClause | undefined {
   return first.intoClause;
 }
 
-/** Sessions with the same catalog version and name resolution share plans. `index`: the index in the SQL text. */
+/** Sessions with the same catalog version, statistics and name resolution share plans. `index`: the index in the SQL text. */
 export function planStatement(
   statement: ParsedStatement,
   index: number,
@@ -57,6 +57,7 @@ export function planStatement(
   if (catalog.version < 0 || !cache.mayCache(text)) return build().plan;
   const where = [
     catalog.version,
+    given.statistics?.version,
     databaseOid,
     database,
     user,

@@ -24,6 +24,7 @@ import type { Cursor } from "../state/cursor.ts";
 import type { Portal, Prepared, StatementRun } from "../state/portal.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
+import type { Analyzer } from "../statistics/analyzer.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -39,6 +40,7 @@ import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
 export interface SharedServices extends SqlServerOptions {
   readonly store: CatalogStore;
   readonly leases: CatalogLeases;
+  readonly analyzer: Analyzer;
   readonly plans: PlanCache;
   readonly statements: StatementCache;
   readonly sequences: SequenceValues;

@@ -108,6 +108,10 @@ export class StatementChanges implements ChangeSession {
     });
   }
 
+  countChanges({ rows }: Table, changed: number, grown: number): void {
+    this.#scope.block.countChanges(rows.storage, changed, grown);
+  }
+
   #needsLock({ rows: { storage } }: Table): boolean {
     const { block } = this.#scope;
     if (block.state.draft?.storageIds.has(storage) !== true) return !block.state.lockedTables.has(storage);

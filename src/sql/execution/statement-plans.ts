@@ -3,20 +3,22 @@
  * checked again, and needs no key for `plan-cache.ts`.
  *
  * statement-plan/same-context. Sessions share parse trees (`statement-cache.ts`), so a plan is used only with the
- *     catalog version, user, search path and parameter types that it was made for.
+ *     catalog version, statistics, user, search path and parameter types that it was made for.
  */
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { DatabaseStatistics } from "../catalog/relation.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { type PlannedStatement, shapeOf } from "./planned-statement.ts";
 import type { SessionContext } from "./session-context.ts";
 
-type PlanningSession = Pick<SessionContext, "user" | "settings">;
+type PlanningSession = Pick<SessionContext, "user" | "settings" | "services" | "database">;
 
 interface StatementPlan {
   readonly planned: PlannedStatement;
   readonly catalog: CatalogVersion;
+  readonly statistics: DatabaseStatistics;
   readonly user: string;
   readonly path: readonly string[];
   /** As the client has declared them. */
@@ -34,6 +36,11 @@ export class StatementPlans {
     this.#session = session;
   }
 
+  get statistics(): DatabaseStatistics {
+    const { services, database } = this.#session;
+    return services.analyzer.statistics(database.oid);
+  }
+
   /** statement-plan/same-context. `described`: the description by which the parameters were decoded. */
   get(
     statement: ParsedStatement,
@@ -44,6 +51,7 @@ export class StatementPlans {
     const known = plans.get(statement);
     const { user, settings } = this.#session;
     if (known === undefined || known.catalog !== catalog || known.user !== user) return undefined;
+    if (known.statistics !== this.statistics) return undefined;
     if (!isSameList(known.path, settings.path) || !isSameList(known.parameterTypes, parameterTypes)) return undefined;
     const { planned, isInferred } = known;
     const isValid =
@@ -51,9 +59,9 @@ export class StatementPlans {
     return isValid ? planned : undefined;
   }
 
-  set(statement: ParsedStatement, plan: Omit<StatementPlan, "user" | "path">): void {
+  set(statement: ParsedStatement, plan: Omit<StatementPlan, "user" | "path" | "statistics">): void {
     const { user, settings } = this.#session;
-    plans.set(statement, { ...plan, user, path: settings.path });
+    plans.set(statement, { ...plan, user, path: settings.path, statistics: this.statistics });
   }
 }
 

@@ -162,9 +162,10 @@ export class StatementSetup {
   }
 
   context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext {
-    const { user, database } = this.#session;
+    const { user, database, services } = this.#session;
     return {
       catalog,
+      statistics: services.analyzer.statistics(database.oid),
       searchPath: this.path,
       environment: this.environment(block, catalog),
       parameterTypes,

@@ -1,6 +1,12 @@
 /** Catalog queries: builds the requests to the schema mirror, and converts its responses to statement results. */
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { MirrorColumn, MirrorQuery, MirrorResponse, SchemaMirror } from "../contract/schema-mirror.ts";
+import type {
+  MirrorColumn,
+  MirrorQuery,
+  MirrorResponse,
+  MirrorStatistics,
+  SchemaMirror,
+} from "../contract/schema-mirror.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import type { StatementSetup } from "../execution/statement-setup.ts";
@@ -88,6 +94,7 @@ export class CatalogQueries {
       databases: [database.name, ...others],
       roles: [...new Set([user, ...owners, ...(services.userNames?.() ?? [])])].sort(),
       sizes: {},
+      statistics: await this.#statistics(text, catalog),
       searchPath: path
         .filter((name) => catalog.schema(name) !== undefined)
         .map(quotedName)
@@ -95,6 +102,21 @@ export class CatalogQueries {
       text,
     };
     return { request, catalog };
+  }
+
+  /** A query that names them gets the stored statistics, and one with `*` those of the node's cache. */
+  async #statistics(text: string, catalog: CatalogVersion): Promise<readonly MirrorStatistics[] | undefined> {
+    const isNamed = /reltuples|pg_stat_(all|user)_tables/.test(text);
+    if (!isNamed && !(text.includes("pg_class") && text.includes("*"))) return undefined;
+    const { services, database } = this.#session;
+    const all = await services.analyzer.activity(database.oid, isNamed);
+    return [...catalog.objects()].flatMap((table) => {
+      const activity = table.kind === "table" ? all.get(table.rows.storage) : undefined;
+      if (table.kind !== "table" || activity === undefined) return [];
+      const { analyzed, changed, grown, manual, automatic } = activity;
+      const schema = catalog.schemaOf(table.schema)?.name ?? "public";
+      return { schema, table: table.name, rowCount: analyzed?.rowCount, changed, grown, manual, automatic };
+    });
   }
 
   async describe(catalogQuery: CatalogQuery): Promise<StatementDescription> {

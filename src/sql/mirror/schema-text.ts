@@ -75,7 +75,6 @@ export class SchemaText {
       ...of("view").flatMap((view) => this.#view(view)),
       ...of("sequence").flatMap((sequence) => this.#owner(sequence, tables)),
       ...objects.flatMap((object) => this.#user(object)),
-      ...tables.flatMap((table) => this.#rowCount(table)),
     ];
   }
 
@@ -88,12 +87,6 @@ export class SchemaText {
     return [
       `ALTER ${what} ${kind === "schema" ? quotedName(name) : this.#nameOf(object)} OWNER TO ${quotedName(owner)}`,
     ];
-  }
-
-  /** −1 before the first ANALYZE. */
-  #rowCount(table: Table): string {
-    const count = table.statistics?.rowCount ?? -1;
-    return `UPDATE pg_catalog.pg_class SET reltuples = ${count} WHERE oid = ${literal(this.#nameOf(table))}::regclass`;
   }
 
   #nameOf(object: { readonly schema: number; readonly name: string }): string {

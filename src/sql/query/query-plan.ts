@@ -7,7 +7,7 @@
 import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Oid, Table } from "../catalog/relation.ts";
+import type { DatabaseStatistics, Oid, Table } from "../catalog/relation.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { LockWait, StatementReads, StatementWrites } from "../storage/statement-reads.ts";
@@ -29,6 +29,8 @@ export interface Literal {
 
 export interface PlanContext {
   readonly catalog: Catalog;
+  /** Absent: no table has statistics. */
+  readonly statistics?: DatabaseStatistics | undefined;
   /** Schemas for name resolution, including `pg_catalog` at its position. */
   readonly searchPath: readonly string[];
   /** For constant folding during planning. Plans do not retain it. */

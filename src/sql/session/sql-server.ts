@@ -14,6 +14,7 @@ import { outlineOf, type RelationOutline } from "../contract/outline.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
 import { LogLanes } from "../dml/change-log.ts";
+import { defaultEnvironment } from "../execution/default-environment.ts";
 import { PlanCache } from "../execution/plan-cache.ts";
 import { RowNumbers } from "../execution/row-numbers.ts";
 import type { SharedServices } from "../execution/session-context.ts";
@@ -23,6 +24,7 @@ import { LongTransactions } from "../services/long-transactions.ts";
 import { Notifications } from "../services/notifications.ts";
 import { SequenceValues } from "../services/sequence-values.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
+import { Analyzer } from "../statistics/analyzer.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { QueryThreads } from "../threads/query-threads.ts";
@@ -47,7 +49,16 @@ export class LocalSqlServer implements SqlServer {
     const sessions = (): Iterable<Session> => this.#sessions.values();
     const leases = new CatalogLeases(options);
     const store = new CatalogStore(transactions, leases);
-    this.#tasks = [cleanDroppedStorages(options, transactions), withdrawAbandoned(options, transactions, store)];
+    const analyzer = new Analyzer({
+      ...options,
+      store,
+      environmentOf: (catalog, budget) => defaultEnvironment(options, catalog, budget),
+    });
+    this.#tasks = [
+      analyzer.task,
+      cleanDroppedStorages(options, transactions),
+      withdrawAbandoned(options, transactions, store),
+    ];
     this.#longTransactions = new LongTransactions(options, () =>
       [...this.#sessions.values()].flatMap(({ block }) => block ?? []),
     );
@@ -56,6 +67,7 @@ export class LocalSqlServer implements SqlServer {
       ...options,
       store,
       leases,
+      analyzer,
       plans: new PlanCache(),
       statements,
       sequences: new SequenceValues(transactions),
@@ -76,12 +88,15 @@ export class LocalSqlServer implements SqlServer {
   async outline(name: string): Promise<readonly RelationOutline[]> {
     await this.#whenReady();
     const { oid } = await this.#database(name);
-    return outlineOf(await this.#services.store.current(oid));
+    const { store, analyzer } = this.#services;
+    await analyzer.open(oid);
+    return outlineOf(await store.current(oid), analyzer.statistics(oid));
   }
 
   async open(options: SqlSessionOptions): Promise<SqlSession> {
     await this.#whenReady();
     const database = await this.#database(options.database);
+    await this.#services.analyzer.open(database.oid);
     const processId = this.#newId();
     const session = new Session(this.#services, database, options, {
       processId,

@@ -407,6 +407,7 @@ export class StatementRunner implements StatementServices {
     if (fenced !== undefined) yield* awaited(fenced);
     try {
       yield* awaited(block.transaction.commit());
+      if (block.changedRows !== undefined) services.analyzer.committed(database.oid, block.changedRows);
     } finally {
       if (block.transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown
     }

@@ -4,17 +4,19 @@
  * template-plan/own-errors. If the template cannot be planned or a literal is invalid, the statement is parsed and
  *     planned itself. So it reports its own error, with the position in its own text.
  * template-plan/same-access-path. A template is not used where the planner chooses an index by a literal's value: for a
- *     table with a partial index, and for a range unless the primary key is the only index that could be used.
+ *     table with a partial index, for an indexed column with a very common value, and for a range unless the primary key
+ *     is the only index that could be used.
  */
 import type { Node } from "@pgsql/types";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { Table } from "../catalog/relation.ts";
+import type { DatabaseStatistics, Table } from "../catalog/relation.ts";
 import { type PlannedStatement, planStatement, shapeOf } from "../execution/planned-statement.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import type { TemplateMatch } from "../execution/statement-cache.ts";
 import { StatementPlans } from "../execution/statement-plans.ts";
 import type { StatementSetup } from "../execution/statement-setup.ts";
 import type { CatalogQueries } from "../mirror/catalog-queries.ts";
+import { SMALL_TABLE_ROWS } from "../query/plan/estimate.ts";
 import { SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { as } from "../syntax/node-tag.ts";
@@ -23,8 +25,10 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 
-/** The catalog version with which a template was last found unusable. */
-const unusable = new WeakMap<StatementTemplate, CatalogVersion>();
+/** The catalog version and statistics with which a template was last found unusable. */
+const unusable = new WeakMap<StatementTemplate, readonly [CatalogVersion, DatabaseStatistics]>();
+/** A value that fewer rows have is found through an index, like an unknown one. */
+const COMMON_SHARE = 0.1;
 
 export class TemplatePlans {
   readonly #session: SessionContext;
@@ -58,13 +62,15 @@ export class TemplatePlans {
 
   #plan(template: StatementTemplate, block: TransactionBlock, catalog: CatalogVersion): PlannedStatement | undefined {
     // A negative version has uncommitted DDL, and its plans are not cached.
-    if (catalog.version < 0 || unusable.get(template) === catalog) return undefined;
+    const { statistics } = this.#plans;
+    const known = unusable.get(template);
+    if (catalog.version < 0 || (known?.[0] === catalog && known[1] === statistics)) return undefined;
     const { statement, parameterTypes } = template;
     const { plans } = this.#session.services;
     try {
       if (!this.#catalogQueries.isCatalogQuery(statement, catalog)) {
         const planned = planStatement(statement, 0, this.#setup.context(block, catalog, parameterTypes), plans);
-        if (plans.hasCached(planned) && isEquivalent(template, planned, catalog)) {
+        if (plans.hasCached(planned) && isEquivalent(template, planned, catalog, statistics)) {
           this.#plans.set(statement, { planned, catalog, parameterTypes, isInferred: true });
           return planned;
         }
@@ -72,7 +78,7 @@ export class TemplatePlans {
     } catch (error) {
       if (!(error instanceof SqlError)) throw error; // template-plan/own-errors
     }
-    unusable.set(template, catalog);
+    unusable.set(template, [catalog, statistics]);
     return undefined;
   }
 }
@@ -94,7 +100,12 @@ export function parametersOf(
   }
 }
 
-function isEquivalent(template: StatementTemplate, planned: PlannedStatement, catalog: CatalogVersion): boolean {
+function isEquivalent(
+  template: StatementTemplate,
+  planned: PlannedStatement,
+  catalog: CatalogVersion,
+  statistics: DatabaseStatistics,
+): boolean {
   if (planned.type === "other" || planned.plan.parameterTypes.length !== template.parameters.length) return false;
   // An interval literal is parsed with the fields of its column or cast, and a parameter without them.
   if (planned.plan.parameterTypes.some(({ name, kind }) => name === "interval" || kind === "pseudo")) return false;
@@ -104,9 +115,24 @@ function isEquivalent(template: StatementTemplate, planned: PlannedStatement, ca
   const relations = planned.plan.reads.map((oid) => catalog.relationOf(oid));
   const tables = relations.filter((relation) => relation?.kind === "table");
   if (tables.some(({ indexes }) => indexes.some(({ where }) => where !== undefined))) return false;
+  if (tables.some((one) => hasCommonValue(one, equalColumns, statistics))) return false;
   const [table] = tables;
   if (rangeColumns.length === 0) return true;
   return table !== undefined && relations.length === 1 && !mayUseSecondaryIndex(table, statement.node);
+}
+
+function hasCommonValue(
+  { indexes, rows, columns }: Table,
+  names: readonly string[],
+  { tables }: DatabaseStatistics,
+): boolean {
+  const statistics = tables.get(rows.storage);
+  if (statistics === undefined || statistics.rowCount < SMALL_TABLE_ROWS) return false;
+  return statistics.columns.some(({ number, frequent: [first] }) => {
+    const isIndexed = indexes.some(({ storage, key }) => storage !== rows.storage && key[0]?.column === number);
+    const isCompared = columns.some((column) => column.number === number && names.includes(column.name));
+    return (first?.share ?? 0) > COMMON_SHARE && isIndexed && isCompared;
+  });
 }
 
 function mayUseSecondaryIndex({ indexes, rows, columns }: Table, node: Node): boolean {

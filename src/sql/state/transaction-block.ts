@@ -39,6 +39,12 @@ export interface BlockState {
   readonly advisoryPins?: number;
 }
 
+/** Rows that were inserted, updated or deleted, and by how many the table has grown. */
+export interface ChangedRows {
+  changed: number;
+  grown: number;
+}
+
 interface NamedSavepoint {
   readonly name: string;
   readonly number: number;
@@ -77,6 +83,8 @@ export class TransactionBlock {
   isUsed = false;
   /** The rows that its statements have changed since it last yielded to the event loop. */
   rowsSincePause = 0;
+  /** For automatic ANALYZE, by storage id. Includes changes that were rolled back to a savepoint. */
+  changedRows: Map<number, ChangedRows> | undefined;
   state: BlockState;
   readonly #first: BlockState;
   /** The process's portal count when the transaction began. */
@@ -111,6 +119,12 @@ export class TransactionBlock {
   /** True if there is state other than rows that a rollback would undo: settings, notifications, the catalog. */
   get hasChanged(): boolean {
     return this.state !== this.#first;
+  }
+
+  countChanges(storage: number, changed: number, grown: number): void {
+    if (changed === 0) return;
+    const known = (this.changedRows ??= new Map<number, ChangedRows>()).get(storage);
+    this.changedRows.set(storage, { changed: changed + (known?.changed ?? 0), grown: grown + (known?.grown ?? 0) });
   }
 
   get hasSavepoints(): boolean {

@@ -7,6 +7,8 @@ export interface BatchSizes {
   readonly pageRows: number;
   /** Keys or ranges of a lookup join or a correlated subquery that share a request. */
   readonly lookups: number;
+  /** Rows that ANALYZE samples, roughly. Only plans depend on it. */
+  readonly sampleRows: number;
   /** Parent rows of foreign keys that are locked in one batch. */
   readonly parents: number;
   /** Checks of deferrable keys that share a scan. */
@@ -28,6 +30,8 @@ export const defaultBatchSizes: BatchSizes = {
   firstPageRows: 128,
   pageRows: 1_024,
   lookups: 1_024,
+  // A third of PostgreSQL's, because sorting a column's values blocks the event loop.
+  sampleRows: 10_000,
   parents: 500,
   keyChecks: 256,
   storedRows: 128,

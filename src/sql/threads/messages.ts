@@ -13,7 +13,7 @@ import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import { decodeRange, encodeRange, type KeyRange } from "../../keyspace/key-range.ts";
 import type { RangeScans, RowPage } from "../../txn/transaction-service.ts";
 import type { BudgetLimit } from "../budget/memory-pool.ts";
-import type { CatalogObject, Oid } from "../catalog/relation.ts";
+import type { CatalogObject, DatabaseStatistics, Oid } from "../catalog/relation.ts";
 import type { LoopOptions } from "../query/loops/loop-options.ts";
 import type { SqlErrorFields } from "../sql-error.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
@@ -34,6 +34,8 @@ export interface QueryRequest {
   readonly user: string;
   readonly userNames: readonly string[];
   readonly database: { readonly oid: Oid; readonly name: string };
+  /** Only those of the tables that the query reads. */
+  readonly statistics: DatabaseStatistics;
   readonly settings: ValueSettings;
   readonly transactionTimestamp: bigint;
   readonly statementTimestamp: bigint;

@@ -12,6 +12,7 @@
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/bytes.ts";
 import { ThreadPool } from "../../ports/thread-pool.ts";
+import type { DatabaseStatistics } from "../catalog/relation.ts";
 import type { QueryThreadOptions } from "../contract/query-threads.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { HeavyQueries, RunOptions, SessionContext, SessionExecution } from "../execution/session-context.ts";
@@ -270,6 +271,17 @@ class MovableQuery implements QueryRows {
     return run;
   }
 
+  #statistics(): DatabaseStatistics {
+    const { owner, catalog } = this.#execution;
+    const { version, tables } = owner.services.analyzer.statistics(owner.database.oid);
+    const own = this.#plan.reads.flatMap((oid) => {
+      const storage = catalog.tableOf(oid)?.rows.storage;
+      const statistics = storage === undefined ? undefined : tables.get(storage);
+      return storage === undefined || statistics === undefined ? [] : [[storage, statistics] as const];
+    });
+    return { version, tables: new Map(own) };
+  }
+
   /** Returns undefined if the parse tree is too deep to serialize. */
   #request(): QueryRequest | undefined {
     const { owner, environment, memoryBytesMax, batchSizes, loops, temporaryFiles } = this.#execution;
@@ -293,6 +305,7 @@ class MovableQuery implements QueryRows {
       user: owner.user,
       userNames: userNames?.() ?? [],
       database: { oid: owner.database.oid, name: owner.database.name },
+      statistics: this.#statistics(),
       ...{ settings, transactionTimestamp, statementTimestamp, batchSizes, loops },
       workBytesMax: memoryBytesMax,
       hasTemporaryFiles: temporaryFiles !== undefined,

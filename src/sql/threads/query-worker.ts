@@ -231,9 +231,9 @@ class WorkerQuery implements Calls {
 
   /** Returns undefined unless the plan has the columns that the client expects. */
   #plan(catalog: CatalogVersion, plans: PlanCache, environment: SqlEnvironment): QueryPlan | undefined {
-    const { tree, text, searchPath, parameterTypes, columnTypes, user, database } = this.#request;
+    const { tree, text, searchPath, parameterTypes, columnTypes, user, database, statistics } = this.#request;
     const names = { user, database: database.name, databaseOid: database.oid };
-    const context = { catalog, searchPath, environment, parameterTypes, ...names };
+    const context = { catalog, statistics, searchPath, environment, parameterTypes, ...names };
     // The tree identifies the statement among those of its text.
     const statement = { node: JSON.parse(tree) as Node, text, inner: tree }; // the main thread has parsed it
     try {

@@ -93,7 +93,9 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
     finish: async () =>
       session.guarded(async () => {
         await add(decoder.push(undefined), true);
-        return `COPY ${await loader.finish()}`;
+        const count = await loader.finish();
+        session.block?.countChanges(loader.table.rows.storage, count, count);
+        return `COPY ${count}`;
       }),
     fail: async (message) => {
       charge(0);

@@ -82,6 +82,9 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
       pg_database_size('shop') > pg_total_relation_size(oid) from pg_class where relname = 'big'`;
     expect(await psql("shop", facts)).toBe("2000|2|t|t\n");
     await psql("shop", "delete from big where n > 3");
+    const activity = `select analyze_count, last_analyze > now() - interval '1 hour', n_live_tup
+      from pg_stat_user_tables where relname = 'big'`;
+    expect(await psql("shop", activity)).toBe("1|t|3\n");
     await expect(psql("shop", "select * from pg_locks")).rejects.toThrow("the view pg_locks is not supported");
 
     const dumpOf = async (database: string): Promise<string> =>

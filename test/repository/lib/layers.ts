@@ -43,6 +43,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["contract"],
     ["state"],
     ["services"],
+    ["statistics"],
     ["execution"],
     ["threads"],
     ["schema-change"],

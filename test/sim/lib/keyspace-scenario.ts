@@ -485,6 +485,7 @@ async function startNode(
     firstDatabase: { name: "althing", owner: "althing" },
     queryThreads: queryThreads?.(ports),
     plainRows: 1,
+    analyzeMs: 1_000,
     backfillBatchRows: 1,
     catalogLeases: options.catalogLeases,
     catalogLeaseCounts: options.catalogLeaseCounts,

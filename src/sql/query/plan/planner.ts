@@ -82,7 +82,9 @@ export class Planner implements Planning {
   };
 
   statisticsOf(table: Table): TableStatistics | undefined {
-    return table.statistics;
+    // A table that was empty is usually about to be filled.
+    const statistics = this.#context.statistics?.tables.get(table.rows.storage);
+    return statistics?.rowCount === 0 ? undefined : statistics;
   }
 
   selectivityOf(condition: Expression): number {

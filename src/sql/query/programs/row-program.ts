@@ -43,6 +43,7 @@ import { RowLayout, Slots } from "../run/row-layout.ts";
 import { Runtime } from "../run/runtime.ts";
 import { deserialize } from "./expression-codec.ts";
 import { encodeStates } from "./partial-states.ts";
+import { openSampleProgram } from "./sample-program.ts";
 import { openSizeProgram, SIZE_PROGRAM } from "./size-program.ts";
 
 export interface RowProgram {
@@ -103,6 +104,8 @@ function decodeFilters(input: ByteReader): readonly KeyFilter[] {
 /** Throws if this node cannot run the program. `limit`: the size of a response, in stored rows. */
 export function openRowProgram(bytes: Uint8Array, kernels: Kernels, limit: number): ProgramRun {
   if (equalBytes(bytes, SIZE_PROGRAM)) return openSizeProgram();
+  const sample = openSampleProgram(bytes, limit);
+  if (sample !== undefined) return sample;
   const encoded = new ByteReader(bytes);
   const program = deserialize(fromUtf8(encoded.bytes())) as RowProgram; // built by `plan-program.ts` on another member
   if (program.version !== PROGRAM_VERSION) throw new RangeError(`a row program of version ${program.version}`);

@@ -117,6 +117,8 @@ function typeOf(name: string): { readonly type: SqlType; readonly typmod: number
 
 export class MemoryTables implements StatementReads {
   readonly catalog: Catalog;
+  /** By storage id. */
+  readonly statistics: Map<number, TableStatistics> = new Map();
   #rows: StoredRow[] = [];
   readonly #relations = new Map<string, Table | View>();
   /** How many keys and pages were read: a plan that uses an index reads few. */
@@ -135,6 +137,7 @@ export class MemoryTables implements StatementReads {
       const table = this.#table(definition, oid);
       oid += 100;
       this.#relations.set(definition.name, table);
+      if (definition.statistics !== undefined) this.statistics.set(table.rows.storage, definition.statistics);
     }
     for (const { name, sql, columns } of views) {
       const view: View = {
@@ -178,7 +181,7 @@ export class MemoryTables implements StatementReads {
     } as unknown as Catalog; // while the contract changes
   }
 
-  #table({ name, columns, primaryKey, indexes = [], rows, statistics }: TableDefinition, oid: number): Table {
+  #table({ name, columns, primaryKey, indexes = [], rows }: TableDefinition, oid: number): Table {
     const typed = columns.map(([column, type]) => ({ name: column, ...typeOf(type) }));
     const stored = (sql: string): StoredExpression => ({ sql, searchPath: ["public"] });
     const expressionOf = (sql: string): TableExpression =>
@@ -218,7 +221,6 @@ export class MemoryTables implements StatementReads {
     const others = indexes.map((keys, i) => indexOf(keys, i + 2, false));
     const table: Table = {
       ...plain,
-      ...(statistics === undefined ? {} : { statistics }),
       rows: primary ?? plain.rows,
       indexes: primary === undefined ? others : [primary, ...others],
     };

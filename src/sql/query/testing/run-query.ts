@@ -21,6 +21,7 @@ const environment = testEnvironment();
 export function contextOf(tables: MemoryTables, parameterTypes?: readonly number[]): PlanContext {
   return {
     catalog: tables.catalog,
+    statistics: { version: 1, tables: tables.statistics },
     searchPath: ["public"],
     environment,
     parameterTypes: parameterTypes ?? [],
