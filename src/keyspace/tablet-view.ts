@@ -18,6 +18,7 @@
  */
 import { assert } from "../base/assert.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { cachedLatin1 } from "../base/latin1-cache.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp.ts";
 import type { EngineReader } from "../storage/engine/engine.ts";
 import { containsKey, EVERY_KEY, isEmptyRange, isOneKey, type KeyRange } from "./key-range.ts";
@@ -112,7 +113,7 @@ export class TabletView implements ContentView {
 
   /** The key's name in the memtables. Asserts that the key is this tablet's (tablet-state/within-range). */
   nameOf(key: Uint8Array): string {
-    const name = this.#latin1(key);
+    const name = cachedLatin1(key, this.#latin1);
     assert(
       name >= this.#from && (this.#to === undefined || name < this.#to),
       "tablet-state/within-range: a key of another tablet",
@@ -157,7 +158,7 @@ export class TabletView implements ContentView {
   #mayHave(key: Uint8Array, from: Timestamp): boolean {
     if (this.#newestStored >= from) return true;
     for (const { newest, versions } of this.#layers) {
-      if (newest >= from && versions.get(this.#latin1(key)) !== undefined) return true;
+      if (newest >= from && versions.get(cachedLatin1(key, this.#latin1)) !== undefined) return true;
     }
     return false;
   }

@@ -12,26 +12,29 @@ export function statementError(
   statement: Statement,
   { keyBytesMax, valueBytesMax }: StatementLimits,
 ): string | undefined {
-  const keyError = `a key is longer than ${keyBytesMax} bytes`;
   const isLong = (key: Uint8Array | undefined): boolean => key !== undefined && key.length > keyBytesMax;
   switch (statement.type) {
     case "read":
     case "lock":
     case "lock-rows":
     case "locked-read":
-      return statement.keys.some(isLong) ? keyError : undefined;
+      return statement.keys.some(isLong) ? longKey(keyBytesMax) : undefined;
     case "scan":
       if (!Number.isSafeInteger(statement.limit) || statement.limit < 0) return "a limit is not a count";
-      return isLong(statement.range.from) || isLong(statement.range.to) ? keyError : undefined;
+      return isLong(statement.range.from) || isLong(statement.range.to) ? longKey(keyBytesMax) : undefined;
     case "scan-ranges":
-      return statement.scans.some(({ range }) => isLong(range.from) || isLong(range.to)) ? keyError : undefined;
+      return statement.scans.some(({ range }) => isLong(range.from) || isLong(range.to))
+        ? longKey(keyBytesMax)
+        : undefined;
     case "compute":
-      return isLong(statement.range.from) || isLong(statement.range.to) ? keyError : undefined;
+      return isLong(statement.range.from) || isLong(statement.range.to) ? longKey(keyBytesMax) : undefined;
     case "write":
       for (const { key, value } of statement.writes) {
-        if (isLong(key)) return keyError;
+        if (isLong(key)) return longKey(keyBytesMax);
         if (value !== undefined && value.length > valueBytesMax) return `a value is longer than ${valueBytesMax} bytes`;
       }
       return undefined;
   }
 }
+
+const longKey = (bytesMax: number): string => `a key is longer than ${bytesMax} bytes`;

@@ -32,6 +32,7 @@
 
 import type { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId, Term } from "../../base/ids.ts";
+import { cachedLatin1 } from "../../base/latin1-cache.ts";
 import { ROW_UNITS } from "../../base/slices.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { CallOptions, GroupHandle, TermConfirmation } from "../../group/handle.ts";
@@ -153,7 +154,8 @@ export class TabletServer {
     this.#limits = limits;
     this.#recoveries = recoveries ?? new RecoveryDriver(options);
     this.#stuck = new StuckTransactions({ machine, suspect: (suspicion) => this.#recoveries.suspect(suspicion) });
-    const latin1 = (bytes: Uint8Array): string => kernels.latin1(bytes);
+    const convert = (bytes: Uint8Array): string => kernels.latin1(bytes);
+    const latin1 = (key: Uint8Array): string => cachedLatin1(key, convert);
     this.#lifecycle = new LeaderLifecycle(
       {
         group,
