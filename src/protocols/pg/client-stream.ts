@@ -214,7 +214,7 @@ export class ClientStream {
 
   /**
    * Resolves when more bytes arrive or the client disconnects. Throws `Fatal`, or rejects with it. `serveNow` is called
-   * first, from the socket's event, and must not throw. If it has served all input and returns true, the wait continues.
+   * first, from the socket's event, and must not throw. If it serves all input and returns true, the wait continues.
    */
   more(timeout?: IdleTimeout, serveNow?: () => boolean): Promise<void> {
     if (this.#charged > UNREAD_BYTES_MAX && this.#load.received.isExhausted) {

@@ -450,7 +450,8 @@ export class PgConnection {
     if (response === undefined) return this.#bind(message, session);
     const stream = this.#stream;
     const isDescribed = stream.peek()?.type === "describe";
-    stream.skip(isDescribed ? 2 : 1); // Sync is handled separately, even if a value cannot be encoded (pg-wire/skip-until-sync)
+    // Sync is handled separately, even if a value cannot be encoded (pg-wire/skip-until-sync).
+    stream.skip(isDescribed ? 2 : 1);
     stream.writer.plain("2");
     if (isDescribed) stream.writer.rowDescription(response.columns, message.resultFormats);
     return this.#sendNow(response, message.resultFormats);

@@ -18,7 +18,8 @@ import type { RangeScans, RowLockState, RowPage } from "../../txn/transaction-se
 import type { CatalogLease } from "../catalog/catalog-lease.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { RowsByKey } from "../dml/planned-change.ts";
-import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { andThen, awaited, type MaybePromise } from "../maybe-promise.ts";
+import { type Producer, ProducerCursor } from "../producer.ts";
 import { concurrentUpdate } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { LockedReadOptions, SqlStatement } from "../storage/sql-statement.ts";
@@ -144,19 +145,25 @@ export class CheckedStatement implements StatementWrites {
     });
   }
 
-  async *scan(range: KeyRange, options?: StatementScanOptions): AsyncGenerator<readonly StoredRow[]> {
-    const lease = this.#isChecked ? undefined : this.#header.lease(this.#version);
-    if (lease === undefined) {
-      if (!this.#isChecked) await this.check();
-      yield* this.#inner.scan(range, options);
-      return;
+  scan(range: KeyRange, options?: StatementScanOptions): AsyncIterable<readonly StoredRow[]> {
+    return this.#isChecked ? this.#inner.scan(range, options) : new ProducerCursor(this.#firstScan(range, options));
+  }
+
+  *#firstScan(range: KeyRange, options: StatementScanOptions | undefined): Producer<readonly StoredRow[]> {
+    const lease = this.#header.lease(this.#version);
+    if (lease === undefined) yield* awaited(this.check());
+    const pages = this.#inner.scan(range, options);
+    try {
+      for (;;) {
+        const page = yield* awaited(pages.next());
+        // The first page takes the snapshot.
+        if (lease !== undefined && !this.#isChecked) yield* awaited(this.#checkWith(lease));
+        if (page === undefined) return;
+        yield page;
+      }
+    } finally {
+      yield* awaited(pages.close());
     }
-    // The first page takes the snapshot.
-    for await (const page of this.#inner.scan(range, options)) {
-      if (!this.#isChecked) await this.#checkWith(lease);
-      yield page;
-    }
-    if (!this.#isChecked) await this.#checkWith(lease);
   }
 
   firstPages(scans: RangeScans): MaybePromise<readonly (RowPage | undefined)[]> {

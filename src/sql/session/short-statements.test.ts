@@ -1,5 +1,5 @@
 /** Synchronous execution, and the caches of parse trees and templates (ADR 96). */
-import { describe, expect, it } from "vitest";
+import { assert, describe, expect, it } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
 import { loadParser, parseStatements } from "../syntax/parse-statement.ts";
@@ -27,6 +27,10 @@ const transfer = (n: number): readonly string[] => [
   `INSERT INTO history VALUES (${n}, -${n})`,
   `INSERT INTO accounts (name, balance) VALUES ('東${n}', ${n}) RETURNING name`,
   `DELETE FROM accounts WHERE id = ${n + 10}`,
+  `SELECT name FROM accounts WHERE id = ${n + 5} FOR UPDATE`,
+  `SELECT id FROM accounts WHERE id BETWEEN ${n + 10} AND 20 ORDER BY id LIMIT 2`,
+  `UPDATE accounts SET name = name || '!' WHERE id > ${n + 12} AND id < 18`,
+  `SELECT id FROM accounts WHERE name = '東${n}'`,
 ];
 
 describe("a short statement in a transaction", () => {
@@ -39,7 +43,7 @@ describe("a short statement in a transaction", () => {
       if (result === undefined || !("type" in result)) return `not synchronous: ${text}`;
       return result.type === "rows" ? result.all?.[0]?.[0] : result.type === "done" && result.tag;
     });
-    expect(results).toEqual(["BEGIN", "UPDATE 1", 97, "INSERT 0 1", "東3", "DELETE 1"]);
+    expect(results).toEqual(["BEGIN", "UPDATE 1", 97, "INSERT 0 1", "東3", "DELETE 1", "ñ8", 14, "UPDATE 2", 23]);
     const { length } = transfer(3);
     expect(counts).toEqual({
       synchronous: before.synchronous + length,
@@ -67,6 +71,16 @@ describe("a short statement in a transaction", () => {
     await memory.cluster.pass(50);
     await other.run("ROLLBACK");
     expect(await memory.until(waiting)).toEqual(["21"]);
+  });
+
+  it("returns the rows before an error", async () => {
+    const { memory, client } = await open(ACCOUNTS);
+    await memory.until(client.session.prepare("", "SELECT 6 / (3 - id) FROM accounts WHERE id < 5", []));
+    await client.session.bind("", "", []);
+    const result = await memory.until(client.session.execute("", 0, true));
+    assert(result.type === "rows");
+    expect(await result.next()).toEqual([[3], [6]]);
+    await expect(result.next()).rejects.toMatchObject({ sqlState: "22012" });
   });
 
   it("fails its transaction with an error", async () => {

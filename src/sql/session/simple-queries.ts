@@ -117,7 +117,7 @@ export class SimpleQueries {
     }
   }
 
-  /** undefined: the statement is not a read by key outside a transaction, or the regular path has to report an error. */
+  /** undefined: it is not a read by key outside a transaction, or the regular path has to report an error. */
   #readDirect(statement: ParsedStatement, match: TemplateMatch | undefined): MaybePromise<DirectResult | undefined> {
     const { block, portals } = this.#session;
     if (block !== undefined || portals.size > 0) return undefined;

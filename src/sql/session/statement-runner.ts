@@ -51,6 +51,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows, collected } from "./buffered-rows.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { executeDdl } from "./execute-ddl.ts";
+import { runFrom, withFirst } from "./first-rows.ts";
 import { FollowerReads } from "./follower-reads.ts";
 import { TemplatePlans } from "./template-plans.ts";
 
@@ -346,10 +347,8 @@ export class StatementRunner implements StatementServices {
       const first = next instanceof Promise ? yield* awaited(next) : next;
       if (first !== undefined) {
         if (first.length >= rowsRequested) yield* awaited(execution.checked.check());
-        // A read by key usually has one batch, and then the result is complete.
-        const mayBeAll = plan.isDirect && rowsRequested === Number.POSITIVE_INFINITY;
-        if (execution.checked.isChecked && !mayBeAll)
-          return { type: "rows", columns, rows: withFirst([first], rows), tag: "SELECT" };
+        if (execution.checked.isChecked)
+          return runFrom(columns, first, rows, rowsRequested === Number.POSITIVE_INFINITY);
         // `SELECT 1 UNION ALL SELECT n FROM t` has not read a table yet.
         const more = rows.next(rowsRequested - first.length);
         const second = more instanceof Promise ? yield* awaited(more) : more;
@@ -478,9 +477,4 @@ function* lockedRows(rows: QueryRows, execution: SessionExecution): Coroutine<re
     if (error instanceof RowChanged) execution.statement.abandon();
     throw error;
   }
-}
-
-function withFirst(first: readonly (readonly SqlRow[])[], rest: QueryRows): QueryRows {
-  const left = first.filter((batch) => batch.length > 0);
-  return { next: (rowsRequested) => left.shift() ?? rest.next(rowsRequested), close: () => rest.close() };
 }

@@ -21,6 +21,7 @@ import type {
   WriteStatement,
 } from "../../txn/transaction-service.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
+import { type Producer, ProducerCursor } from "../producer.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
 import type { HeldLease, LeaseHold } from "./lease-hold.ts";
@@ -147,7 +148,11 @@ export class SqlStatement implements StatementWrites {
     );
   }
 
-  async *scan(range: KeyRange, options: StatementScanOptions = {}): AsyncGenerator<readonly StoredRow[]> {
+  scan(range: KeyRange, options: StatementScanOptions = {}): ProducerCursor<readonly StoredRow[]> {
+    return new ProducerCursor(this.#scan(range, options));
+  }
+
+  *#scan(range: KeyRange, options: StatementScanOptions): Producer<readonly StoredRow[]> {
     const { isReversed: reverse = false, limit = Number.POSITIVE_INFINITY } = options;
     if (limit <= 0) return;
     let remaining = limit;
@@ -174,7 +179,7 @@ export class SqlStatement implements StatementWrites {
     let page = this.#page(readableRange(range, keyBytesMax), reverse, size);
     try {
       for (;;) {
-        const { rows, rest } = page instanceof Promise ? await page : page;
+        const { rows, rest } = page instanceof Promise ? yield* awaited(page) : page;
         remaining -= rows.length;
         if (rest === undefined || remaining <= 0) {
           if (rows.length > 0) yield rows;
@@ -210,13 +215,13 @@ export class SqlStatement implements StatementWrites {
     });
   }
 
-  #page(range: KeyRange, reverse: boolean, limit: number): RowPage | Promise<RowPage> {
+  #page(range: KeyRange, reverse: boolean, limit: number): MaybePromise<RowPage> {
     const now = this.#readNow({ type: "scan", range, reverse, limit });
-    return now?.type === "rows" ? now : this.#nextPage(range, reverse, limit);
+    return now?.type === "rows" ? now : runCoroutine(this.#nextPage(range, reverse, limit));
   }
 
-  async #nextPage(range: KeyRange, reverse: boolean, limit: number): Promise<RowPage> {
-    const result = await this.#read((at) => ({ type: "scan", range, reverse, limit, ...at }));
+  *#nextPage(range: KeyRange, reverse: boolean, limit: number): Coroutine<RowPage> {
+    const result = yield* awaited(this.#read((at) => ({ type: "scan", range, reverse, limit, ...at })));
     assert(result.type === "rows", "a scan returns rows", { type: result.type });
     const { rows } = result;
     const last = rows.at(-1)?.[0];

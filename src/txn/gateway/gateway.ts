@@ -21,7 +21,7 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage } from "../deadlock.ts";
 import type { SendEffect } from "../retried-request.ts";
 import type { FreshRead, Routing, TabletLink } from "../tablet-link.ts";
-import type { ReadRequest, TransactionId } from "../tablet-protocol.ts";
+import type { ReadRequest, RequestOf, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
 import type {
   IsolationLevel,
@@ -65,6 +65,8 @@ export interface GatewayOptions {
 const TICK_MS = 10;
 /** gateway/bounded-scans: about 10 ms of work. Callers yield on their own, and more often than this. */
 const ITERATION_ROWS_MAX = 4_096;
+/** The response to a page requests the next one, so this also limits the depth of the stack. */
+const PAGE_ROWS_MIN = 32;
 /** Maximum keys in one synchronous read: at most 1 ms of work. */
 const KEYS_NOW_MAX = 256;
 /** gateway/delayed-cleanup: at worst, other transactions wait this much longer for the same keys. */
@@ -139,6 +141,7 @@ export class Gateway implements TransactionService {
         if (this.#closing !== undefined) return undefined;
         if (request.type === "lock" || request.type === "locked-read" || request.type === "try-locks")
           return link.lockNow?.(key, request);
+        if (request.type === "scan") return this.#scanNow(key, request);
         return request.type === "read" && request.keys.length <= KEYS_NOW_MAX
           ? link.readNow?.(key, request)
           : undefined;
@@ -179,15 +182,28 @@ export class Gateway implements TransactionService {
 
   readNow(read: PlainRead): ReadResponse | undefined {
     if (this.#closing !== undefined || (read.type !== "read" && this.#rowsNow > ITERATION_ROWS_MAX)) return undefined;
-    const { link, timestamps, clock } = this.#options;
+    const { link, timestamps } = this.#options;
     const local = { link, timestamps, pageRowsMax: this.#defaults["read-committed"].pageRowsMax };
     const response = read.type === "scan-ranges" ? pagesNow(local, read) : readNow(local, read);
     if (response !== undefined && response.at > this.#newest) this.#newest = response.at;
     if (response === undefined || response.type === "values") return response;
-    if (this.#rowsNow === 0) clock.afterIteration(() => (this.#rowsNow = 0));
     for (const page of response.type === "rows" ? [response] : response.pages)
-      this.#rowsNow += (page?.rows.length ?? 0) + 1;
+      this.#countRows((page?.rows.length ?? 0) + 1);
     return response;
+  }
+
+  /** gateway/bounded-scans: a short page of a transaction's scan. */
+  #scanNow(key: Uint8Array, request: RequestOf<"scan">): TabletResponse | undefined {
+    if (request.limit > KEYS_NOW_MAX || this.#rowsNow > ITERATION_ROWS_MAX) return undefined;
+    const response = this.#options.link.readNow?.(key, request);
+    if (response?.type !== "rows") return undefined;
+    this.#countRows(Math.max(PAGE_ROWS_MIN, response.rows.length));
+    return response;
+  }
+
+  #countRows(rows: number): void {
+    if (this.#rowsNow === 0) this.#options.clock.afterIteration(() => (this.#rowsNow = 0));
+    this.#rowsNow += rows;
   }
 
   readOnce(keys: readonly Uint8Array[], at?: Timestamp): Promise<ReadResponse | undefined> {

@@ -151,7 +151,7 @@ export interface RangeSource extends ReadSource<KeyRange> {
   readonly isReversed: boolean;
   /** For an index: reads the row of each entry. undefined: the entry has none. */
   readonly fetch?:
-    | ((entries: readonly StoredRow[], runtime: Runtime) => Promise<readonly (StoredRow | undefined)[]>)
+    | ((entries: readonly StoredRow[], runtime: Runtime) => MaybePromise<readonly (StoredRow | undefined)[]>)
     | undefined;
 }
 

@@ -4,11 +4,13 @@
  * locks would not protect.
  */
 import type { RowLockState } from "../../../txn/transaction-service.ts";
+import { awaited } from "../../maybe-promise.ts";
+import type { Producer } from "../../producer.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { RowLock } from "../bound/bound-tree.ts";
 import { rowChanged } from "../query-plan.ts";
-import { type Batch, batchesOf, fromGenerator, type Operator, type OperatorInfo } from "./operator.ts";
+import { type Batch, fromProducer, type Operator, type OperatorInfo, open } from "./operator.ts";
 import type { Runtime } from "./runtime.ts";
 
 /** The number of rows locked in one batch if the query has no limit. */
@@ -33,44 +35,49 @@ export function lockRows(
   // A join is locked row by row, not table by table.
   const batchSize = locks.length > 1 ? 1 : lockBatchMax;
   const byKey = locks.length === 1 && input.isByKey === true && !isRepeated ? locks[0] : undefined;
-  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
+  function* run(runtime: Runtime): Producer<Batch> {
     const { writes, session } = runtime.execution;
     if (writes === undefined)
       throw new SqlError("25006", "cannot execute SELECT FOR UPDATE in a read-only transaction");
     if (mayStop || isRepeated) runtime.isRowByRow = true; // operator/effects-row-by-row
     let remaining = limit?.(runtime) ?? Number.POSITIVE_INFINITY;
     if (byKey !== undefined) session?.willLockByKey?.(byKey.table, byKey.strength, byKey.wait, mayStop ? 1 : remaining);
-    for await (const batch of batchesOf(input, runtime)) {
-      for (let at = 0; at < batch.length && remaining > 0; ) {
-        let rows = batch.slice(at, at + Math.min(mayStop ? 1 : batchSize, remaining));
-        at += rows.length;
-        for (const [i, { strength, wait, table }] of locks.entries()) {
-          const position = positions[i] as number; // one for each lock
-          const keys = rows.map((row) => row[position] as Uint8Array);
-          let states: readonly RowLockState[];
-          // As in PostgreSQL, NOWAIT and SKIP LOCKED apply only to rows
-          if (wait !== "wait") await session?.lockForWrites(table);
-          try {
-            const withTable = wait === "wait" ? session?.lockRows(table, keys, strength) : undefined;
-            states = await (withTable ?? writes.lock(keys, strength, wait));
-          } catch (error) {
-            throw error instanceof SqlError && error.sqlState === "55P03" && wait === "nowait"
-              ? new SqlError("55P03", `could not obtain lock on row in relation "${table.name}"`, error.fields)
-              : error;
+    const cursor = open(input, runtime);
+    try {
+      for (let batch = yield* awaited(cursor.next()); batch !== undefined; batch = yield* awaited(cursor.next())) {
+        for (let at = 0; at < batch.length && remaining > 0; ) {
+          let rows = batch.slice(at, at + Math.min(mayStop ? 1 : batchSize, remaining));
+          at += rows.length;
+          for (const [i, { strength, wait, table }] of locks.entries()) {
+            const position = positions[i] as number; // one for each lock
+            const keys = rows.map((row) => row[position] as Uint8Array);
+            let states: readonly RowLockState[];
+            // As in PostgreSQL, NOWAIT and SKIP LOCKED apply only to rows
+            if (wait !== "wait") yield* awaited(session?.lockForWrites(table));
+            try {
+              const withTable = wait === "wait" ? session?.lockRows(table, keys, strength) : undefined;
+              states = yield* awaited(withTable ?? writes.lock(keys, strength, wait));
+            } catch (error) {
+              throw error instanceof SqlError && error.sqlState === "55P03" && wait === "nowait"
+                ? new SqlError("55P03", `could not obtain lock on row in relation "${table.name}"`, error.fields)
+                : error;
+            }
+            if (states.includes("changed")) throw rowChanged;
+            rows = rows.filter((_row: SqlRow, r) => states[r] === "locked");
           }
-          if (states.includes("changed")) throw rowChanged;
-          rows = rows.filter((_row: SqlRow, r) => states[r] === "locked");
+          remaining -= rows.length;
+          if (rows.length > 0) yield rows;
         }
-        remaining -= rows.length;
-        if (rows.length > 0) yield rows;
+        if (remaining <= 0) return;
       }
-      if (remaining <= 0) return;
+    } finally {
+      yield* awaited(cursor.close());
     }
   }
   return {
     variables: input.variables,
     info,
     locksByKey: byKey !== undefined,
-    open: (runtime) => fromGenerator(run(runtime)),
+    open: (runtime) => fromProducer(run(runtime)),
   };
 }

@@ -12,6 +12,7 @@
  */
 import { BATCH_BYTES } from "../../budget/budget.ts";
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
+import { type Producer, ProducerCursor } from "../../producer.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { Expression, SortKey, Variable } from "../bound/bound-tree.ts";
@@ -206,13 +207,16 @@ export function fromGenerator(batches: AsyncGenerator<Batch, void>): BatchCursor
   };
 }
 
+/** A cursor for operators that short statements use. The producer yields no empty batch. */
+export const fromProducer = (batches: Producer<Batch>): BatchCursor => new ProducerCursor(batches);
+
 /** Errors that a row's values cause, unlike cancellation, conflicts or resource limits (operator/rows-before-error). */
 export const isDeferrable = (error: unknown, runtime: Runtime): boolean =>
   runtime.defersErrors && error instanceof SqlError && /^(0A|21|22|42|54)/.test(error.sqlState);
 
 /** For a generator that catches an error: first yields its remaining `rows` (operator/rows-before-error). */
 export function* failAfter(rows: Batch, error: unknown, runtime: Runtime): Generator<Batch, never> {
-  if (isDeferrable(error, runtime)) yield rows;
+  if (rows.length > 0 && isDeferrable(error, runtime)) yield rows;
   throw error;
 }
 

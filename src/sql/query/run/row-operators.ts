@@ -1,7 +1,8 @@
 /** Operators that process one row at a time: projection, filter, VALUES, LIMIT. */
 
 import { BATCH_BYTES } from "../../budget/budget.ts";
-import type { MaybePromise } from "../../maybe-promise.ts";
+import { andThen, awaited, type MaybePromise } from "../../maybe-promise.ts";
+import type { Producer } from "../../producer.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -14,6 +15,7 @@ import {
   batchesOf,
   batchRows,
   fromGenerator,
+  fromProducer,
   fromRows,
   isDeferrable,
   type Operator,
@@ -315,41 +317,46 @@ export interface LimitSpec {
 }
 
 export function limit(input: Operator, { count, offset, isTie }: LimitSpec, info: OperatorInfo): Operator {
-  const numberOf = async (
+  const numberOf = (
     compute: AsyncCompute | undefined,
     name: "LIMIT" | "OFFSET",
     runtime: Runtime,
-  ): Promise<number | undefined> => {
-    const value = compute === undefined ? null : await compute([], runtime);
-    if (value === null) return undefined;
-    const number = Number(value);
-    if (number >= 0) return number;
-    throw new SqlError(name === "LIMIT" ? "2201W" : "2201X", `${name} must not be negative`);
-  };
-  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    let skip = (await numberOf(offset, "OFFSET", runtime)) ?? 0;
-    let remaining = (await numberOf(count, "LIMIT", runtime)) ?? Number.POSITIVE_INFINITY;
+  ): MaybePromise<number | undefined> =>
+    andThen(compute === undefined ? null : compute([], runtime), (value) => {
+      if (value === null) return undefined;
+      const number = Number(value);
+      if (number >= 0) return number;
+      throw new SqlError(name === "LIMIT" ? "2201W" : "2201X", `${name} must not be negative`);
+    });
+  function* run(runtime: Runtime): Producer<Batch> {
+    let skip = (yield* awaited(numberOf(offset, "OFFSET", runtime))) ?? 0;
+    let remaining = (yield* awaited(numberOf(count, "LIMIT", runtime))) ?? Number.POSITIVE_INFINITY;
     if (remaining === 0) return;
     let last: SqlRow | undefined;
-    for await (const batch of batchesOf(input, runtime)) {
-      if (skip >= batch.length) {
-        skip -= batch.length;
-        continue;
+    const cursor = open(input, runtime);
+    try {
+      for (let batch = yield* awaited(cursor.next()); batch !== undefined; batch = yield* awaited(cursor.next())) {
+        if (skip >= batch.length) {
+          skip -= batch.length;
+          continue;
+        }
+        let rows = skip === 0 ? batch : batch.slice(skip);
+        skip = 0;
+        if (remaining > 0) {
+          const emitted = rows.length <= remaining ? rows : rows.slice(0, remaining);
+          remaining -= emitted.length;
+          last = emitted.at(-1);
+          yield emitted;
+          if (remaining > 0) continue;
+          if (isTie === undefined) return;
+          rows = rows.slice(emitted.length);
+        }
+        const ties = tiesOf(rows, last, runtime);
+        if (ties.length > 0) yield ties;
+        if (ties.length < rows.length) return;
       }
-      let rows = skip === 0 ? batch : batch.slice(skip);
-      skip = 0;
-      if (remaining > 0) {
-        const emitted = rows.length <= remaining ? rows : rows.slice(0, remaining);
-        remaining -= emitted.length;
-        last = emitted.at(-1);
-        yield emitted;
-        if (remaining > 0) continue;
-        if (isTie === undefined) return;
-        rows = rows.slice(emitted.length);
-      }
-      const ties = tiesOf(rows, last, runtime);
-      if (ties.length > 0) yield ties;
-      if (ties.length < rows.length) return;
+    } finally {
+      yield* awaited(cursor.close());
     }
   }
   const tiesOf = (rows: Batch, last: SqlRow | undefined, runtime: Runtime): Batch => {
@@ -357,5 +364,5 @@ export function limit(input: Operator, { count, offset, isTie }: LimitSpec, info
     return end < 0 ? rows : rows.slice(0, end);
   };
   const locksByKey = input.locksByKey === true;
-  return { variables: input.variables, info, locksByKey, open: (runtime) => fromGenerator(run(runtime)) };
+  return { variables: input.variables, info, locksByKey, open: (runtime) => fromProducer(run(runtime)) };
 }

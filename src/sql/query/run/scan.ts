@@ -3,7 +3,8 @@ import type { KeyRange } from "../../../keyspace/key-range.ts";
 import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
 import { rowOfEntry } from "../../catalog/table-entries.ts";
-import { andThen, type MaybePromise } from "../../maybe-promise.ts";
+import { andThen, awaited, type MaybePromise } from "../../maybe-promise.ts";
+import { cursorOf, itemsOf, type Producer } from "../../producer.ts";
 import type { StatementReads, StoredRow } from "../../storage/statement-reads.ts";
 import { RowReader, type StoredColumn } from "../../values/row-codec.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
@@ -19,6 +20,7 @@ import {
   emptyCursor,
   failAfter,
   fromGenerator,
+  fromProducer,
   type Operator,
   type OperatorInfo,
   type TypedSource,
@@ -112,17 +114,16 @@ export function scan({
     }
     return at;
   };
-  const fetch: NonNullable<RangeSource["fetch"]> = async (entries, runtime) => {
+  const fetch: NonNullable<RangeSource["fetch"]> = (entries, runtime) => {
     const keys = entries.map(([, value]) => rowOfEntry(table.rows, value));
     if (!needsRow) return keys.map((key) => [key, key]);
-    const values = await runtime.execution.reads.get(keys);
     // an entry without its row would mean a corrupt index; the row is authoritative
-    return keys.map((key, i) => values[i] && [key, values[i]]);
+    return andThen(runtime.execution.reads.get(keys), (values) => keys.map((key, i) => values[i] && [key, values[i]]));
   };
   const source: RangeSource = { frame, items: ranges, isReversed, fetch: isIndex ? fetch : undefined };
-  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
+  function* run(runtime: Runtime): Producer<Batch> {
     const found = ranges(runtime);
-    const ordered = found instanceof Promise ? await found : found;
+    const ordered = found instanceof Promise ? yield* awaited(found) : found;
     const all = isReversed ? ordered.toReversed() : ordered;
     const maxRows = limit?.(runtime);
     // with a filter, the scan may have to read more rows than the limit
@@ -136,19 +137,20 @@ export function scan({
     try {
       for (let i = 0; i < all.length; i++) {
         const due = batched === undefined && all.length === 1 ? undefined : runtime.spend(rangeWork); // even if empty
-        if (due !== undefined) await due;
+        if (due !== undefined) yield* awaited(due);
         if (batch.length > 0 && (batch.length >= batchRows || batched?.has(all[i] as KeyRange) !== true)) {
           yield batch;
           batch = [];
         }
         const pending = batched?.firstPage(all, i, entriesMax);
-        const { rows: first, rest } = (pending instanceof Promise ? await pending : pending) ?? {
+        const { rows: first, rest } = (pending instanceof Promise ? yield* awaited(pending) : pending) ?? {
           rows: [],
           rest: all[i],
         };
         const paused = runtime.spend(first.length);
-        if (paused !== undefined) await paused;
-        for (let at = 0; (at = decodeRows(first, at, batch, runtime)) < first.length; ) await runtime.spend(0);
+        if (paused !== undefined) yield* awaited(paused);
+        for (let at = 0; (at = decodeRows(first, at, batch, runtime)) < first.length; )
+          yield* awaited(runtime.spend(0));
         if (rest === undefined || first.length >= entriesMax) continue;
         if (batch.length > 0) yield batch;
         batch = [];
@@ -159,17 +161,23 @@ export function scan({
           firstRows,
           program: program && (() => program(runtime)),
         };
-        for await (const page of runtime.execution.reads.scan(rest, options)) {
-          if (unpacker !== undefined && page.some(isPacked)) {
-            yield* unpacker.rowsOf(page, runtime);
-            continue;
+        const pages = cursorOf(runtime.execution.reads.scan(rest, options));
+        try {
+          for (let page = yield* awaited(pages.next()); page !== undefined; page = yield* awaited(pages.next())) {
+            if (unpacker !== undefined && page.some(isPacked)) {
+              yield* itemsOf(unpacker.rowsOf(page, runtime));
+              continue;
+            }
+            const pause = runtime.spend(page.length);
+            if (pause !== undefined) yield* awaited(pause);
+            const rows = isIndex ? (yield* awaited(fetch(page, runtime))).filter((row) => row !== undefined) : page;
+            for (let at = 0; (at = decodeRows(rows, at, batch, runtime)) < rows.length; )
+              yield* awaited(runtime.spend(0));
+            if (batch.length > 0) yield batch;
+            batch = [];
           }
-          const pause = runtime.spend(page.length);
-          if (pause !== undefined) await pause;
-          const rows = isIndex ? (await fetch(page, runtime)).filter((row) => row !== undefined) : page;
-          for (let at = 0; (at = decodeRows(rows, at, batch, runtime)) < rows.length; ) await runtime.spend(0);
-          yield batch;
-          batch = [];
+        } finally {
+          yield* awaited(pages.close());
         }
       }
     } catch (error) {
@@ -177,7 +185,7 @@ export function scan({
     }
     if (batch.length > 0) yield batch;
   }
-  return { variables, info, typed, open: (runtime) => fromGenerator(run(runtime)) };
+  return { variables, info, typed, open: (runtime) => fromProducer(run(runtime)) };
 }
 
 export interface LookupSpec {
