@@ -192,7 +192,7 @@ export class SqlStatement implements StatementWrites {
         plainRemaining -= rows.length + 1; // a page may contain only deleted rows
         size = Math.min(size * 4, pageRows, remaining);
         if (plainRemaining <= 0 && buildProgram !== undefined)
-          [program, buildProgram] = [await buildProgram(), undefined];
+          [program, buildProgram] = [yield* awaited(buildProgram()), undefined];
         const next = readableRange(rest, keyBytesMax); // it begins one byte after the last key
         page = plainRemaining <= 0 && program !== undefined ? computed(next, program) : this.#page(next, reverse, size);
         // The next iteration sees the failure, unless the caller has stopped
