@@ -19,7 +19,7 @@ import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { childrenOf, conjunctsOf, constantOf, isVolatile, keyOf, readsAny } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
-import { compileAsync } from "../run/compile-expression.ts";
+import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import type { AsyncCompute } from "../run/compute.ts";
 import { batchRows, mapInOrder } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
@@ -235,6 +235,8 @@ function valuesOf(
     );
 }
 
+const NO_ROW: readonly SqlValue[] = [];
+
 /** Encoded key prefixes, one for each combination of the values. */
 export function prefixesOf(
   index: StoredIndex,
@@ -244,19 +246,24 @@ export function prefixesOf(
 ): (runtime: Runtime) => MaybePromise<readonly Uint8Array[]> {
   const storage = storagePrefix(index.storage);
   const columns = keyColumnsOf(index, types).slice(0, equal.length);
+  const typed = columns.map((key, i) => typedAs(key, equal[i]));
+  if (equal.every(({ operator, values }) => operator === "=" && values.length === 1 && !values.some(isAsync))) {
+    const computes = equal.flatMap(({ values }) => values.map((value) => compile(value, layout)));
+    return (runtime) => {
+      const row = computes.map((compute) => compute(NO_ROW, runtime));
+      return row.includes(null) ? [] : [encodeKey(row, typed, types, storage)];
+    };
+  }
   const values = equal.map((comparison) => valuesOf(comparison, layout));
   const [only] = values;
-  const [column] = columns;
-  if (only !== undefined && column !== undefined && values.length === 1) {
-    const typed = [typedAs(column, equal[0])];
-    const keyFor = (value: SqlValue): Uint8Array => concatBytes([storage, encodeKey([value], typed, types)]);
+  if (only !== undefined && values.length === 1) {
+    const keyFor = (value: SqlValue): Uint8Array => encodeKey([value], typed, types, storage);
     return (runtime) => {
       const found = only(runtime);
       if (found instanceof Promise) return found.then((known) => sortedKeys(known, keyFor, runtime));
       return sortedKeys(found, keyFor, runtime);
     };
   }
-  const typed = columns.map((key, i) => typedAs(key, equal[i]));
   return (runtime) =>
     andThen(
       mapInOrder(values, (list) => list(runtime)),
@@ -270,7 +277,7 @@ export function prefixesOf(
             number = Math.floor(number / list.length);
             return value;
           });
-          return concatBytes([storage, encodeKey(row, typed, types)]);
+          return encodeKey(row, typed, types, storage);
         };
         const numbers: number[] = [];
         while (numbers.length < count) numbers.push(numbers.length);
@@ -357,7 +364,7 @@ export function rangesOf(
     const [first, last] = column.isDescending ? [to, from] : [from, to];
     const [opening, closing] = column.isDescending ? [upper, lower] : [lower, upper];
     return found.flatMap((prefix): readonly KeyRange[] => {
-      const null_ = prefixRange(concatBytes([prefix, encodeKey([null], [column], types)]));
+      const null_ = prefixRange(encodeKey([null], [column], types, prefix));
       const all = equal.length === 0 ? entriesOf(prefix) : below(prefix);
       const at = (value: SqlValue, comparison: Comparison | undefined): KeyRange =>
         keysWith(concatBytes([prefix, encode(value, comparison)]), column);

@@ -239,11 +239,12 @@ export function workOf(value: SqlValue): number {
   return sizeOf(value) * (value instanceof Uint8Array ? BYTE_WORK : FORMAT_WORK);
 }
 
-const runtimes = new WeakMap<Execution, Runtime>();
+const RUNTIME: unique symbol = Symbol("runtime");
 
 /** The runtime for expressions outside plans. There is one per execution of a statement. */
 export function runtimeOf(execution: Execution): Runtime {
-  let runtime = runtimes.get(execution);
-  if (runtime === undefined) runtimes.set(execution, (runtime = new Runtime(execution)));
-  return runtime;
+  // A property is much cheaper than an entry of a WeakMap. A copy of the execution gets its own runtime.
+  const holder: Execution & { [RUNTIME]?: Runtime } = execution;
+  const known = holder[RUNTIME];
+  return known?.execution === execution ? known : (holder[RUNTIME] = new Runtime(execution));
 }
