@@ -95,11 +95,11 @@ describe("openDataDirectory()", () => {
       disk.files.set("identity", whole.slice(0, length)); // the last byte is a line break
       expect(await code(open(disk))).toBe("DATA_CORRUPT");
     }
-    for (const text of ["null", "[]", '{"format":4}', '{"format":0,"nodeId":3,"cluster":"blue","incarnation":5}']) {
+    for (const text of ["null", "[]", '{"format":5}', '{"format":0,"nodeId":3,"cluster":"blue","incarnation":5}']) {
       disk.files.set("identity", utf8(text));
       expect(await code(open(disk))).toBe("DATA_CORRUPT");
     }
-    disk.files.set("identity", utf8(fromUtf8(whole).replace('"format": 4', '"format": 5')));
+    disk.files.set("identity", utf8(fromUtf8(whole).replace('"format": 5', '"format": 6')));
     expect(await code(open(disk))).toBe("DATA_NEWER");
   });
 

@@ -167,7 +167,7 @@ describe("completeSettings()", () => {
     [{ timings: { electionMs: 60 } }, "electionMs"],
     [{ timings: { diskStallMs: 5_000 } }, "diskStallMs"],
     [{ timings: { leaseMs: 5_000 } }, "leaseMs"],
-    [{ limits: { keyBytesMax: 1_025 } }, "keyBytesMax must be at most 1024, not 1025"],
+    [{ limits: { keyBytesMax: 3_401 } }, "keyBytesMax must be at most 3400, not 3401"],
     [{ limits: { requestBytesMax: 100_000_000 } }, "requestBytesMax must be at most 62914560, not 100000000"],
     [{ limits: { transactionBytesMax: 32_000_000 } }, "transactionBytesMax must be at most 31457280, not 32000000"],
   ])("rejects %j", (layer, message) => {

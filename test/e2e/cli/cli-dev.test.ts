@@ -295,7 +295,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
   test("a node that cannot start ends the others, and the reason and the next step are reported", async () => {
     if (make === "althing") {
       await mkdir(path.join(folder, "node-2"));
-      const foreign = { format: 4, nodeId: 9, cluster: "elsewhere", consensus: "raft", incarnation: 1, joined: true };
+      const foreign = { format: 5, nodeId: 9, cluster: "elsewhere", consensus: "raft", incarnation: 1, joined: true };
       await writeFile(path.join(folder, "node-2", "identity"), JSON.stringify(foreign));
     }
     const env: Readonly<Record<string, string>> = make === "etcd" ? { PATH: "/nowhere" } : {};
