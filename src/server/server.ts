@@ -246,6 +246,7 @@ function dataServices(
       parser,
       ...budget,
       analyzeMs: options.node.timings.sqlAnalyzeMs,
+      scanThreads: scanThreadsOf(options.node.limits),
       counts: sqlCounts,
       catalogLeaseCounts,
       pause: () => node.store.lane.pause("a query of SQL"),

@@ -49,6 +49,20 @@ export const threadMutants: readonly Mutant[] = [
     why: "the temporary files of a query stay on the disk after its thread has run out of memory",
   },
   {
+    name: "divided-scan-parts-overlap",
+    engine: "unit",
+    invariant: "scan-ahead/exact-position",
+    test: "src/sql/storage/scan-prefetcher.test.ts",
+    edits: [
+      {
+        file: "src/sql/storage/scan-prefetcher.ts",
+        find: "compute({ from: rest.from, to: this.#to })",
+        replace: "compute(rest)",
+      },
+    ],
+    why: "a part of a divided tablet also reads the rows of the next part, so a scan returns them twice",
+  },
+  {
     name: "lost-scan-page-not-retried",
     engine: "unit",
     invariant: "reader-pool/retried-once",

@@ -40,6 +40,8 @@ export interface SqlServerOptions {
   readonly placement?: (
     range: KeyRange,
   ) => readonly { readonly tablet: number; readonly from: Uint8Array; readonly nodes: readonly number[] }[];
+  /** The number of this node's scan threads. A scan assumes that other nodes have as many. Default 1. */
+  readonly scanThreads?: number | undefined;
   /** Runs heavy queries. If absent, all queries run on this thread. */
   readonly queryThreads?: QueryThreadOptions | undefined;
   /** Serves queries on `pg_catalog`. If absent, they are rejected. */

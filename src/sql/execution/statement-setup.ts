@@ -110,6 +110,7 @@ export class StatementSetup {
       plainRows: session.services.plainRows,
       batchSizes: session.services.batchSizes,
       tabletStarts: (range) => session.services.placement?.(range).map(({ from }) => from) ?? [],
+      scanThreads: session.services.scanThreads,
       waits: session.advisoryLocks,
       budget: session.budget,
     });

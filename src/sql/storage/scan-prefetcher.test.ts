@@ -1,6 +1,8 @@
 /** A table in seven tablets: scans with programs read several in parallel, and return the same rows as plain scans. */
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
+import type { RowPage } from "../../txn/transaction-service.ts";
 import { MemoryServer } from "../session/testing/memory-server.ts";
 import { encodeKey } from "../values/key-codec.ts";
 import { textType } from "../values/text-types.ts";
@@ -19,7 +21,7 @@ const keyOf = (id: string): Uint8Array =>
   );
 const starts = ["2", "3", "35", "5", "7", "8"].map(keyOf);
 
-async function setUp(known: readonly Uint8Array[] = starts) {
+async function setUp(known: readonly Uint8Array[] = starts, scanThreads = 1) {
   const server = new MemoryServer(starts.map(fromUtf8));
   const { link } = server.cluster;
   const send = link.send.bind(link);
@@ -36,7 +38,7 @@ async function setUp(known: readonly Uint8Array[] = starts) {
   };
   const transactions = server.cluster.newGateway({ transaction: { pageRowsMax: 3 } });
   const placement = () => known.map((from, tablet) => ({ tablet, from, nodes: [1] }));
-  const ahead = await server.connect(server.newServer(2, { transactions, plainRows: 1, placement }));
+  const ahead = await server.connect(server.newServer(2, { transactions, plainRows: 1, placement, scanThreads }));
   const plain = await server.connect(server.newServer(3, { plainRows: 1e9 }));
   await plain.run(
     "create table t (id text primary key, n int); insert into t select g, g from generate_series(100, 399) g",
@@ -65,6 +67,44 @@ describe.each([
     await server.cluster.pass(100);
     expect(transactions.open).toBe(0);
   });
+});
+
+test("scan-ahead/exact-position: tablets are divided among threads, with the same rows and errors", async () => {
+  const { server, transactions, ahead, plain, computing } = await setUp(starts, 3);
+  await plain.run("insert into t select '1' || g, g from generate_series(1000, 1699) g");
+  const inOneTablet = "select n, count(*) from t where id < '2' group by n order by n";
+  expect(await ahead.rows(inOneTablet)).toEqual(await plain.rows(inOneTablet));
+  expect(computing.most).toBe(3);
+  for (const query of queries) expect(await ahead.rows(query)).toEqual(await plain.rows(query));
+  await server.cluster.pass(100);
+  expect(transactions.open).toBe(0);
+});
+
+test.each([
+  ["evenly spaced", (i: number) => i * 1_000],
+  ["ever sparser", (i: number) => i ** 3],
+  ["in clusters", (i: number) => (i >> 6) * 2 ** 24 + (i & 63)],
+])("scan-ahead/bounded: a divided scan of keys that are %s needs few additional requests", async (_, numberAt) => {
+  const keys = Array.from({ length: 1_000 }, (_, i) => Buffer.from(numberAt(i).toString(16).padStart(8, "0"), "hex"));
+  const calls = { all: 0, now: 0, most: 0 };
+  const compute = async ({ from, to }: KeyRange): Promise<RowPage> => {
+    calls.all++;
+    calls.most = Math.max(calls.most, ++calls.now);
+    await new Promise((resolve) => setImmediate(resolve));
+    calls.now--;
+    const inside = keys.filter((key) => containsKey({ from, to }, key));
+    return { rows: inside.slice(0, 10).map((key) => [key, key]), rest: inside[10] && { from: inside[10], to } };
+  };
+  const whole = { from: Uint8Array.of(0), to: undefined };
+  const ahead = new ScanPrefetcher(whole, [], compute, { partsMax: 4, lastKey: async () => keys.at(-1) });
+  const found: Uint8Array[] = [];
+  for (let rest: KeyRange | undefined = whole; rest !== undefined; ) {
+    const page: RowPage = (await ahead.take(rest)) ?? (await compute(rest));
+    found.push(...page.rows.map(([key]) => key));
+    rest = page.rest;
+  }
+  expect([found, calls.most]).toEqual([keys, 4]);
+  expect(calls.all).toBeLessThan(2 * 100);
 });
 
 test("all tablets are read at the snapshot, and with the transaction's writes", async () => {

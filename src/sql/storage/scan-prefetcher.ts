@@ -1,5 +1,7 @@
 /**
  * Scan prefetching: while a large scan is in one tablet, the next tablets already run its pushed-down program (ADR 31).
+ * The tablet that the scan is in is divided too, so that several of its leader's threads work on it (ADR 97). The keys
+ * that one page has covered give the size of the parts: after a page from 100 to 200, they end at 290, 380 and so on.
  *
  * scan-ahead/exact-position. A page is given to the scan only if it begins exactly at the scan's position. So it does
  *     not matter whether tablet boundaries have moved.
@@ -11,7 +13,14 @@ import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { isCoreError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
-import type { PlainTransaction, RowPage, TransactionService } from "../../txn/transaction-service.ts";
+import type {
+  PlainTransaction,
+  RowPage,
+  StepResult,
+  TransactionService,
+  TransactionStep,
+} from "../../txn/transaction-service.ts";
+import { keyAfter, keyDistance } from "./key-distance.ts";
 
 /** In addition to the tablet that the scan is in. */
 const TABLETS_MAX = 4;
@@ -20,6 +29,13 @@ const BUFFERED_BYTES_MAX = 1024 * 1024;
 
 /** Never fails. Returns undefined if the program did not run. */
 type ComputePage = (range: KeyRange) => Promise<RowPage | undefined>;
+
+export interface SpreadOptions {
+  /** How many parts of one tablet are read at the same time. */
+  readonly partsMax: number;
+  /** Never fails. Returns undefined if the range is empty or cannot be read now. */
+  readonly lastKey: (range: KeyRange) => Promise<Uint8Array | undefined>;
+}
 
 /** A transaction makes one call at a time, so separate transactions prefetch for it at its timestamp, one page each. */
 export class PrefetchReaders {
@@ -31,13 +47,23 @@ export class PrefetchReaders {
   }
 
   async compute(range: KeyRange, program: Uint8Array, at: Timestamp): Promise<RowPage | undefined> {
+    const result = await this.#read({ type: "compute", range, program, at, written: 0 });
+    return result?.type === "computed" ? result.page : undefined;
+  }
+
+  async lastKey(range: KeyRange, at: Timestamp): Promise<Uint8Array | undefined> {
+    const result = await this.#read({ type: "scan", range, reverse: true, limit: 1, at, written: 0 });
+    return result?.type === "rows" ? result.rows[0]?.[0] : undefined;
+  }
+
+  async #read(step: TransactionStep): Promise<StepResult | undefined> {
     let reader: PlainTransaction | undefined;
     try {
       reader = this.#service.begin({ level: "read-committed" });
       this.#open.add(reader);
-      const result = await reader.run([], { type: "compute", range, program, at, written: 0 });
+      const result = await reader.run([], step);
       await reader.commit([]);
-      return result.type === "computed" ? result.page : undefined;
+      return result;
     } catch (error) {
       if (!isCoreError(error)) throw error;
       return undefined; // scan-ahead/optional
@@ -52,37 +78,51 @@ export class PrefetchReaders {
   }
 }
 
-/** The pages of one tablet. */
-class TabletPages {
+/** What the parts of a scan need from it. */
+interface PartOwner {
+  readonly compute: ComputePage;
+  /** May give the end of `rest` to a new part, and then returns the key at which that begins. */
+  divide(part: PartPages, rest: KeyRange, span: bigint): Uint8Array | undefined;
+}
+
+/** The pages of one tablet, or of a part of it. */
+class PartPages {
   /** The start of the next page to be taken. undefined: there are no more. */
   from: Uint8Array | undefined;
-  readonly #to: Uint8Array | undefined;
-  readonly #compute: ComputePage;
+  /** The parts of one tablet have the same object. */
+  readonly tablet: KeyRange;
+  #to: Uint8Array | undefined;
+  readonly #owner: PartOwner;
   readonly #pages: RowPage[] = [];
   #bytes = 0;
   /** The range that has not been requested yet. */
   #rest: KeyRange | undefined;
   #requested: Promise<void> | undefined;
+  /** The distance between the first and the last key of a full page. 0: unknown. */
+  #span: bigint;
 
-  constructor(range: KeyRange, compute: ComputePage) {
+  constructor(range: KeyRange, tablet: KeyRange, owner: PartOwner, span = 0n) {
     this.from = range.from;
+    this.tablet = tablet;
     this.#to = range.to;
     this.#rest = range;
-    this.#compute = compute;
-    this.#request();
+    this.#owner = owner;
+    this.#span = span;
   }
 
-  #request(): void {
-    const range = this.#rest;
-    if (range === undefined || this.#requested !== undefined || this.#bytes >= BUFFERED_BYTES_MAX) return;
-    this.#requested = this.#compute(range).then((page) => {
+  request(): void {
+    const rest = this.#rest;
+    if (rest === undefined || this.#requested !== undefined || this.#bytes >= BUFFERED_BYTES_MAX) return;
+    this.#to = this.#owner.divide(this, rest, this.#span) ?? this.#to;
+    this.#requested = this.#owner.compute({ from: rest.from, to: this.#to }).then((page) => {
       this.#requested = undefined;
       if (this.from === undefined) return;
       this.#rest = page?.rest;
       if (page === undefined) return; // scan-ahead/optional
+      if (page.rest !== undefined) this.#span = keyDistance(rest.from, page.rest.from);
       this.#pages.push(page);
       this.#bytes += bytesOf(page);
-      this.#request();
+      this.request();
     });
   }
 
@@ -93,7 +133,7 @@ class TabletPages {
     this.from = page?.rest?.from;
     if (page === undefined) return undefined;
     this.#bytes -= bytesOf(page);
-    this.#request();
+    this.request();
     const from = this.from ?? this.#to;
     const isLast = from === undefined || (end !== undefined && equalBytes(from, end));
     return { rows: page.rows, rest: isLast ? undefined : { from, to: end } };
@@ -109,18 +149,29 @@ const bytesOf = ({ rows }: RowPage): number =>
   rows.reduce((sum, [key, value]) => sum + 200 + key.length + value.length, 0);
 
 export class ScanPrefetcher {
-  /** The ranges that have not been requested yet, in key order. */
+  readonly #range: KeyRange;
+  /** The tablets that have not been requested yet, in key order. */
   readonly #unrequested: KeyRange[];
-  readonly #compute: ComputePage;
-  #requested: TabletPages[] = [];
+  readonly #spread: SpreadOptions | undefined;
+  readonly #owner: PartOwner;
+  /** In key order. */
+  #requested: PartPages[] = [];
+  #takes = 0;
+  #isStopped = false;
+  /** No part begins after it. It is read when a tablet turns out to have several pages. */
+  #lastKey: Uint8Array | undefined;
+  #lastKeyRead: Promise<void> | undefined;
 
   /** `starts`: the start keys of the tablets, in any order. */
-  constructor({ from, to }: KeyRange, starts: readonly Uint8Array[], compute: ComputePage) {
+  constructor(range: KeyRange, starts: readonly Uint8Array[], compute: ComputePage, spread?: SpreadOptions) {
+    const { from, to } = range;
     const inside = starts
       .filter((start) => compareBytes(start, from) > 0 && (to === undefined || compareBytes(start, to) < 0))
       .sort(compareBytes);
+    this.#range = range;
     this.#unrequested = inside.map((start, i) => ({ from: start, to: inside[i + 1] ?? to }));
-    this.#compute = compute;
+    this.#spread = spread !== undefined && spread.partsMax > 1 ? spread : undefined;
+    this.#owner = { compute, divide: (part, rest, span) => this.#divide(part, rest, span) };
   }
 
   /**
@@ -129,18 +180,56 @@ export class ScanPrefetcher {
    */
   async take(rest: KeyRange): Promise<RowPage | undefined> {
     const isPassed = (from: Uint8Array | undefined): boolean => from === undefined || compareBytes(from, rest.from) < 0;
-    for (const tablet of this.#requested) if (isPassed(tablet.from)) tablet.stop();
+    for (const part of this.#requested) if (isPassed(part.from)) part.stop();
     this.#requested = this.#requested.filter(({ from }) => from !== undefined);
     while (this.#unrequested.length > 0 && isPassed(this.#unrequested[0]?.from)) this.#unrequested.shift();
-    const next = this.#requested.length < TABLETS_MAX ? this.#unrequested.shift() : undefined;
-    if (next !== undefined) this.#requested.push(new TabletPages(next, this.#compute));
-    const [first] = this.#requested;
-    // scan-ahead/exact-position
-    return first?.from !== undefined && equalBytes(first.from, rest.from) ? await first.take(rest.to) : undefined;
+    const tablets = new Set(this.#requested.map(({ tablet }) => tablet));
+    const next = tablets.size < TABLETS_MAX ? this.#unrequested.shift() : undefined;
+    if (next !== undefined) this.#start(this.#requested.length, new PartPages(next, next, this.#owner));
+    if (++this.#takes === 2 && this.#spread !== undefined && !this.#isNext(rest)) await this.#takeOver(rest);
+    return this.#isNext(rest) ? await this.#requested[0]?.take(rest.to) : undefined;
   }
 
   stop(): void {
-    for (const tablet of this.#requested) tablet.stop();
+    this.#isStopped = true;
+    for (const part of this.#requested) part.stop();
     this.#unrequested.length = 0;
+  }
+
+  /** scan-ahead/exact-position */
+  #isNext({ from }: KeyRange): boolean {
+    const first = this.#requested[0]?.from;
+    return first !== undefined && equalBytes(first, from);
+  }
+
+  #start(index: number, part: PartPages): void {
+    this.#requested.splice(index, 0, part);
+    part.request();
+  }
+
+  /** The scan has fetched one page of its first tablet itself, and that was not all. */
+  async #takeOver({ from, to }: KeyRange): Promise<void> {
+    await this.#readLastKey();
+    if (this.#isStopped) return;
+    const tablet = { from, to: this.#requested[0]?.tablet.from ?? to };
+    this.#start(0, new PartPages(tablet, tablet, this.#owner, keyDistance(this.#range.from, from)));
+  }
+
+  #readLastKey(): Promise<void> | undefined {
+    return (this.#lastKeyRead ??= this.#spread?.lastKey(this.#range).then((key) => void (this.#lastKey = key)));
+  }
+
+  /** Only the tablet that the scan is in is divided (scan-ahead/bounded). */
+  #divide(part: PartPages, { from, to }: KeyRange, span: bigint): Uint8Array | undefined {
+    if (this.#spread === undefined || span <= 0n) return undefined;
+    void this.#readLastKey();
+    const parts = this.#requested.filter(({ tablet }) => tablet === part.tablet);
+    if (parts[0] !== this.#requested[0] || parts.length >= this.#spread.partsMax) return undefined;
+    // A part is a little smaller than a page, so that it seldom needs a second request for a few rows.
+    const at = keyAfter(from, (span * 9n) / 10n);
+    if (at === undefined || this.#lastKey === undefined || compareBytes(at, this.#lastKey) > 0) return undefined;
+    if (to !== undefined && compareBytes(at, to) >= 0) return undefined;
+    this.#start(this.#requested.indexOf(part) + 1, new PartPages({ from: at, to }, part.tablet, this.#owner, span));
+    return at;
   }
 }

@@ -51,6 +51,8 @@ export interface SqlTransactionOptions {
   readonly pause?: (() => Promise<void>) | undefined;
   /** Returns the start keys of the tablets in a range. If absent, a scan reads them sequentially. */
   readonly tabletStarts?: TabletStarts | undefined;
+  /** How many threads a tablet's leader probably has for one scan. Default 1. */
+  readonly scanThreads?: number | undefined;
   /** Absent if the session has no other transactions with locks. */
   readonly waits?: SessionWaits | undefined;
   /** Charged for buffered writes until the transaction ends. */
@@ -102,6 +104,7 @@ export class SqlTransaction {
   #readsNow: boolean;
   #hasWritten = false;
   readonly #tabletStarts: TabletStarts | undefined;
+  readonly #scanThreads: number;
   #readers: PrefetchReaders | undefined;
   readonly #waits: SessionWaits | undefined;
   #waitKey: Uint8Array | undefined;
@@ -116,6 +119,7 @@ export class SqlTransaction {
     this.#check = check;
     // SERIALIZABLE has to track its reads.
     this.#tabletStarts = level === "serializable" ? undefined : options.tabletStarts;
+    this.#scanThreads = options.scanThreads ?? 1;
     this.#waits = options.waits;
     this.#budget = options.budget;
     this.#pause = pause;
@@ -292,7 +296,10 @@ export class SqlTransaction {
   #prefetcher(range: KeyRange, program: Uint8Array, { at, written }: Snapshot): ScanPrefetcher | undefined {
     if (this.#tabletStarts === undefined || written > 0) return undefined;
     const readers = (this.#readers ??= new PrefetchReaders(this.#service));
-    return new ScanPrefetcher(range, this.#tabletStarts(range), (batch) => readers.compute(batch, program, at));
+    return new ScanPrefetcher(range, this.#tabletStarts(range), (batch) => readers.compute(batch, program, at), {
+      partsMax: this.#scanThreads,
+      lastKey: (whole) => readers.lastKey(whole, at),
+    });
   }
 
   /** sql-txn/local-read */

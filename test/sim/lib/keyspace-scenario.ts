@@ -87,7 +87,7 @@ export interface KeyspaceRunOptions extends Pick<SqlServerOptions, "catalogLease
   readonly network?: Scenario<KeyspaceNode>["network"];
   /** Other engines, for example slow ones. */
   readonly engines?: (ports: Ports, node: number) => EngineOpener;
-  /** Default: all queries run on the node's thread. */
+  /** Default: all queries run on the node's thread, and a scan reads each tablet sequentially. */
   readonly queryThreads?: (ports: Ports) => QueryThreadOptions;
 }
 
@@ -484,6 +484,7 @@ async function startNode(
     node: config.id,
     firstDatabase: { name: "althing", owner: "althing" },
     queryThreads: queryThreads?.(ports),
+    scanThreads: queryThreads === undefined ? 1 : 3,
     plainRows: 1,
     analyzeMs: 1_000,
     backfillBatchRows: 1,
