@@ -4,7 +4,7 @@
  */
 import { Prng } from "../../src/base/prng.ts";
 import { type PartContext, targetOf } from "./sql-report.ts";
-import { splitInto } from "./sql-servers.ts";
+import { settleLeaders, splitInto } from "./sql-servers.ts";
 import { connectTo } from "./sql-system.ts";
 import { median } from "./stats.ts";
 
@@ -31,6 +31,11 @@ type Values = (n: number, run: number) => unknown[];
 const email = (n: number): string => `${n}@example.org`;
 const minute = (n: number): Date => new Date(FIRST_POST_MS + 60_000 * n);
 const joined = "posts p JOIN users u ON u.id = p.author";
+
+/** Reads a row or an index entry in every part of the keyspace. */
+const EVERY_TABLE = `SELECT (SELECT name FROM users WHERE id = $1), (SELECT id FROM users WHERE email = $2),
+  (SELECT count(title) FROM posts WHERE author = $1), (SELECT id FROM posts WHERE at = $3),
+  (SELECT min(id) FROM jobs WHERE run_at = 3 * $1)`;
 
 const statements: readonly (readonly [name: string, sql: string, values: Values])[] = [
   ["a row by a unique column", "SELECT * FROM users WHERE email = $1", (n) => [email(n)]],
@@ -88,6 +93,9 @@ export async function applicationPart(context: PartContext): Promise<void> {
   const runs = Math.ceil(RUNS * Math.min(1, context.size));
   for (const [pass, tablets] of [1, TABLETS].entries()) {
     await splitInto(own, tablets);
+    await settleLeaders(own, async () => {
+      for (let n = 1; n <= USERS; n += 50) await ours.query(EVERY_TABLE, [n, email(n), minute(n)]);
+    });
     for (const [name, sql, values] of statements) {
       const work = `application: ${name}${tablets > 1 ? `, ${tablets} tablets` : ""}`;
       await report.attempt(work, async () => {

@@ -1,12 +1,12 @@
 /**
  * `npm run bench sql -- --only growth`: loads one table in 50 equal transactions, then updates a fifth of it in one.
- * Meanwhile it samples the memory of each node, the latency of point selects and the terms of the consensus groups.
+ * Meanwhile it samples the memory of each node, the latency of point selects and the leaders of all groups.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { anonymousBytesOf, childrenOf } from "./process-cost.ts";
 import { CREATE_EVENTS, eventLines, kindOf } from "./sql-bulk.ts";
 import { figure, type PartContext, rowCountOf, table } from "./sql-report.ts";
-import { termsOf } from "./sql-servers.ts";
+import { leadersOf, termsOf } from "./sql-servers.ts";
 import { connectTo, copyIn, type System, type Timing, textRows, timed } from "./sql-system.ts";
 import { median } from "./stats.ts";
 
@@ -22,13 +22,17 @@ async function observe(system: System, readable: number, action: () => Promise<v
   const pids = system.pids.flatMap(childrenOf);
   const peaks = pids.map(() => 0);
   const terms = new Map<string, number>();
-  const state = { isRunning: true, worstMs: 0, elections: 0 };
+  const leaders = new Map<number, number>();
+  const state = { isRunning: true, worstMs: 0, elections: 0, moves: 0 };
   const sample = async (): Promise<void> => {
     for (const [i, pid] of pids.entries()) peaks[i] = Math.max(peaks[i] ?? 0, anonymousBytesOf(pid));
     for (const [group, term] of await termsOf(system)) {
-      // The first election of a group that a split has created is not a leader change.
-      state.elections += Math.max(0, term - Math.max(1, terms.get(group) ?? term));
+      state.elections += term - (terms.get(group) ?? term);
       terms.set(group, term);
+    }
+    for (const [tablet, node] of await leadersOf(system)) {
+      if ((leaders.get(tablet) ?? node) !== node) state.moves++;
+      leaders.set(tablet, node);
     }
   };
   const sampling = async (): Promise<void> => {
@@ -50,7 +54,8 @@ async function observe(system: System, readable: number, action: () => Promise<v
     ["duration, s", figure((performance.now() - fromMs) / 1_000), ""],
     ["peak anonymous memory of each node, MB", peaks.map((bytes) => figure(bytes / 1e6)).join("; "), "≤ 1,000"],
     ["slowest point select, ms", figure(state.worstMs), "≤ 60"],
-    ["leader changes, including transfers", String(state.elections), "0"],
+    ["new terms of the meta group", String(state.elections), "0"],
+    ["leader changes of tablets, including planned transfers after splits", String(state.moves), "0"],
   ];
 }
 

@@ -17,6 +17,7 @@ import { connectTo, type System, textRows } from "./sql-system.ts";
 /** Only the first port is known to be free, and `dev` also needs some of the following ones. */
 const START_ATTEMPTS = 5;
 const SPLIT_MS = 30_000;
+const SETTLE_MS = 14_000;
 
 export const althingName = (nodes: number): string => `Althing, ${nodes === 1 ? "one node" : `${nodes} nodes`}`;
 
@@ -91,12 +92,25 @@ export async function startPostgres(nodes: number): Promise<System> {
   return system;
 }
 
+const apiOf = ({ port }: System): ApiClient =>
+  new ApiClient([`http://127.0.0.1:${port}`], { timeoutMs: SPLIT_MS, signal: new AbortController().signal });
+
+/** The node that leads each tablet. Tablets without a reachable leader are missing. */
+export async function leadersOf(system: System): Promise<ReadonlyMap<number, number>> {
+  const { tablets } = await apiOf(system).get("tablets", tabletsResponse);
+  return new Map(tablets.flatMap(({ tablet, leader }) => (leader === null ? [] : [[tablet, leader.node]])));
+}
+
+/** Under load, the leaders of SQL's tablets move to one node. Repeats `load` until they have, or time is up. */
+export async function settleLeaders(system: System, load: () => Promise<unknown>): Promise<void> {
+  const endMs = performance.now() + SETTLE_MS;
+  do await load();
+  while (new Set((await leadersOf(system)).values()).size > 1 && performance.now() < endMs);
+}
+
 /** Splits the largest tablet in its middle until there are `count` tablets. */
-export async function splitInto({ port }: System, count: number): Promise<void> {
-  const api = new ApiClient([`http://127.0.0.1:${port}`], {
-    timeoutMs: SPLIT_MS,
-    signal: new AbortController().signal,
-  });
+export async function splitInto(system: System, count: number): Promise<void> {
+  const api = apiOf(system);
   const sizeOf = ({ leader }: TabletJson): number => leader?.sizeBytes ?? 0;
   for (;;) {
     const tablets = await until("every tablet has a leader", SPLIT_MS, async () => {
@@ -109,7 +123,7 @@ export async function splitInto({ port }: System, count: number): Promise<void> 
   }
 }
 
-/** The highest term of each consensus group. Empty for PostgreSQL. */
+/** The highest term of each consensus group that has metrics. Empty for PostgreSQL. */
 export async function termsOf({ name, nodePorts = [] }: System): Promise<ReadonlyMap<string, number>> {
   const terms = new Map<string, number>();
   for (const port of nodePorts) {

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../src/base/prng.ts";
 import { orderEntry } from "./order-entry.ts";
 import { type PartContext, rowCountOf } from "./sql-report.ts";
-import { splitInto } from "./sql-servers.ts";
+import { settleLeaders, splitInto } from "./sql-servers.ts";
 import {
   connectTo,
   copyIn,
@@ -66,6 +66,7 @@ async function compare(
   const ofPeer = new Map<Workload, Measured[]>();
   for (const tablets of [1, TABLETS]) {
     await splitInto(own, tablets);
+    let isSettled = false;
     for (const workload of workloads.filter(({ isOnOneTablet }) => tablets === 1 || isOnOneTablet !== true)) {
       const ports = workload.isAtEveryNode === true ? (own.nodePorts ?? []) : [own.port];
       for (const [i, port] of ports.entries()) {
@@ -74,7 +75,9 @@ async function compare(
         await report.attempt(work, async () => {
           const [ours, theirs]: [Measured[], Measured[]] = [[], ofPeer.get(workload) ?? []];
           ofPeer.set(workload, theirs);
-          await measure({ ...own, port }, workload, seconds); // warm-up: V8 compiles the code
+          const warmUp = (): Promise<unknown> => measure({ ...own, port }, workload, seconds); // V8 compiles the code
+          await (isSettled ? warmUp() : settleLeaders(own, warmUp));
+          isSettled = true;
           for (let round = 0; round < rounds; round++) {
             ours.push(await measure({ ...own, port }, workload, seconds));
             if (theirs.length < rounds) theirs.push(await measure(peer, workload, seconds));
