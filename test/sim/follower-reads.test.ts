@@ -40,12 +40,16 @@ async function append(
   value: number,
 ): Promise<TransactionOutcome> {
   const transaction = service.begin({ level: "serializable" });
-  const read = await transaction.run([], { type: "read", keys: chosen, lock: "update" });
-  if (read.type === "failed") return read.outcome;
-  assert(read.type === "values", "a read returns values");
-  return await transaction.commit(
-    chosen.map((key, i) => ({ key, value: encodeValue("put", jsonValues, [...listOf(read.values[i]), value]) })),
-  );
+  try {
+    const read = await transaction.run([], { type: "read", keys: chosen, lock: "update" });
+    if (read.type === "failed") return read.outcome;
+    assert(read.type === "values", "a read returns values");
+    return await transaction.commit(
+      chosen.map((key, i) => ({ key, value: encodeValue("put", jsonValues, [...listOf(read.values[i]), value]) })),
+    );
+  } finally {
+    transaction.abort(); // a call that fails with an error leaves the transaction open
+  }
 }
 
 /** Writers append to two of the lists. Readers get all lists from their own node, or not at all. */
