@@ -22,8 +22,8 @@
  *     elected after the request was sent, so its low-water mark is above the request's timestamp.
  * tablet-server/proved-timestamp. A proof that began after a timestamp was issued holds for all reads at or below that
  *     timestamp in the same term, because every later leader writes only above it. So a snapshot needs one proof per
- *     tablet. A validation of locks is about the present, and always needs a new proof. So does a read of the
- *     transaction's own run, to which a later leader may have added rows.
+ *     tablet. A validation of locks, and a read of the transaction's own run, always need a new proof. So does a read
+ *     of the transaction's own run, to which a later leader may have added rows.
  *
  * What tablet-server/proof-then-read prevents: n1 leads, and is suspended for a minute. n2 is elected, and commits
  * a=new. n1 wakes up with a read of a in its queue, and still believes that it leads. The round of heartbeats, which
