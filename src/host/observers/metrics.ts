@@ -94,7 +94,7 @@ export const counters = {
 /** Gauges are set by an event, or when the metrics are collected. */
 export const gauges = {
   threads: {
-    name: "althing_threads",
+    name: "althing_thread_pool_size",
     help: "Worker threads that are running or starting, by pool (query, scan).",
     labels: ["pool"],
   },
