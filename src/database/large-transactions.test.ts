@@ -1,5 +1,6 @@
 /** `db.transaction` beyond the size of a call and of the write buffer, embedded and through a remote gateway. */
 import { describe, expect, it } from "vitest";
+import { utf8 } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";
 import { defaultTxnLimits, LEADER_DISK_FULL } from "../txn/txn-limits.ts";
 import { type Database, openDatabase } from "./database.ts";
@@ -27,6 +28,19 @@ function remoteOf(cluster: MemoryCluster): Database {
   const link = new RemoteLink([sessions], clock);
   return openDatabase(new RemoteTransactions({ link, limits, clock, random }), { clock, random });
 }
+
+it("run-commit/timestamp-after-seals: also if the commit is the first call, which takes two timestamps", async () => {
+  const cluster = new MemoryCluster([], { transaction });
+  let readAt = 0;
+  cluster.link.onSend = ({ type }) => {
+    if (type === "flush") void cluster.link.take(1).then((at) => (readAt = at));
+    return undefined;
+  };
+  const writes = keys.map((key) => ({ key: utf8(key), value: utf8("1") }));
+  const outcome = await cluster.until(cluster.gateway.begin({ level: "serializable" }).commit(writes));
+  expect(readAt).toBeGreaterThan(0);
+  expect(outcome.type === "committed" && outcome.at).toBeGreaterThan(readAt);
+});
 
 describe.each(["embedded", "remote"] as const)("a large transaction, %s", (kind) => {
   function open(): { cluster: MemoryCluster; db: Database; count: () => Promise<number> } {

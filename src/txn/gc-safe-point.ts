@@ -46,6 +46,9 @@ export interface GcThresholds {
   readonly forget: Timestamp;
 }
 
+/** A round with these removes nothing, and only collects the responses. */
+export const NO_THRESHOLDS: GcThresholds = { horizon: TIMESTAMP_ZERO, forget: TIMESTAMP_ZERO };
+
 export class GcSafePoint {
   readonly #historyMs: number;
   #forget: Timestamp = TIMESTAMP_ZERO;

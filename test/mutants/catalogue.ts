@@ -8,6 +8,7 @@ import { fileSpaceMutants } from "./file-space.ts";
 import { filesMutants } from "./files.ts";
 import { groupMutants } from "./group.ts";
 import { keyspaceMutants } from "./keyspace.ts";
+import { largeTransactionMutants } from "./large-transactions.ts";
 import { livenessMutants } from "./liveness.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
@@ -42,6 +43,7 @@ export const mutants: readonly Mutant[] = [
   ...walMutants,
   ...oracleMutants,
   ...txnMutants,
+  ...largeTransactionMutants,
   ...readMutants,
   ...lockAndBatchMutants,
   ...plannerMutants,

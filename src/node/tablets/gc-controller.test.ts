@@ -69,7 +69,7 @@ test("overwritten versions stay for `historyMs`, however fast the timestamps ris
     return undefined;
   });
   await collecting.pass(2, 500_000); // the timestamp of one second ago is not known yet
-  expect(horizons).toEqual([]);
+  expect(horizons.splice(0)).toEqual([0, 0]); // safe-point/open-runs: these rounds only ask
   await collecting.pass(1, 500_000);
   expect(horizons).toEqual([1_500_000]);
   await collecting.pass(2, 20_000_000); // the timestamps run faster than the clock

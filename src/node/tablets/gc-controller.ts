@@ -13,7 +13,7 @@ import type { TabletMap } from "../../keyspace/tablet-map.ts";
 import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
-import { GcSafePoint, type GcThresholds, type SettledKeys } from "../../txn/gc-safe-point.ts";
+import { GcSafePoint, type GcThresholds, NO_THRESHOLDS, type SettledKeys } from "../../txn/gc-safe-point.ts";
 import { decodeResult } from "../../txn/tablet/tablet-command-codec.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 
@@ -94,7 +94,8 @@ export class GcController {
       await this.#oldestHeld(retainedMs < historyMs),
       retainedMs,
     );
-    if (thresholds !== undefined) safePoint.onResponses(await this.#callAll(thresholds));
+    // safe-point/open-runs: a new controller learns of them before it first raises the horizon.
+    safePoint.onResponses(await this.#callAll(thresholds ?? NO_THRESHOLDS));
     return "idle";
   }
 

@@ -80,6 +80,8 @@ type Phase =
   | { readonly type: "resolving"; readonly call: RetriedKeysRequest }
   | { readonly type: "ended" };
 
+/** A large transaction gets this many times the timeout: its heartbeats are less frequent, and a retry costs more. */
+const RUN_TIMEOUTS = 4;
 const NOTHING: readonly RecoveryEffect[] = [];
 
 export class Recovery {
@@ -178,7 +180,7 @@ export class Recovery {
         return this.#resolve(state, this.#keys);
       case "none":
       case "staging":
-        if (heartbeatAgeMs < this.#options.heartbeatTimeoutMs) {
+        if (heartbeatAgeMs < (this.#isRun ? RUN_TIMEOUTS : 1) * this.#options.heartbeatTimeoutMs) {
           call.scheduleRetry(nowMs);
           return NOTHING;
         }

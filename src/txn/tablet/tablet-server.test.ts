@@ -274,6 +274,13 @@ describe("TabletServer: reads without a round, at a leader that is cut off", () 
     });
   });
 
+  test("tablet-server/proved-timestamp: a proof does not cover a read of the transaction's own run", async () => {
+    await cutOff(3, async ({ server, before, teller }) => {
+      const own = { ...before, transaction: teller.begin(), sequence: 1 };
+      expect([server.readNow(own), await confirmed(server, own, 0)]).toEqual([undefined, "unavailable"]);
+    });
+  });
+
   test.each([
     { nodes: 3, ahead: 0, response: "values" },
     { nodes: 3, ahead: 1, response: "unavailable" },

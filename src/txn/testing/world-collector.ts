@@ -5,7 +5,7 @@
 import type { GroupId } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import { GcSafePoint, type GcThresholds, type SettledKeys } from "../gc-safe-point.ts";
+import { GcSafePoint, type GcThresholds, NO_THRESHOLDS, type SettledKeys } from "../gc-safe-point.ts";
 import { CachedMap, type WorldDirectory } from "./world-directory.ts";
 
 /** The part of `txn-world.ts` that the collector uses. */
@@ -52,8 +52,7 @@ export class WorldCollector {
   #collect(): void {
     const world = this.#world;
     if (world.prng.chance(TAKEOVER)) this.#safePoint = new GcSafePoint(this.#historyMs);
-    const thresholds = this.#safePoint.next(world.oracle(), world.nowMs);
-    if (thresholds === undefined) return this.#wait();
+    const thresholds = this.#safePoint.next(world.oracle(), world.nowMs) ?? NO_THRESHOLDS;
     const responses: SettledKeys[] = [];
     this.#map.renew();
     for (const { tablet } of this.#map.descriptors) {

@@ -7,7 +7,7 @@
  *
  * - no change of a tablet is running, and each tablet has exactly the members that the directory names;
  * - the ranges of the replicas cover all keys without gaps, and are those of the directory;
- * - no intent, no lock, no waiting transaction and no staged transaction remains;
+ * - no intent, no run, no lock, no waiting transaction and no staged transaction remains;
  * - all replicas of a tablet have applied the same entries, and have equal contents (by digest);
  * - every node completes a transaction that involves all tablets.
  */
@@ -78,6 +78,7 @@ export interface KeyspaceRunOptions extends Pick<SqlServerOptions, "catalogLease
   readonly faults?: Scenario<KeyspaceNode>["faults"] | readonly FaultKind[];
   readonly tuning?: KeyspaceTuning;
   readonly awakeGroupsMax?: number;
+  readonly writeBufferRowsMax?: number;
   /** Leaders have leases, and clients read what a node can answer at once. */
   readonly readsNow?: boolean;
   /** Default: 400 with `readsNow`, otherwise no leases. */
@@ -106,6 +107,8 @@ export interface Tally {
   gathers: number;
   /** Reads without a transaction. */
   readsNow: number;
+  /** By the nodes that run at the end. */
+  flushedBytes: number;
   /** The time from the end of the faults until the checks above held. */
   tidyMs: number;
 }
@@ -182,6 +185,7 @@ export function keyspaceScenario(
     merges: 0,
     gathers: 0,
     readsNow: 0,
+    flushedBytes: 0,
     tidyMs: 0,
   };
   const busy = loads.length * clients;
@@ -350,6 +354,7 @@ async function end(
   for (let node = 1; node <= client.nodes; node++) {
     await untilTrue("every node serves every tablet", async () => {
       const call = await client.call(node, (at) => visit(at), { timeoutMs: 20_000 });
+      if (call.type === "response") tally.flushedBytes += call.value;
       return call.type === "response"
         ? undefined
         : `node ${node}: ${call.type === "error" ? String(call.error) : call.type}`;
@@ -370,8 +375,8 @@ async function end(
   tally.tidyMs = client.nowMs - beganMs;
 }
 
-/** One transaction that reads the first key of each tablet and writes to it. */
-async function visit({ keyspace, database }: KeyspaceNode): Promise<void> {
+/** One transaction that reads the first key of each tablet and writes to it. Returns the node's flushed bytes. */
+async function visit({ keyspace, database }: KeyspaceNode): Promise<number> {
   const tablets = await keyspace.admin.tablets();
   const starts = tablets.map(({ range }) => range.from).filter((from) => from.length > 0);
   const raw = keyspace.service.begin({ level: "serializable" });
@@ -384,6 +389,7 @@ async function visit({ keyspace, database }: KeyspaceNode): Promise<void> {
   const outcome = await raw.commit(starts.map((key, i) => ({ key, value: read.values[i] })));
   if (outcome.type !== "committed") throw new AlthingError("TXN_RETRY", `Cannot visit the tablets: ${outcome.type}`);
   await database.put("visited", 1);
+  return keyspace.runCounts.flushedBytes;
 }
 
 type Declared = Awaited<ReturnType<typeof declared>>[number];
@@ -400,6 +406,7 @@ interface ReplicaView {
   readonly epoch: number;
   readonly intents: number;
   readonly staging: number;
+  readonly runs: number;
 }
 
 async function viewsOf(node: number, { keyspace }: KeyspaceNode): Promise<readonly ReplicaView[]> {
@@ -416,7 +423,7 @@ async function viewsOf(node: number, { keyspace }: KeyspaceNode): Promise<readon
       const { from, to } = facts.range;
       const { applied } = group;
       const { crc, rows } = await store.digest();
-      const counts = { intents: intents.intents.length, staging: staging.transactions.length };
+      const counts = { intents: intents.intents.length, staging: staging.transactions.length, runs: store.runs.length };
       return { node, tablet, applied, digest: `${crc}/${rows}`, from, to, epoch: facts.epoch, ...counts };
     });
   return await Promise.all(views);
@@ -445,6 +452,7 @@ function untidy(tablets: readonly Declared[], views: readonly ReplicaView[]): st
         view.to === undefined ? range.to === undefined : range.to !== undefined && equalBytes(view.to, range.to);
       if (!equalBytes(view.from, range.from) || !sameEnd || view.epoch !== epoch) return `${name} has another range`;
       if (view.intents + view.staging > 0) return `${name} has ${view.intents} intents, ${view.staging} staged`;
+      if (view.runs > 0) return `${name} has ${view.runs} provisional runs`;
       if (view.applied !== first?.applied) return `${name} has applied ${view.applied}, not ${first?.applied}`;
       assert(view.digest === first.digest, "replicas that have applied the same hold the same", { first, view });
     }
@@ -545,6 +553,7 @@ export function configOf(id: number, nodes: number, options: KeyspaceRunOptions)
       dirtyBytesMax: 8 * 1024,
       logBytesKept: 4 * 1024,
       awakeGroupsMax,
+      writeBufferRowsMax: options.writeBufferRowsMax ?? defaultLimits.writeBufferRowsMax,
     },
   };
 }
