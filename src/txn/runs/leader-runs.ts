@@ -69,12 +69,13 @@ export class LeaderRuns {
   }
 
   /** run/is-lock, leader-runs/respects-locks */
-  holders(name: string): readonly RunHolder[] {
+  holders(name: string, except?: TransactionId): readonly RunHolder[] {
     if (this.#state.runs.length === 0 && this.#flushes.size === 0) return NO_HOLDERS;
     const key = keyOfName(name);
-    const holders = runHolders(this.#state, key);
+    const holders = runHolders(this.#state, key, except);
     for (const { transaction, segment, span } of this.#flushes.values()) {
-      const cursor = containsKey(span, key) ? segmentCursor(segment, singleKeyRange(key)) : undefined;
+      const cursor =
+        transaction !== except && containsKey(span, key) ? segmentCursor(segment, singleKeyRange(key)) : undefined;
       if (cursor?.isValid === true) holders.push({ transaction, rank: rankAt(cursor) });
     }
     return holders;

@@ -42,11 +42,11 @@ export function oldestRunOf({ runs: [oldest] }: RunReader): Timestamp | undefine
   return oldest && startOf(ownerOf(oldest));
 }
 
-/** run/is-lock: the transactions whose runs hold the key. */
-export function runHolders(state: RunReader, key: Uint8Array): RunHolder[] {
+/** run/is-lock: the transactions whose runs hold the key. The run of `except` is not searched. */
+export function runHolders(state: RunReader, key: Uint8Array, except?: TransactionId): RunHolder[] {
   const holders: RunHolder[] = [];
   for (const run of state.runs) {
-    if (!containsKey(run.span, key)) continue;
+    if (run.owner === except || !containsKey(run.span, key)) continue;
     const cursor = state.runCursor(run.owner, singleKeyRange(key));
     const rank = cursor.isValid ? rankAt(cursor) : -1;
     if (rank >= 0) holders.push({ transaction: ownerOf(run), rank });

@@ -37,8 +37,10 @@ export interface LockTableOptions {
   /** Hints are numbered from here: above all numbers of earlier lock tables. */
   readonly firstGrant?: number;
   /** The holders of a key that the table does not store. When one of them ends, the caller calls `serveAll`. */
-  readonly runHolders?: (name: string) => readonly RunHolder[];
+  readonly runHolders?: RunHolders;
 }
+
+export type RunHolders = (name: string, except?: TransactionId) => readonly RunHolder[];
 
 /** run/is-lock */
 export interface RunHolder {
@@ -99,7 +101,7 @@ const held = ({ hint, pin }: Holder): MaybeRank => combineRanks(hint, pin);
 
 export class LockTable {
   readonly #entriesMax: number;
-  readonly #runHolders: (name: string) => readonly RunHolder[];
+  readonly #runHolders: RunHolders;
   readonly #locks = new Map<string, Lock>();
   /** The locks that each transaction holds. */
   readonly #held = new Map<TransactionId, Set<Lock>>();
@@ -155,7 +157,8 @@ export class LockTable {
   }
 
   #enqueue(lock: Lock, request: LockRequest, rank: StrengthRank): LockReply {
-    const run = this.#runHolders(lock.name).find(({ transaction }) => transaction === request.transaction);
+    const runs = lock.waiters.length === 0 ? NO_RUNS : this.#runHolders(lock.name); // only the position depends on them
+    const run = runs.find(({ transaction }) => transaction === request.transaction);
     const isUpgrade = run !== undefined || lock.holders.has(request.transaction);
     const isHeld = run !== undefined && rankCovers(run.rank, rank);
     const position = isHeld ? 0 : isUpgrade ? firstWithoutHold(lock) : lock.waiters.length;
@@ -349,11 +352,9 @@ export class LockTable {
   }
 
   #conflictingRuns(name: string, transaction: TransactionId, rank: StrengthRank): readonly TransactionId[] {
-    const runs = this.#runHolders(name);
+    const runs = this.#runHolders(name, transaction);
     if (runs.length === 0) return NO_TRANSACTIONS;
-    return runs.flatMap((run) =>
-      run.transaction !== transaction && ranksConflict(run.rank, rank) ? [run.transaction] : [],
-    );
+    return runs.flatMap((run) => (ranksConflict(run.rank, rank) ? [run.transaction] : []));
   }
 
   /** lock-table/grant-number: numbers up to `grant` may have been issued for keys that this table did not have. */

@@ -42,7 +42,7 @@ import type {
 } from "../tablet-protocol.ts";
 import { TOO_MANY_LOCKS, type TxnLimits } from "../txn-limits.ts";
 import type { InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
-import { LockTable, type RunHolder, type WaitEdge } from "./lock-table.ts";
+import { LockTable, type RunHolders, type WaitEdge } from "./lock-table.ts";
 import { valueOf } from "./stored-value.ts";
 import { TransactionHeartbeats } from "./transaction-heartbeats.ts";
 import { intentOn, intentStrength } from "./transaction-records.ts";
@@ -59,7 +59,7 @@ export interface RowLocksPort {
   readonly low: Timestamp;
   readonly latin1: (bytes: Uint8Array) => string;
   /** run/is-lock */
-  readonly runHolders: (name: string) => readonly RunHolder[];
+  readonly runHolders: RunHolders;
   respond(id: number, response: TabletResponse): void;
   /** Called when the request has to wait. */
   blocked(id: number, transaction: TransactionId, by: readonly Blocker[]): void;

@@ -149,7 +149,7 @@ export class TabletLeader {
       limits,
       low: served,
       latin1,
-      runHolders: (name) => this.#runs.holders(name),
+      runHolders: (name, except) => this.#runs.holders(name, except),
       respond: (id, response) => this.#respond(id, response),
       blocked: (id, transaction, by) => void this.#effects.push({ type: "blocked", id, transaction, by }),
     });

@@ -177,8 +177,8 @@ function checkRuns(
 ): TabletResult | undefined {
   for (const held of [...writes, ...locks]) {
     const rank = rankOf("value" in held ? strengthOfWrite(held) : held.strength);
-    for (const holder of runHolders(state, held.key))
-      if (holder.transaction !== transaction && ranksConflict(holder.rank, rank)) return blockedBy(held.key, holder);
+    for (const holder of runHolders(state, held.key, transaction))
+      if (ranksConflict(holder.rank, rank)) return blockedBy(held.key, holder);
   }
   for (const range of reads) {
     const writer = sealedWriter(state, range, at, transaction);

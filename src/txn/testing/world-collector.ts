@@ -5,6 +5,7 @@
 import type { GroupId } from "../../base/ids.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import type { RunReader } from "../../keyspace/runs/provisional-run.ts";
 import { GcSafePoint, type GcThresholds, NO_THRESHOLDS, type SettledKeys } from "../gc-safe-point.ts";
 import { CachedMap, type WorldDirectory } from "./world-directory.ts";
 
@@ -21,6 +22,7 @@ interface CollectedWorld {
 
 interface CollectedTablet {
   readonly tablet: GroupId;
+  readonly state: RunReader;
   collect(thresholds: GcThresholds, onResponses: (response: SettledKeys) => void): void;
 }
 
@@ -53,6 +55,9 @@ export class WorldCollector {
     const world = this.#world;
     if (world.prng.chance(TAKEOVER)) this.#safePoint = new GcSafePoint(this.#historyMs);
     const thresholds = this.#safePoint.next(world.oracle(), world.nowMs) ?? NO_THRESHOLDS;
+    // Without runs such a round has no effect.
+    if (thresholds === NO_THRESHOLDS && world.tablets.every(({ state }) => state.runs.length === 0))
+      return this.#wait();
     const responses: SettledKeys[] = [];
     this.#map.renew();
     for (const { tablet } of this.#map.descriptors) {

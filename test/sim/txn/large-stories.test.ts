@@ -16,7 +16,7 @@ const ingest = (value: unknown, ...keys: string[]): Extract<Step, { readonly typ
 });
 
 /** Reads a key that no other transaction writes, until `isDone`. */
-function* idle(isDone: () => boolean): Generator<Step, void, never> {
+function* idle(isDone: () => boolean): Generator<Step, void, unknown> {
   while (!isDone()) yield { type: "read", keys: [utf8("idle")] };
 }
 

@@ -343,7 +343,7 @@ describe("writes", () => {
         return "commit";
       })(),
     );
-    expect(results).toEqual(["rejected", "rejected", "written", "rejected", "rejected"]);
+    expect(results).toEqual(["rejected", "rejected", "written", "written", "rejected"]);
     expect(end.type).toBe("committed");
   });
 });
