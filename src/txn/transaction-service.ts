@@ -188,8 +188,8 @@ export interface PlainTransaction {
   abandonLocks?(position: number): void;
   /**
    * At any time, once per lease: replaces what the transaction has under its lease by ordinary locks and reads.
-   * Resolves with false if a lock was not granted, or the transaction began to commit or ended first. Absent: the
-   * transaction must not be given a lease.
+   * Resolves with false if a lock was not granted, or the commit has begun: then it may still rely on the lease.
+   * Absent: the transaction must not be given a lease.
    */
   transferLocks?(): Promise<boolean>;
 }

@@ -144,7 +144,7 @@ export class CatalogLeases implements LeaseRevoker {
     const nowMs = clock.monotonicMs();
     const ageMs = nowMs - leases.demand.sinceMs;
     if (ageMs < 0 || leases.acquiring !== undefined || this.#isClosed) return;
-    if (leases.demand.version !== version || ageMs > leaseMs / RENEWALS_PER_LEASE)
+    if (leases.demand.version < version || ageMs > leaseMs / RENEWALS_PER_LEASE)
       leases.demand = { version, sinceMs: nowMs, checks: 0 };
     if (++leases.demand.checks < checksMin || transactions.takeTimestamps === undefined) return;
     leases.acquiring = this.#acquire(leases).finally(() => {

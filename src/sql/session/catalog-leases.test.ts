@@ -122,6 +122,15 @@ describe("with a live node", () => {
     expect(await a.run("commit")).toEqual(["COMMIT"]);
   });
 
+  test("a transaction that has failed does not delay DDL until its ROLLBACK", async () => {
+    const { ddl, a, link, timed } = await setUp();
+    link.readsNow = false;
+    await a.run("begin; update tä set n = 0 where id = 1; savepoint s");
+    link.changeLeaders();
+    expect((await a.run("select n from tä")).join()).toMatch(/^40001/);
+    expect((await timed(ddl, "drop table u")).ms).toBeLessThan(200);
+  });
+
   test("a transaction can run DDL on a table that it has written under the lease", async () => {
     const { a } = await setUp();
     const results = await a.run(`begin; insert into tä values (3, 30); create index on tä (n); commit; ${BY_INDEX}`);

@@ -81,6 +81,12 @@ test.each([
   expect([await leasedSteps([], text), await leasedSteps(eightTablets, text)]).toEqual([steps, steps]);
 });
 
+test("an UPDATE of a row that was selected FOR UPDATE sends nothing", async () => {
+  const text = `BEGIN; ${ROW} FOR UPDATE; UPDATE accounts SET balance = balance + 1 WHERE aid = 3; COMMIT`;
+  expect(await leasedSteps([], text)).toEqual({ oracle: 1, "locked-read": 1, "one-phase-commit": 1 });
+  expect(await leasedSteps(eightTablets, text)).toEqual({ oracle: 2, "locked-read": 1, "one-phase-commit": 1 });
+});
+
 test.each([
   "FOR UPDATE",
   "FOR NO KEY UPDATE NOWAIT",

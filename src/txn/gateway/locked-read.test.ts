@@ -204,6 +204,27 @@ describe("under a lease", () => {
     expect(await rig.run(transaction, leased("z"))).toBe("declined");
   });
 
+  it("locked-read/kept-value: serves a change, and is validated before the next snapshot", async () => {
+    const rig = await Rig.filled();
+    rig.link.provesLockedReads = true;
+    const transaction = rig.begin();
+    await rig.run(transaction, leased("b", { isClientVisible: true }));
+    await rig.loseWitness();
+    rig.sent();
+    expect([await rig.run(transaction, leased("b")), rig.sent()]).toEqual(["B", ""]);
+    expect((await rig.cluster.until(transaction.run([], { type: "read", keys: [] }))).type).toBe("failed");
+  });
+
+  it("locked-read/kept-value: does not replace a stronger lock, or a newer value", async () => {
+    const rig = await Rig.filled();
+    const transaction = rig.begin();
+    const share = { lock: { shared: utf8("h"), strength: "share" }, isClientVisible: true } as const;
+    await rig.run(transaction, leased("b", share));
+    expect(await rig.run(transaction, leased("ba"))).toBe("B,A");
+    expect(rig.link.sent.at(-1)).toMatchObject({ keys: [utf8("b"), utf8("a")] });
+    expect(await rig.run(transaction, leased("ab"), [put("b", "own")])).toBe("A,own");
+  });
+
   it("is declined for a busy row without a wait, and under `key-share` for a row with a writer", async () => {
     const rig = await Rig.filled();
     const lock = (strength: "key-share" | "no-key-update") => ({ lock: { shared: utf8("h"), strength } });

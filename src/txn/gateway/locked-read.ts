@@ -14,6 +14,8 @@
  *     the next snapshot of the transaction is used, and before the client sees one of its own writes.
  * locked-read/existing-rows. Only rows that exist are read in this way. "There is no such row" would leave no lock that
  *     the commit could check.
+ * locked-read/kept-value. The value that a query has read under a lock serves a later change of that row, which the
+ *     client does not see. The row's lock then becomes a witness, because it may have been lost in between.
  * locked-read/precondition. The caller's precondition is checked: the guard by the tablet, or the lease by the commit.
  *     Values that the client sees under a lease alone come with a new timestamp, at which the caller checks the lease.
  *
@@ -23,7 +25,8 @@
  *     With `RETURNING balance` the client would receive 50, and could act on that without a commit. So the statement
  *     fails instead (locked-read/witness-validated).
  */
-import { compareBytes } from "../../base/bytes.ts";
+import { assert } from "../../base/assert.ts";
+import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { RetriedKeysRequest } from "../retried-request.ts";
@@ -37,7 +40,7 @@ export type LockedRead = Extract<Statement, { readonly type: "locked-read" }>;
 export type LockedValues = Extract<TabletResponse, { readonly type: "locked-values" }>;
 
 export interface LockedReadPlan {
-  /** undefined: the transaction has written all the rows itself. */
+  /** undefined: the transaction knows all the values. */
   readonly request: LockedReadRequest | undefined;
   /** A key of the tablet that serves the request. */
   readonly key: Uint8Array;
@@ -55,13 +58,16 @@ export type LockedReadEnd =
 /** Maximum keys per locked read. The leader locks and reads all of them in one event-loop iteration. */
 export const KEYS_MAX = 64;
 
+/** locked-read/kept-value: the memory of one transaction for such values and their keys. */
+const KEPT_BYTES_MAX = 64 * 1024;
+
 const NO_ROWS: LockedValues = { type: "locked-values", shared: undefined, rows: [], isProved: true };
 
 /** Returns undefined if a locked read is not applicable. Otherwise the transaction relies on the lease from now on. */
 export function planLockedRead(statement: LockedRead, state: TransactionState): LockedReadPlan | undefined {
   const { guard, lease, lock, isClientVisible } = statement;
   const { id: transaction, locks, routing } = state;
-  const keys = state.usesLockedValues ? unwrittenKeys(statement, state) : undefined;
+  const keys = state.usesLockedValues ? unknownKeys(statement, state) : undefined;
   if (keys === undefined) return undefined;
   const key = keys[0] ?? guard.key;
   const { range } = routing.at(key);
@@ -93,16 +99,19 @@ export function planLockedRead(statement: LockedRead, state: TransactionState): 
 }
 
 /** The keys that the tablet has to lock and read. undefined: the statement cannot be a locked read. */
-function unwrittenKeys({ keys, lock }: LockedRead, { buffer, locks }: TransactionState): Uint8Array[] | undefined {
+function unknownKeys(statement: LockedRead, state: TransactionState): Uint8Array[] | undefined {
+  const { keys, lock, isClientVisible } = statement;
+  const { buffer, locks, keptValues } = state;
   if (keys.length > KEYS_MAX) return undefined;
-  const unwritten: Uint8Array[] = [];
+  const unknown: Uint8Array[] = [];
   for (const key of keys) {
     if (buffer.get(key) === undefined) {
       if (lock === undefined) return undefined;
-      unwritten.push(key);
+      const isKept = !isClientVisible && keptValues?.has(keyName(key)) === true && locks.covers(key, lock.strength);
+      if (!isKept) unknown.push(key);
     } else if (lock !== undefined && !locks.covers(key, lock.strength)) return undefined;
   }
-  return unwritten;
+  return unknown;
 }
 
 /** Adds the locks of the response to the transaction. `request` and `response` are both absent or both present. */
@@ -117,12 +126,33 @@ export function takeLockedValues(
     if (busy.length > 0) return statement.waitMs === 0 ? { type: "declined" } : { type: "busy", keys: busy };
     if (!addWitness(request, response, state)) return { type: "declined" };
   }
-  const { buffer } = state;
   let next = 0;
-  const values = statement.keys.map((key) => (buffer.get(key) ?? response.rows[next++])?.value);
+  const values = statement.keys.map((key) => {
+    if (key !== request?.keys[next]) return (state.buffer.get(key) ?? useKeptValue(key, state)).value;
+    const value = response.rows[next++]?.value;
+    if (value !== undefined && statement.isClientVisible && request.strength !== "key-share")
+      keepValue(key, value, state);
+    return value;
+  });
   // A write of the transaction may come from a locked read in any tablet.
   const isUnproved = !response.isProved || (next < values.length && state.isUnproved);
   return { type: "values", values, needsProof: statement.isClientVisible && isUnproved };
+}
+
+function keepValue(key: Uint8Array, value: Uint8Array, state: TransactionState): void {
+  state.keptBytes += key.length + value.length;
+  // A copy, because the value may be a part of a large message.
+  if (state.keptBytes <= KEPT_BYTES_MAX) (state.keptValues ??= new Map()).set(keyName(key), new Uint8Array(value));
+}
+
+/** locked-read/kept-value */
+function useKeptValue(key: Uint8Array, state: TransactionState): { readonly value: Uint8Array } {
+  const [value, lock] = [state.keptValues?.get(keyName(key)), state.locks.granted(key)];
+  assert(value !== undefined && lock !== undefined, "locked-read/kept-value: a row that was not requested is known");
+  const known = state.witnesses.find((witness) => equalBytes(witness.lock.key, key));
+  if (known === undefined) state.witnesses.push({ lock, isProved: false });
+  else known.isProved = false;
+  return { value };
 }
 
 /**

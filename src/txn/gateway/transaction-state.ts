@@ -95,6 +95,9 @@ export class TransactionState {
   /** The lease that the commit checks, and the key that SERIALIZABLE has read under it. */
   #lease: Lease | undefined;
   #leasedRead: Uint8Array | undefined;
+  /** locked-read/kept-value: by key name. */
+  keptValues: Map<string, Uint8Array> | undefined;
+  keptBytes = 0;
   /** The last key whose lock the transaction has waited for. */
   contended: Uint8Array | undefined;
   /** lock-table/unlock-epoch */

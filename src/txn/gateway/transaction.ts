@@ -407,7 +407,7 @@ export class Transaction implements OwnLocks {
   #startTransfer(): readonly TransactionEffect[] {
     const { type } = this.#phase;
     if (type === "committing" || type === "ended" || this.#transfer !== undefined)
-      return [{ type: "transferred", isGranted: false }];
+      return [{ type: "transferred", isGranted: type === "ended" }];
     this.#state.transferRead();
     this.#transfer = new LockTransfer(this.#state);
     return this.#afterTransfer(this.#transfer.start());
@@ -420,12 +420,12 @@ export class Transaction implements OwnLocks {
     return [...sends, { type: "transferred", isGranted }];
   }
 
-  /** The transaction ends under its lease. Grants may be in flight, and are released. */
+  /** The transaction commits under its lease, or needs no locks any more. Grants in flight are released. */
   #stopTransfer(): readonly TransactionEffect[] {
     const keys = this.#transfer?.keys;
     if (keys === undefined) return NOTHING;
     this.#transfer = undefined;
-    return [...this.#state.releaseLeased(keys), { type: "transferred", isGranted: false }];
+    return [...this.#state.releaseLeased(keys), { type: "transferred", isGranted: this.isEnded }];
   }
 
   // Commit and rollback
