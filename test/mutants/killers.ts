@@ -232,8 +232,9 @@ export async function attempt(name: string): Promise<void> {
   }
   if (engine === "node" && killer === "catalog") {
     const { keyspaceScenario } = await import("../sim/lib/keyspace-scenario.ts");
-    const { catalogRun } = await import("../sim/lib/catalog-load.ts");
+    const { catalogRun, pausedWriter } = await import("../sim/lib/catalog-load.ts");
     await (await import("../../src/sql/syntax/parse-statement.ts")).loadParser();
+    if (seed === 1) await pausedWriter();
     await runSimulation(keyspaceScenario(seed, catalogRun(seed)));
     return;
   }

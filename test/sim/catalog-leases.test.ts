@@ -14,7 +14,7 @@ import { isLong } from "../../src/sim/testing/engines.ts";
 import { entryKey, storagePrefix } from "../../src/sql/storage/row-keys.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { TabletServer } from "../../src/txn/tablet/tablet-server.ts";
-import { catalogLoad, catalogRun } from "./lib/catalog-load.ts";
+import { catalogLoad, catalogRun, pausedWriter } from "./lib/catalog-load.ts";
 import { deposedLeader } from "./lib/deposed-leader.ts";
 import { type KeyspaceNode, keyspaceScenario } from "./lib/keyspace-scenario.ts";
 import { ONE_WAY_MS, splitAndGather, steadyNetwork, story } from "./lib/read-stories.ts";
@@ -44,6 +44,8 @@ test("DDL and DML under faults, splits and merges", { timeout: 60_000 * seeds },
   const reached = isLong ? { ...always, ...load, lost } : { ...always, shown: load.generationsShown };
   if (firstSeed === 1) expect(Object.entries(reached).filter(([, count]) => count === 0)).toEqual([]);
 });
+
+test("a paused node delays DDL by one lease, and its writer cannot commit afterwards", pausedWriter);
 
 test("without faults no transaction fails, and every lease is returned", async () => {
   const counts = { acquired: 0, returned: 0, lost: 0, expired: 0 };

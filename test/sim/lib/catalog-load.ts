@@ -7,6 +7,7 @@
  *
  * What must hold:
  * - A statement shows at least the generation that was acknowledged before it began, even if it never commits.
+ * - A transaction that has locked rows of a table does not commit after DDL on that table was acknowledged.
  * - An index has one entry for each row. A writer with a stale catalog would leave it incomplete.
  * - No row appears in a table while a transaction that commits has it locked in SHARE mode.
  */
@@ -22,6 +23,7 @@ import { entryKey, storagePrefix, tableRange } from "../../../src/sql/storage/ro
 import { SqlTransaction } from "../../../src/sql/storage/sql-transaction.ts";
 import type { Client, End, Load } from "./keyspace-loads.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, shapeOf } from "./keyspace-scenario.ts";
+import { splitAndGather, steadyNetwork, story } from "./read-stories.ts";
 import { inSession, rowsOf } from "./sql-load.ts";
 
 const TABLES = `create table if not exists items (id int primary key, n int, g int default 0);
@@ -62,6 +64,7 @@ const indexChanges = [
   "begin; drop index if exists events_n; create index events_n on events (n); commit",
   "begin; drop index if exists items_n; create index items_n on items (n); commit",
   "drop index if exists events_n, items_n",
+  "truncate events",
 ];
 
 export interface CatalogTally {
@@ -103,12 +106,12 @@ export function catalogLoad(isCalm = false): Load & { readonly tally: CatalogTal
 
   const define = async (client: Client): Promise<End> => {
     const { random } = client;
-    await client.sleep(random.below(150)); // so that the nodes have leases again
-    const carrier = client.number === 1 ? random.pick(carriers) : undefined;
+    await client.sleep(random.below(client.number === 1 ? 150 : 1_000)); // so that the nodes have leases again
+    const carrier = client.number === 1 ? random.pick([...carriers, "default"] as const) : undefined;
     if (carrier === undefined && random.chance(0.25)) return await lockAndCount(client);
     const g = ++generation;
     const text = carrier === undefined ? random.pick(indexChanges) : storeGeneration[carrier](g);
-    if (text.includes("drop") && (await checkIndexes(client))) tally.indexChecks++;
+    if (/drop|truncate events/.test(text) && (await checkIndexes(client))) tally.indexChecks++;
     // A statement with an unknown outcome has its timestamp already, so it cannot replace a later generation.
     const { end } = await inSession(client, (session) => rowsOf(session, text));
     if (end === "committed") tally.definitions++;
@@ -121,10 +124,12 @@ export function catalogLoad(isCalm = false): Load & { readonly tally: CatalogTal
     const level = isCalm || random.chance(0.6) ? "read committed" : random.pick(["repeatable read", "serializable"]);
     const id = random.between(1, 8); // one row, so that the writers do not deadlock
     const began = { ...acknowledged };
+    /** The generations of the tables that the transaction has locked. */
+    const locked = new Map<Carrier, number>();
     await rowsOf(session, `begin isolation level ${level}`);
     for (let left = random.between(1, 4); left > 0; left--) {
       const n = random.below(1_000);
-      if (random.chance(0.5)) {
+      if (random.chance(0.35)) {
         const event = `insert into events values (${n})`;
         const writes = [event, event, `update items set n = ${n} where id = ${id}`];
         await rowsOf(session, random.pick(writes));
@@ -135,11 +140,14 @@ export function catalogLoad(isCalm = false): Load & { readonly tally: CatalogTal
         const shown = (await rowsOf(session, text))[0]?.[0];
         const isCurrent = typeof shown === "number" && shown >= least;
         assert(isCurrent, "catalog-lease/covers-timestamp: acknowledged DDL is seen", { text, level, shown, least });
+        if (/update|share/.test(text)) locked.set(carrier, shown);
         tally.generationsShown++;
       }
-      if (random.chance(0.5)) await client.sleep(random.below(60));
+      if (random.chance(0.5)) await client.sleep(random.below(100));
     }
+    const passed = [...locked].filter(([carrier, shown]) => acknowledged[carrier] > shown);
     await rowsOf(session, "commit");
+    assert(passed.length === 0, "catalog/table-lock: DDL waits for a writer, or the writer fails", { level, passed });
   };
 
   return {
@@ -164,6 +172,35 @@ export function catalogLoad(isCalm = false): Load & { readonly tally: CatalogTal
     last: async (client) => !isMade || (await checkIndexes(client)),
     check: () => undefined,
   };
+}
+
+/** A node is paused with an open writer, while another node builds an index. The writer then tries to commit. */
+export async function pausedWriter(): Promise<void> {
+  const [leader, paused] = [1, 3];
+  const pause = { type: "pause", atMs: 4_000, node: paused, forMs: 2_000 } as const;
+  const catalogLeases = { leaseMs: 900, checksMin: 1, pauseMs: 0 };
+  await story({ network: steadyNetwork, faults: [pause], catalogLeases }, async (client, until) => {
+    await splitAndGather(client, [], leader);
+    await inSession(client, (session) => rowsOf(session, TABLES), { node: leader });
+    await until(pause.atMs - 200);
+    const write = async (session: SqlSession): Promise<void> => {
+      await rowsOf(session, "select from events");
+      await client.sleep(100); // the node acquires its lease
+      await rowsOf(session, "begin; insert into events values (1)");
+      await until(pause.atMs + pause.forMs);
+      await rowsOf(session, "commit");
+    };
+    const writer = inSession(client, write, { node: paused });
+    await until(pause.atMs + 10);
+    const { end } = await inSession(client, (session) => rowsOf(session, "create index on events (n)"), {
+      node: leader,
+    });
+    assert(end === "committed", "the index is built", { end });
+    await until(pause.atMs + 1_000); // catalog-lease/bounded-wait
+    const outcome = await writer;
+    assert(await checkIndexes(client), "the index is checked");
+    assert(outcome.end === "aborted", "commit/within-lease: the writer fails", outcome);
+  });
 }
 
 async function lockAndCount(client: Client): Promise<End> {
