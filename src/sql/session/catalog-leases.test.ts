@@ -7,22 +7,26 @@ import { eagerLeases, eightTablets, MemoryServer, type TestSession } from "./tes
 
 const { leaseMs } = defaultCatalogLeaseTuning;
 
-/** `isSuspended`: the timers and the clock of node 2 stand still, and it receives no announcement. */
-async function setUp({ isSuspended = false, splits = eightTablets } = {}) {
+/**
+ * `isSuspended`: the timers and the clock of node 2 stand still, and it receives no announcement. `isLarge`: the
+ * transactions of both nodes flush their writes and locks to provisional runs.
+ */
+async function setUp({ isSuspended = false, isLarge = false } = {}) {
   const counts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
-  const memory = new MemoryServer(splits, { catalogLeaseCounts: counts });
+  const memory = new MemoryServer(eightTablets, { catalogLeaseCounts: counts });
   const { cluster } = memory;
-  const ddl = await memory.connect();
+  const newGateway = () => cluster.newGateway(isLarge ? { transaction: { bufferRowsMax: 3 } } : {});
+  const ddl = await memory.connect(isLarge ? memory.newServer(4, { transactions: newGateway() }) : memory.server);
   await ddl.run(`create table tä (id int primary key, n int); insert into tä values (1, 10), (2, 20);
     create table u (id int primary key, n int); insert into u values (1, 100)`);
-  const gateway = cluster.newGateway();
+  const gateway = newGateway();
   const deaf: TransactionService = {
     limits: gateway.limits,
     begin: (options) => gateway.begin(options),
     readNow: (read) => gateway.readNow(read),
     takeTimestamps: (count) => gateway.takeTimestamps(count),
   };
-  const suspended = isSuspended ? { transactions: deaf, clock: new ManualClock() } : {};
+  const suspended = isSuspended ? { transactions: deaf, clock: new ManualClock() } : { transactions: gateway };
   const node = memory.newServer(2, { ...eagerLeases, catalogLeaseCounts: counts, ...suspended });
   const [a, b] = [await memory.connect(node), await memory.connect(node)];
   await a.lease();
@@ -247,5 +251,34 @@ describe("with a suspended node", () => {
     expect((await session.executeDirect("q", () => []))?.rows).toEqual([[10]]);
     await ddl.run("truncate tä");
     expect((await session.executeDirect("q", () => []))?.rows ?? []).toEqual([]);
+  });
+});
+
+describe("with large transactions", () => {
+  const INSERT = "insert into tä select n, 10 * n from generate_series(3, 9) n; insert into tä values (10, 0)";
+
+  test("DDL waits for a writer that has flushed its rows", async () => {
+    const { ddl, a, b, waiting } = await setUp({ isLarge: true });
+    await a.run(`begin; ${INSERT}`);
+    const blocked = await waiting(ddl, "create index on tä (n)", 2 * leaseMs);
+    expect(await a.run("delete from tä where id > 4; commit")).toEqual(["DELETE 6", "COMMIT"]);
+    expect([await blocked.end(), await b.run(BY_INDEX)]).toEqual(["CREATE INDEX", ["3"]]);
+  });
+
+  test("commit/within-lease: such a writer cannot commit after its lease", async () => {
+    const { ddl, a } = await setUp({ isLarge: true, isSuspended: true });
+    await a.run(`begin; ${INSERT}`);
+    await ddl.run("create index on tä (n)");
+    expect((await a.run("commit")).join()).toMatch(/^40001/);
+  });
+
+  test("catalog-lease/gate: the gate stays locked after a flush", async () => {
+    const { ddl, a, counts, waiting } = await setUp({ isLarge: true });
+    await ddl.run(`begin; lock table u in share mode; ${INSERT}`);
+    await a.lease();
+    const writer = await waiting(a, "insert into u values (3, 30)");
+    expect(counts.acquired).toBe(1);
+    await ddl.run("commit");
+    expect(await writer.end()).toBe("INSERT 0 1");
   });
 });

@@ -196,7 +196,7 @@ export async function pausedWriter(): Promise<void> {
       node: leader,
     });
     assert(end === "committed", "the index is built", { end });
-    await until(pause.atMs + 1_000); // catalog-lease/bounded-wait
+    await until(pause.atMs + catalogLeases.leaseMs + 400); // catalog-lease/bounded-wait, and a few commits
     const outcome = await writer;
     assert(await checkIndexes(client), "the index is checked");
     assert(outcome.end === "aborted", "commit/within-lease: the writer fails", outcome);
