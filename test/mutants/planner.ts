@@ -103,4 +103,12 @@ export const plannerMutants: readonly Mutant[] = [
     ],
     why: "a statement keeps the plan from before ANALYZE",
   },
+  {
+    name: "mixed-actions-are-batched",
+    engine: "unit",
+    invariant: "parent-batch/same-outcome",
+    test: "src/sql/dml/parent-batches.test.ts",
+    edits: [{ file: "src/sql/dml/parent-batches.ts", find: '? kind : "mixed"', replace: "? kind : known" }],
+    why: "NO ACTION finds a child that an earlier parent's cascade would have deleted",
+  },
 ];

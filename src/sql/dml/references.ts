@@ -6,7 +6,7 @@ import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import { type ForeignKey, namesOfColumns, type Table } from "../catalog/relation.ts";
+import { namesOfColumns, type Table } from "../catalog/relation.ts";
 import { indexEntry, rowKey, rowOfEntry } from "../catalog/table-entries.ts";
 import { findCast } from "../functions/casts.ts";
 import { quotedName } from "../functions/quote.ts";
@@ -28,6 +28,7 @@ import {
   referencesOf,
   tableFields,
 } from "./change-work.ts";
+import { actionOf, keyTable, parentBatches } from "./parent-batches.ts";
 
 export interface ReferenceContext {
   readonly catalog: Catalog;
@@ -41,8 +42,14 @@ export interface ReferenceContext {
 export const isDeferrableCheck = (check: ReferenceCheck): boolean =>
   check.type === "child" || actionOf(check) === "no-action";
 
-const actionOf = ({ reference, to }: ParentCheck): ForeignKey["onDelete"] =>
-  to === undefined ? reference.onDelete : reference.onUpdate;
+/** Fewer parents are checked one by one, with simpler statements. */
+const BATCH_PARENTS_MIN = 4;
+/** The keys that one statement remembers as existing parents, and their maximum length. */
+const KNOWN_PARENTS_MAX = 65_536;
+const KNOWN_KEY_BYTES_MAX = 64;
+
+/** A parent that a statement has found stays: it is locked, or the statement's snapshot has it. */
+const knownParents = new WeakMap<StatementReads, Set<string>>();
 
 /** Fails with 23503. */
 export async function checkReferences(checks: readonly ReferenceCheck[], context: ReferenceContext): Promise<void> {
@@ -55,8 +62,15 @@ export async function checkReferences(checks: readonly ReferenceCheck[], context
     // A parent that changed twice lost its original key only once.
     else parents.set(nameOfKey(check, check.from, context), check);
   }
-  for (const check of inOrder(parents, context)) await checkParent(check, context);
+  const blockerOf = (check: ParentCheck): ParentCheck | undefined => {
+    if (check.to === undefined || actionOf(check) !== "cascade") return undefined;
+    const other = parents.get(nameOfKey(check, check.to, context));
+    return other === check ? undefined : other;
+  };
   const size = context.session.batchSizes.parents;
+  const batches =
+    parents.size === 0 ? [] : parentBatches([...inOrder(parents.values(), blockerOf, context)], size, blockerOf);
+  for (const batch of batches) await checkParents(batch, context);
   for (let at = 0; at < children.length; at += size) await checkChildren(children.slice(at, at + size), context);
 }
 
@@ -72,14 +86,13 @@ function nameOfKey({ table, reference }: ParentCheck, values: readonly SqlValue[
  * id = id + 1`, the children of 2 move to 3, and then those of 1 move to 2. If parents swapped keys, no such order
  * exists: 23505, as in PostgreSQL, which hits the duplicate along the way.
  */
-function* inOrder(parents: ReadonlyMap<string, ParentCheck>, context: ReferenceContext): Generator<ParentCheck> {
+function* inOrder(
+  parents: Iterable<ParentCheck>,
+  blockerOf: (check: ParentCheck) => ParentCheck | undefined,
+  context: ReferenceContext,
+): Generator<ParentCheck> {
   const done = new Set<ParentCheck>();
-  const blockerOf = (check: ParentCheck): ParentCheck | undefined => {
-    if (check.to === undefined || actionOf(check) !== "cascade") return undefined;
-    const other = parents.get(nameOfKey(check, check.to, context));
-    return other === check ? undefined : other;
-  };
-  for (const first of parents.values()) {
+  for (const first of parents) {
     const chain = new Set<ParentCheck>();
     for (
       let check: ParentCheck | undefined = first;
@@ -133,17 +146,24 @@ export async function checkChildren(
   context: ReferenceContext,
   stored?: { readonly parents: StatementReads | undefined },
 ): Promise<void> {
-  const lookups = checks.flatMap((check) => {
+  const reads = stored?.parents ?? context.writes;
+  const known = knownParents.get(reads) ?? new Set<string>();
+  if (checks.length > 1) knownParents.set(reads, known);
+  const pending = checks.flatMap((check) => {
     const parent = context.catalog.relationOf(check.reference.parent);
-    return parent?.kind === "table"
-      ? { check, parent, key: check.values.includes(null) ? undefined : parentKey(check, parent, context) }
-      : [];
+    if (parent?.kind !== "table") return [];
+    const key = check.values.includes(null) ? undefined : parentKey(check, parent, context);
+    const name = key === undefined ? "" : keyName(key);
+    return known.has(name) ? [] : { check, parent, key, name };
   });
+  const lookups = [...new Map(pending.map((one) => [one.name, one])).values()].filter(({ key }) => key !== undefined);
   const keys = lookups.flatMap(({ key }) => key ?? []);
   const values = await (stored?.parents?.get(keys) ?? lockParents(lookups, context.writes));
-  const found = new Set(keys.filter((_, i) => values[i] !== undefined));
-  for (const { check, parent, key } of lookups) {
-    if (key !== undefined && found.has(key)) continue;
+  const found = new Set(lookups.filter((_, i) => values[i] !== undefined).map(({ name }) => name));
+  if (known.size > KNOWN_PARENTS_MAX) known.clear();
+  for (const name of found) if (name.length <= KNOWN_KEY_BYTES_MAX) known.add(name);
+  for (const { check, parent, name } of pending) {
+    if (found.has(name)) continue;
     // Another referential action, or a later statement of the transaction, may have removed or changed the child again.
     if (stored === undefined && !(await hasChild(check, context))) continue;
     const { reference, table } = check;
@@ -222,13 +242,14 @@ function whereChild(
   { columns }: Reference,
   types: readonly number[],
   values: readonly SqlValue[] = [],
+  [table, key]: readonly [string, string] = ["", "$"],
 ): string {
   return columns
     .map((number, i) => {
       const column = child.columns.find((candidate) => candidate.number === number);
       if (values[i] === null) return `${quotedName(column?.name ?? "")} IS NULL`;
       const cast = types[i] === BPCHAR && column?.type !== BPCHAR ? "::pg_catalog.bpchar" : "";
-      return `${quotedName(column?.name ?? "")}${cast} = $${i + 1}`;
+      return `${table}${quotedName(column?.name ?? "")}${cast} = ${key}${i + 1}`;
     })
     .join(" AND ");
 }
@@ -237,6 +258,56 @@ async function hasChild({ table, reference, values }: ChildCheck, context: Refer
   const types = columnTypes(context, table, reference.columns).map(({ oid }) => oid);
   const sql = `SELECT 1 FROM ${nameOf(table, context)} WHERE ${whereChild(table, reference, types, values)} LIMIT 1`;
   return (await context.session.run(sql, values, types)).length > 0;
+}
+
+/** Runs the action of a batch as one statement. If a child remains, the parents are checked one by one for the error. */
+async function checkParents(batch: readonly ParentCheck[], context: ReferenceContext): Promise<void> {
+  const [first] = batch;
+  assert(first !== undefined, "a batch is not empty");
+  const { table, child, reference } = first;
+  const action = actionOf(first);
+  const types = columnTypes(context, table, reference.parentColumns);
+  const old =
+    batch.length < BATCH_PARENTS_MIN
+      ? undefined
+      : keyTable(
+          batch.map(({ from }) => from),
+          types,
+        );
+  if (old === undefined) {
+    for (const check of batch) await checkParent(check, context);
+    return;
+  }
+  const { session } = context;
+  const name = `${nameOf(child, context)} c`;
+  const where = whereChild(
+    child,
+    reference,
+    types.map(({ oid }) => oid),
+    [],
+    ["c.", "k.k"],
+  );
+  const isCheck = action === "no-action" || action === "restrict";
+  if (action === "cascade" && first.to === undefined) {
+    await session.run(`DELETE FROM ${name} USING ${old.from} WHERE ${where}`, old.parameters, old.types);
+  } else if (!isCheck) {
+    const rows = batch.map(({ from, to = [] }) => [...from, ...to]);
+    const keys = (action === "cascade" ? keyTable(rows, [...types, ...types]) : undefined) ?? old;
+    const valueOf = (i: number): string =>
+      action === "cascade" ? `k.k${types.length + i + 1}` : action === "set-null" ? "NULL" : "DEFAULT";
+    const sets = namesOfColumns(child, reference.columns).map((column, i) => `${quotedName(column)} = ${valueOf(i)}`);
+    await session.run(
+      `UPDATE ${name} SET ${sets.join(", ")} FROM ${keys.from} WHERE ${where}`,
+      keys.parameters,
+      keys.types,
+    );
+  }
+  // With LIMIT 1 the planner would expect an early match, and usually there is none.
+  const query = [`SELECT count(*) > 0 FROM ${name}, ${old.from} WHERE ${where}`, old.parameters, old.types] as const;
+  const latest = await session.runLatest?.(child, ...query);
+  const needsOwn = action === "set-default" || (isCheck && latest === undefined);
+  const found = [...(latest ?? []), ...(needsOwn ? await session.run(...query) : [])];
+  if (found.some(([hasChild]) => hasChild === true)) for (const check of batch) await checkParent(check, context);
 }
 
 async function checkParent(check: ParentCheck, context: ReferenceContext): Promise<void> {

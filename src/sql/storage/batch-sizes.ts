@@ -9,7 +9,7 @@ export interface BatchSizes {
   readonly lookups: number;
   /** Rows that ANALYZE samples, roughly. Only plans depend on it. */
   readonly sampleRows: number;
-  /** Parent rows of foreign keys that are locked in one batch. */
+  /** Parent rows of foreign keys that are locked, or whose children are found, in one batch. */
   readonly parents: number;
   /** Checks of deferrable keys that share a scan. */
   readonly keyChecks: number;

@@ -2,7 +2,8 @@
  * Estimates the rows of a query node, without planning it.
  * Source  Selinger et al. 1979, section 4; for semi joins, eqjoinsel_semi() in PostgreSQL 15's selfuncs.c.
  */
-import type { Expression, JoinKind, QueryNode } from "../bound/bound-tree.ts";
+import { SqlArray } from "../../values/sql-value.ts";
+import type { Expression, JoinKind, QueryNode, SetFunction } from "../bound/bound-tree.ts";
 import { childrenOf, conjunctsOf, readsAny, some } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { idsOf, inputsOf, variablesOf } from "../bound/query-node.ts";
@@ -24,6 +25,15 @@ export function rowGoalOf({ count, offset }: QueryNode & { readonly type: "limit
   const rows =
     count === undefined ? Number.POSITIVE_INFINITY : estimate(count) + (offset === undefined ? 0 : estimate(offset));
   return Number.isFinite(rows) ? Math.max(1, rows) : undefined;
+}
+
+/** As in PostgreSQL, an array of unknown length has 10 items. */
+function setRows({ call, args }: SetFunction): number {
+  const [from, to] = args.map((arg) => (arg.type === "constant" ? arg.value : undefined));
+  if (call.name === "unnest") return from instanceof SqlArray ? from.items.length : 10;
+  const isKnown =
+    call.name === "generate_series" && args.length === 2 && typeof from === "number" && typeof to === "number";
+  return isKnown ? to - from + 1 : UNKNOWN_ROWS;
 }
 
 /** Caches the estimates of one statement. */
@@ -130,6 +140,7 @@ export class Cardinality {
       case "cte-scan":
         return node.cte.isRecursive || node.cte.query === undefined ? UNKNOWN_ROWS : this.rowsOf(node.cte.query);
       case "functions":
+        return node.functions.reduce((most, set) => Math.max(most, setRows(set)), 1);
       case "project-set":
       case "recursive-union":
         return UNKNOWN_ROWS;

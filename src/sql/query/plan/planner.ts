@@ -219,7 +219,7 @@ export class Planner implements Planning {
         sets,
         variablesOf(node),
         node.ordinality !== undefined,
-        this.describe(title, [], 100 * sets.length, 1),
+        this.describe(title, [], this.cardinality.rowsOf(node), 1),
       ),
     );
   }

@@ -91,7 +91,7 @@ const queries: readonly string[] = [
   ...["JOIN", "FULL JOIN"].flatMap((kind) => [
     `SELECT x.a, n FROM (SELECT a FROM t WHERE a < 4) x ${kind === "JOIN" ? "LEFT" : "RIGHT"} JOIN ${many} ON n < x.a * 400`,
     // Half of the rows have one key, and the others none.
-    `SELECT x.a, y.c FROM (SELECT a FROM t, generate_series(1, 1)) x ${kind} (SELECT nullif(g % 2, 0) AS k, c FROM ${many}) y ON x.a = y.k`,
+    `SELECT x.a, y.c FROM (SELECT a FROM t, generate_series(1, 1 + 0 * random()::int)) x ${kind} (SELECT nullif(g % 2, 0) AS k, c FROM ${many}) y ON x.a = y.k`,
   ]),
   // The rows of a correlated subquery for all keys: groups, and many rows of one key.
   "SELECT a, (SELECT max(c) FROM t y WHERE y.a = x.a * 7), (SELECT count(*) FROM t y WHERE y.c = x.c) FROM t x WHERE a < 200",
