@@ -25,7 +25,8 @@ function kindOf(check: ParentCheck): string {
 }
 
 /**
- * `checks` are in a valid order. `blockerOf`: the check whose children have to leave a key before this one's move there.
+ * `checks` are in a valid order. `blockerOf`: the check whose children have to leave a key before this one's move
+ * there.
  * Each batch has one reference and one action, and at most `size` checks.
  */
 export function parentBatches(

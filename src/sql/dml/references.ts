@@ -260,7 +260,9 @@ async function hasChild({ table, reference, values }: ChildCheck, context: Refer
   return (await context.session.run(sql, values, types)).length > 0;
 }
 
-/** Runs the action of a batch as one statement. If a child remains, the parents are checked one by one for the error. */
+/**
+ * Runs the action of a batch as one statement. If a child remains, the parents are checked one by one for the error.
+ */
 async function checkParents(batch: readonly ParentCheck[], context: ReferenceContext): Promise<void> {
   const [first] = batch;
   assert(first !== undefined, "a batch is not empty");

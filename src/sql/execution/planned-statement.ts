@@ -33,7 +33,10 @@ export function intoOf(select: SelectStmt): IntoClause | undefined {
   return first.intoClause;
 }
 
-/** Sessions with the same catalog version, statistics and name resolution share plans. `index`: the index in the SQL text. */
+/**
+ * Sessions with the same catalog version, statistics and name resolution share plans. `index`: the index in the SQL
+ * text.
+ */
 export function planStatement(
   statement: ParsedStatement,
   index: number,

@@ -4,8 +4,8 @@
  * template-plan/own-errors. If the template cannot be planned or a literal is invalid, the statement is parsed and
  *     planned itself. So it reports its own error, with the position in its own text.
  * template-plan/same-access-path. A template is not used where the planner chooses an index by a literal's value: for a
- *     table with a partial index, for an indexed column with a very common value, and for a range unless the primary key
- *     is the only index that could be used.
+ *     table with a partial index, for an indexed column with a very common value, and for a range unless the primary
+ *     key is the only index that could be used.
  */
 import type { Node } from "@pgsql/types";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";

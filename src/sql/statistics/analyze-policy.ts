@@ -17,7 +17,9 @@ export const CLAIM_MS: number = 10 * 60_000;
 export const isAutoAnalyzed = ({ parameters }: Table): boolean =>
   !/^(f|off|n|0)/i.test(parameters?.["autovacuum_enabled"] ?? "");
 
-/** The number of changed rows above which the statistics are outdated. A table without any gets them for its first row. */
+/**
+ * The number of changed rows above which the statistics are outdated. A table without any gets them for its first row.
+ */
 export function thresholdOf({ parameters = {} }: Table, activity: TableActivity | undefined): number {
   const rows = activity?.analyzed?.rowCount ?? 0;
   const base = Number(parameters["autovacuum_analyze_threshold"] ?? (rows === 0 ? 0 : THRESHOLD_ROWS));

@@ -1,10 +1,10 @@
 /**
- * Keeps the statistics of a node current: counts the rows that its transactions change, analyzes tables whose statistics
- * are outdated, and loads what other nodes have computed (ADR 93).
+ * Keeps the statistics of a node current: counts the rows that its transactions change, analyzes tables whose
+ * statistics are outdated, and loads what other nodes have computed (ADR 93).
  * Leaves  the thresholds to `analyze-policy.ts`, and the stored rows to `statistics-store.ts`.
  *
- * auto-analyze/quiescent. Only statements start the task. Once the tables that they have changed are analyzed, it has no
- *     timer and sends no request.
+ * auto-analyze/quiescent. Only statements start the task. Once the tables that they have changed are analyzed, it has
+ *     no timer and sends no request.
  * auto-analyze/changes-kept. Changes that are reported during an analysis count toward the next one.
  *
  * Counts that a node has not reported are lost when it stops. That delays an analysis by at most an eighth of its
@@ -32,7 +32,9 @@ const REFRESH_MS = 10_000;
 const DELAY_MS = 3_000;
 /** The share of a table's threshold that a node counts before it reports. */
 const REPORTED_SHARE = 1 / 8;
-/** ANALYZE may store statistics before the transaction that creates the table commits, so such rows are kept a while. */
+/**
+ * ANALYZE may store statistics before the transaction that creates the table commits, so such rows are kept a while.
+ */
 const UNUSED_MS = 3_600_000;
 const REMOVED_TABLES_MAX = 1_000;
 
@@ -127,8 +129,8 @@ export class Analyzer {
   }
 
   /**
-   * Computes and stores the statistics of a table. `claim`: its activity when the automatic analysis began; undefined for
-   * the ANALYZE statement. Fails with SqlError.
+   * Computes and stores the statistics of a table. `claim`: its activity when the automatic analysis began; undefined
+   * for the ANALYZE statement. Fails with SqlError.
    */
   async analyze(
     database: Oid,

@@ -42,8 +42,8 @@ export async function analyzeTables(
 }
 
 /**
- * Without names, analyzes all tables, as the open transaction sees them. The statistics are not part of that transaction:
- * they are stored immediately, and a rollback keeps them.
+ * Without names, analyzes all tables, as the open transaction sees them. The statistics are not part of that
+ * transaction: they are stored immediately, and a rollback keeps them.
  */
 async function updateStatistics(session: SessionContext, ranges: readonly (RangeVar | undefined)[]): Promise<void> {
   const { services, database } = session;

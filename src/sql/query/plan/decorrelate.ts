@@ -6,8 +6,8 @@
  *     (SELECT avg(amount) FROM sale WHERE sale.thing = thing.id)
  *     SELECT avg(amount), thing FROM sale GROUP BY thing, computed once, and one lookup for each thing
  *
- * The subquery stays an expression instead of becoming a join. So it is evaluated for the same outer rows as before, and
- * the operators above it still decide what no row or several rows mean.
+ * The subquery stays an expression instead of becoming a join. So it is evaluated for the same outer rows as before,
+ * and the operators above it still decide what no row or several rows mean.
  */
 import type { Computed, Expression, QueryNode } from "../bound/bound-tree.ts";
 import { conjunction, hasVolatile, passThrough, some } from "../bound/expression.ts";

@@ -45,8 +45,8 @@ export interface Tables {
 const smallTable: TableStatistics = { rowCount: SMALL_TABLE_ROWS, bytes: 0, columns: [] };
 
 /**
- * The estimates for choosing an index. A small table counts as 1,000 rows without column statistics here: an index costs
- * little extra on it, and it may grow a thousandfold within one transaction, before it is analyzed again.
+ * The estimates for choosing an index. A small table counts as 1,000 rows without column statistics here: an index
+ * costs little extra on it, and it may grow a thousandfold within one transaction, before it is analyzed again.
  */
 export const forAccessPaths = (tables: Tables): Tables => ({
   environment: tables.environment,

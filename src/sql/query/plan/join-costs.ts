@@ -2,7 +2,7 @@
 
 /** Finding one key or the start of one range, as part of a batch. */
 export const LOOKUP_COST = 0.01;
-/** A row that is read and decoded by itself: after a lookup, or at the start of a scan. */
+/** A row that is read and decoded individually: after a lookup, or at the start of a scan. */
 export const ROW_COST = 0.002;
 /** sql-txn/raw-rows-first */
 const RAW_ROWS = 640;

@@ -2,9 +2,9 @@
  * Flattens a tree of joins into relations and predicates, whose order `join-order.ts` chooses.
  * Source  Rao et al. 2001, "Using EELs, a Practical Approach to Outerjoin and Antijoin Reordering".
  *
- * join-graph/after-its-inputs. A left, semi or anti join handles each left row by itself, so it commutes with every step
- *     that does not read its right side. It may come at any position after the relations that its condition reads. The
- *     same holds for a predicate with a correlated subquery.
+ * join-graph/after-its-inputs. A left, semi or anti join handles each left row independently, so it commutes with every
+ *     step that does not read its right side. It may come at any position after the relations that its condition reads.
+ *     The same holds for a predicate with a correlated subquery.
  *
  *     FROM post LEFT JOIN tag ON tag.post = post.id JOIN author ON author.id = post.author WHERE author.name = $1
  *     author, then post, then LEFT JOIN tag

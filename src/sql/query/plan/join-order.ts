@@ -4,8 +4,8 @@
  *         subsets.
  * Leaves  which orders are valid to `join-graph.ts`.
  *
- * One table is added at a time. Up to `exhaustiveMax` steps the search is exhaustive. Beyond that it is greedy: the next
- * step is the one that yields the fewest rows.
+ * One table is added at a time. Up to `exhaustiveMax` steps the search is exhaustive. Beyond that it is greedy: the
+ * next step is the one that yields the fewest rows.
  *
  * An added table is either scanned once, or looked up in an index for each row so far. So in `FROM posts JOIN users …
  * WHERE email = $1`, users comes first. With `ORDER BY posts.created_at LIMIT 20`, posts does, because the join stops
@@ -330,7 +330,8 @@ function scanBelow(
   conditions: readonly Expression[] = [],
 ): { readonly table: Table; readonly conditions: readonly Expression[]; readonly columnIds: ReadonlySet<number> } {
   if (node.type === "scan") return { table: node.table, conditions, columnIds: idsOf(node.columns) };
-  return scanBelow(inputsOf(node)[0] as QueryNode, node.type === "filter" ? conjunctsOf(node.condition) : []); // it has one input
+  // it has one input
+  return scanBelow(inputsOf(node)[0] as QueryNode, node.type === "filter" ? conjunctsOf(node.condition) : []);
 }
 
 /** Recognizes a comparison of a column among `ids` with a value that reads none of them. */

@@ -37,7 +37,10 @@ class LeftRows implements BatchCursor {
     this.#runtime = runtime;
   }
 
-  /** Feeds the lookup join about as many rows as fit before the next count, and ends its input once the hash join is cheaper. */
+  /**
+   * Feeds the lookup join about as many rows as fit before the next count, and ends its input once the hash join is
+   * cheaper.
+   */
   async next(): Promise<Batch | undefined> {
     this.#work += this.#runtime.spent - (this.#spentAtLastRow ?? this.#runtime.spent);
     if (this.#at === this.#rows.length) [this.#rows, this.#at] = [(await this.#source.next()) ?? [], 0];

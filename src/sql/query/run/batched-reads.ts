@@ -2,8 +2,8 @@
  * Batches the reads of a plan that runs once per outer row, and those of a scan over many ranges.
  * Source  YugabyteDB's documentation, "Join strategies" (batched nested loop join); ADR 92.
  *
- * The plan still runs row by row. When one of its scans needs a range, it also computes the ranges that it will need for
- * the next outer rows, reads all in one request, and keeps the pages:
+ * The plan still runs row by row. When one of its scans needs a range, it also computes the ranges that it will need
+ * for the next outer rows, reads all in one request, and keeps the pages:
  *
  *     SELECT (SELECT count(*) FROM post WHERE post.author = author.id) FROM author LIMIT 20
  *     the subquery of the first author reads the ranges of all twenty; the other nineteen make no request
