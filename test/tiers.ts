@@ -55,7 +55,7 @@ const slow: readonly string[] = [
   "src/protocols/s3/{enforcement,permission-matrix}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/sql/budget/{budget,every-function}.test.ts",
-  "src/sql/dml/batch-boundaries.test.ts",
+  "src/sql/dml/{batch-boundaries,large-writes}.test.ts",
   "src/sql/query/differential.test.ts",
   "src/sql/query/loops/loops-differential.test.ts",
   "src/sql/query/run/spilling.test.ts",

@@ -315,6 +315,8 @@ export type TabletRequest =
       readonly at: Timestamp;
       readonly keys: readonly Uint8Array[];
     }
+  /** Removes all versions of the range, if the GC horizon has reached `horizon` (`gateway/clear-range.ts`). */
+  | { readonly type: "clear-range"; readonly range: KeyRange; readonly horizon: Timestamp }
   /** Queries the anchor's record, and the time since the anchor's leader last received a message from the gateway. */
   | { readonly type: "inquire"; readonly transaction: TransactionId; readonly anchor: Uint8Array }
   /** The gateway is alive. The leader of the tablet with this key remembers it in memory. */

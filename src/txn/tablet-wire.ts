@@ -67,6 +67,7 @@ const requestTags = [
   "decide",
   "resolve",
   "forbid",
+  "clear-range",
   "inquire",
   "heartbeat",
   "watch",
@@ -194,6 +195,10 @@ export function putRequest(out: ByteWriter, request: TabletRequest): ByteWriter 
       putState(out, request.decision);
       putKeys(out, request.keys);
       break;
+    case "clear-range":
+      encodeRange(out, request.range);
+      out.u53(request.horizon);
+      break;
     case "forbid":
       encodeTransactionId(out, request.transaction);
       putKeys(out.varint(request.attempt).u53(request.at), request.keys);
@@ -319,6 +324,8 @@ function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       const decision = readDecision(input);
       return { type, transaction, decision, keys: readKeys(input) };
     }
+    case "clear-range":
+      return { type, range: decodeRange(input), horizon: readTimestamp(input) };
     case "forbid": {
       const transaction = decodeTransactionId(input);
       const attempt = input.varint();

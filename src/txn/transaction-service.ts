@@ -33,8 +33,6 @@ export interface TransactionService {
   readonly limits: Pick<TxnLimits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"> & {
     /** Maximum rows that a caller requests in one page of a scan. Default: the caller's own limit. */
     readonly pageRowsMax?: number;
-    /** Absent if the gateway does not report it. */
-    readonly transactionRowsMax?: number;
   };
   /** True if a commit checks `isNew` of its writes. */
   readonly checksNewKeys?: boolean;
@@ -60,6 +58,12 @@ export interface TransactionService {
   watch?(call: KeyWatchCall, signal?: AbortSignal): Promise<readonly Uint8Array[] | undefined>;
   /** Absent: every read takes a new timestamp. */
   readonly staleSnapshots?: StaleSnapshots;
+  /**
+   * Removes all keys of a range that no transaction has used since it wrote the key `marker`, and none will use again.
+   * Works on a full disk. False: the caller should retry later, because a snapshot from before that write is still
+   * readable, or a tablet did not respond. Fails with an error of the timestamp oracle. Absent in remote clients.
+   */
+  clearRange?(range: KeyRange, marker: Uint8Array): Promise<boolean>;
   /** True while new rows are rejected because a disk is full. Absent: this service cannot determine it. */
   isFull?(): boolean;
   /**

@@ -8,6 +8,7 @@ import { fileSpaceMutants } from "./file-space.ts";
 import { filesMutants } from "./files.ts";
 import { groupMutants } from "./group.ts";
 import { keyspaceMutants } from "./keyspace.ts";
+import { largeStatementMutants } from "./large-statements.ts";
 import { largeTransactionMutants } from "./large-transactions.ts";
 import { livenessMutants } from "./liveness.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
@@ -47,6 +48,7 @@ export const mutants: readonly Mutant[] = [
   ...readMutants,
   ...lockAndBatchMutants,
   ...plannerMutants,
+  ...largeStatementMutants,
   ...keyspaceMutants,
   ...livenessMutants,
   ...nodeMutants,

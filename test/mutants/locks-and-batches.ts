@@ -104,20 +104,6 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     why: "NOWAIT and SKIP LOCKED wait if they have more than one batch of keys",
   },
   {
-    name: "duplicate-across-bulk-parts",
-    engine: "unit",
-    invariant: "bulk-write/no-overwrite",
-    test: boundaries,
-    edits: [
-      {
-        file: "src/sql/dml/bulk-writer.ts",
-        find: "compareBytes(from.key, last) > 0",
-        replace: "compareBytes(from.key, last) >= 0",
-      },
-    ],
-    why: "the first key of a part replaces the last key of the part before",
-  },
-  {
     name: "last-stored-row-skipped",
     engine: "unit",
     invariant: "index/one-entry-per-row",
@@ -125,8 +111,8 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/schema-change/stored-rows.ts",
-        find: "page.slice(at, at + this.#sizes.storedRows)",
-        replace: "page.slice(at, at + this.#sizes.storedRows - 1)",
+        find: "yield rows;",
+        replace: "yield rows.slice(0, -1);",
       },
     ],
     why: "DDL neither checks nor copies the last row of each batch",

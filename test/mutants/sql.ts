@@ -288,8 +288,8 @@ export const sqlMutants: readonly Mutant[] = [
     test: concurrency,
     edits: [
       {
-        file: "src/sql/session/statement-runner.ts",
-        find: "      if (duplicate !== undefined) throw work.duplicateOf(duplicate);\n",
+        file: "src/sql/dml/large-writes.ts",
+        find: "if (key !== undefined) throw await duplicateError(key, execution);",
         replace: "",
       },
     ],
@@ -488,25 +488,11 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/schema-change/catch-up.ts",
-        find: "for (const step of [remove, add]) await",
-        replace: "for (const step of [(keys: readonly Uint8Array[]) => remove(keys).then(() => add(keys))]) await",
+        find: "await round.replace(keys, found);",
+        replace: "await round.replace(keys, found).then(() => round.finish());",
       },
     ],
     why: "rows that swap unique values fail a rewrite with a duplicate that never was",
-  },
-  {
-    name: "duplicate-without-proof",
-    engine: "unit",
-    invariant: "online-ddl/log-withdrawn",
-    test: besideWriters,
-    edits: [
-      {
-        file: "src/sql/schema-change/online-change.ts",
-        find: 'if (hasState(error, "23505")) await verifyLocks(session);',
-        replace: "",
-      },
-    ],
-    why: "a rewrite that has lost its locks takes what the cleaner has left for a duplicate",
   },
   {
     name: "children-not-waited-for",

@@ -126,10 +126,22 @@ export class NaiveRuns {
   }
 }
 
+/** The first row at or after `key`. Each lock request looks into the runs, so this must not scan them. */
+function positionOf(rows: readonly Row[], key: Uint8Array): number {
+  let low = 0;
+  for (let high = rows.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (compareBytes(rows[middle]?.key ?? key, key) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 /** The remaining rows of each key in `range`. */
 function keysOf({ rows, history }: Run, range: KeyRange): Row[][] {
   const keys: Row[][] = [];
-  for (const row of rows) {
+  const end = range.to === undefined ? rows.length : positionOf(rows, range.to);
+  for (const row of rows.slice(positionOf(rows, range.from), end)) {
     const discards = history.filter(({ from, to }) => from <= row.stamp && row.stamp < to);
     if (!containsKey(range, row.key) || discards.some(({ keepsLocks }) => !keepsLocks)) continue;
     const last = keys.at(-1)?.at(-1);

@@ -295,6 +295,7 @@ export class Keyspace {
         },
         newest: () => gateway.newestTimestamp,
       },
+      clearRange: async (range, marker) => this.#map.isBootstrapped && (await gateway.clearRange(range, marker)),
       isFull: () => this.#fullNodes.full().length > 0,
       takeTimestamps: (count) => gateway.takeTimestamps(count),
       watch: async (call, signal) => (this.#map.isBootstrapped ? await gateway.watch(call, signal) : undefined),

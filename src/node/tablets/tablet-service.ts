@@ -228,6 +228,7 @@ function keyOf(request: TabletRequest): Uint8Array {
       return request.keys[0] ?? EMPTY_BYTES;
     case "scan":
     case "compute":
+    case "clear-range":
     case "discard":
     case "seal-run":
     case "resolve-run":

@@ -54,6 +54,8 @@ const SYNC: ClientMessage = { type: "sync" };
 
 const protocolError = (message: string): SqlError => new SqlError("08P01", message);
 
+const COPY_DATA = 0x64;
+
 /** Buffers bytes and returns complete messages. Never fails. */
 export class MessageReader {
   #chunks: Buffer[] = [];
@@ -110,6 +112,26 @@ export class MessageReader {
       // These messages now hold strings, and no view of the bytes.
       if (isJoined && "QP".includes(typeCode)) this.#freeHuge(all);
     }
+  }
+
+  /**
+   * Appends the data of the CopyData messages that come next to `out[0, at)`, as far as they have arrived and fit.
+   * Returns the new length. This creates no object per message, because many clients send each line as one.
+   */
+  appendCopyData(out: Uint8Array, at: number): number {
+    if (this.#length < this.#messageBytes) return at;
+    const all = this.#joined();
+    const end = this.#from + this.#length;
+    let from = this.#from;
+    let length = at;
+    while (from + 5 <= end && all[from] === COPY_DATA) {
+      const next = from + 1 + all.readUInt32BE(from + 1);
+      if (next < from + 5 || next > end || length + next - from - 5 > out.length) break;
+      for (from += 5; from < next; ) out[length++] = all[from++] as number; // below `end`
+    }
+    if (from > this.#from) this.#messageBytes = 5;
+    this.skip(from - this.#from);
+    return length;
   }
 
   #freeHuge(all: Buffer): void {

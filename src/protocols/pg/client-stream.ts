@@ -19,8 +19,8 @@ import { MessageWriter } from "./server-messages.ts";
 
 /** pg-stream/bounded-input */
 const UNREAD_BYTES_MAX = 1024 * 1024;
-/** COPY messages may be empty, and at most a megabyte of them is buffered: 200,000. */
-const CHUNKS_MAX = 2_000;
+/** Longer COPY messages are not worth copying into a batch. */
+const BATCHED_BYTES_MAX = 4_096;
 /** pg-stream/detect-disconnect: the first probe triggers the reset, and the next one detects it. */
 const PROBE_MS = 250;
 /** A rejected client has this long to read the error. */
@@ -199,17 +199,12 @@ export class ClientStream {
     for (let i = 0; i < count; i++) this.#lookahead.shift();
   }
 
-  /** Many clients send each COPY line as a message. Batches those that have already arrived, up to about `bytesMax`. */
+  /** Many clients send each COPY line as a message. Batches those that have already arrived, up to `bytesMax`. */
   withNextData(first: Uint8Array, bytesMax: number): Uint8Array {
-    const chunks = [first];
-    for (let length = first.length; length < bytesMax && chunks.length < CHUNKS_MAX; ) {
-      const next = this.peek();
-      if (next?.type !== "copy-data") break;
-      this.skip(1);
-      chunks.push(next.bytes);
-      length += next.bytes.length;
-    }
-    return chunks.length === 1 ? first : Buffer.concat(chunks);
+    if (this.#lookahead.length > 0 || first.length >= BATCHED_BYTES_MAX || this.reader.pendingBytes === 0) return first;
+    const out = new Uint8Array(Math.min(bytesMax, first.length + this.reader.pendingBytes));
+    out.set(first);
+    return out.subarray(0, this.reader.appendCopyData(out, first.length));
   }
 
   /**

@@ -204,15 +204,21 @@ describe("sql-budget/memory-limit: memory", () => {
     `INSERT INTO t SELECT g + 200 FROM ${rows} RETURNING repeat('é', 1000000) || g, g`,
     `UPDATE t SET g = g RETURNING ${wide}, g`,
     `DELETE FROM t RETURNING ${wide}, g`,
-    `INSERT INTO d (g) SELECT g FROM ${rows}`,
     `ALTER TABLE t ADD v text DEFAULT repeat('x', 1000000) || random()`,
   ])("a change fails long before it has computed a whole batch of large values: %s", async (text) => {
     const server = new BudgetServer({ statementBytesMax: 20 * MB, stepMs: 60_000 });
     const client = await server.connect();
-    await client.run(`CREATE TABLE t (g int); INSERT INTO t SELECT g FROM ${rows};
-      CREATE TABLE d (g int, v text DEFAULT repeat('x', 1000000) || random())`);
+    await client.run(`CREATE TABLE t (g int); INSERT INTO t SELECT g FROM ${rows}`);
     expect((await server.measure(client, text)).state).toMatch(/^(53200|54000)$/);
     expect(client.session.environment.budget.createdBytes).toBeLessThan(80 * MB);
+  });
+
+  test("an INSERT whose defaults are large writes more than its memory limit", async () => {
+    const server = new BudgetServer({ statementBytesMax: 20 * MB, stepMs: 60_000 });
+    const client = await server.connect();
+    await client.run("CREATE TABLE d (g int, v text DEFAULT repeat('x', 1000000) || random())");
+    expect(await client.run("INSERT INTO d (g) SELECT generate_series(1, 30)")).toEqual(["INSERT 0 30"]);
+    expect(server.pool.heldBytes).toBe(0);
   });
 
   test("a batch of a change that ends early loses and repeats no row", async () => {
@@ -225,7 +231,7 @@ describe("sql-budget/memory-limit: memory", () => {
     }
   });
 
-  test("CREATE TABLE AS starts its load by bytes, so a few large rows may exceed the size of a transaction", async () => {
+  test("a statement becomes large by its bytes too, so a few large rows may exceed the size of one call", async () => {
     const client = await new BudgetServer({ stepMs: 60_000 }).connect();
     const text = "CREATE TABLE t AS SELECT repeat('é', 400000) || g FROM generate_series(1, 24) g";
     expect(await client.run(text)).toEqual(["SELECT 24"]);
@@ -235,12 +241,13 @@ describe("sql-budget/memory-limit: memory", () => {
     const server = new BudgetServer({ bytesMax: 10 * MB, statementBytesMax: 10 * MB, stepMs: 60_000 });
     const [a, b] = [await server.connect(), await server.connect()];
     await a.run("CREATE TABLE t (v text)");
-    const insert = "INSERT INTO t SELECT repeat('é', 50000) FROM generate_series(1, 60)";
+    // Small statements, because a large one sends its writes to the tablets
+    const insert = "INSERT INTO t SELECT repeat('é', 50000) FROM generate_series(1, 5);".repeat(12);
     const last = async (client: typeof a, text: string): Promise<unknown> => (await client.run(text)).at(-1);
-    expect(await last(a, `BEGIN; SAVEPOINT s; ${insert}`)).toBe("INSERT 0 60");
+    expect(await last(a, `BEGIN; SAVEPOINT s; ${insert}`)).toBe("INSERT 0 5");
     expect(await last(b, insert)).toBe("53200 out of memory");
     await a.run("ROLLBACK TO s");
-    expect([await last(b, insert), await last(a, insert)]).toEqual(["INSERT 0 60", "INSERT 0 60"]);
+    expect([await last(b, insert), await last(a, insert)]).toEqual(["INSERT 0 5", "INSERT 0 5"]);
     await a.run("COMMIT");
     expect(server.pool.heldBytes).toBe(0);
   });

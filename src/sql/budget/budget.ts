@@ -238,7 +238,7 @@ export class Budget {
       this.#stepStartMs += Math.max(0, this.#stepMs() - 2 * SLICE_MS);
     }
     const stepMs = this.#updateDue();
-    if (this.#msUntilTimeout() < 0) throw statementTimeout();
+    this.checkTimeout();
     // Planning has a limit of its own (`planning-steps.ts`), so the time must also have gone into counted work.
     if (steps !== undefined && Math.min(stepMs, (2 * this.#stepWork) / SLICE_WORK) > steps.stepMsMax())
       throw this.stepTooLong();
@@ -265,6 +265,11 @@ export class Budget {
     this.#stepWork = 0;
     this.stepBytes = 0;
     this.isDue = false;
+  }
+
+  /** Fails with 57014 after the statement timeout. */
+  checkTimeout(): void {
+    if (this.#msUntilTimeout() < 0) throw statementTimeout();
   }
 
   #msUntilTimeout(): number {

@@ -56,7 +56,7 @@ export async function alterTable(
     return { tag };
   }
   // Writers already enforce a NOT VALID constraint, so they may continue while it is validated.
-  const onlyValidates = ddl.rows.seesCopies && commands.every(({ subtype }) => subtype === "AT_ValidateConstraint");
+  const onlyValidates = commands.every(({ subtype }) => subtype === "AT_ValidateConstraint");
   const locksLater = !onlyValidates && startOnline !== undefined && found.changeLog !== undefined; // in `changeRows`
   if (onlyValidates || locksLater) ddl.change.checkNoPendingChecks(found.rows);
   else await ddl.change.lockTable(found.rows);

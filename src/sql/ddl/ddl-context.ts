@@ -28,8 +28,6 @@ import type { SqlType } from "../values/sql-type.ts";
  * validates constraints that writers already enforce.
  */
 export interface RowChanges {
-  /** Whether the transaction can read the rows that it has copied. False above READ COMMITTED. */
-  readonly seesCopies: boolean;
   /** Whether the table has more than `count` rows. */
   hasMoreRows(table: Table, count: number): Promise<boolean>;
   /** Adds an entry for each row. 23505 if two rows have the same key of a unique index. */

@@ -3,7 +3,6 @@ import { withoutLog } from "../catalog/announced-checks.ts";
 import type { Column, Constraint, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
-import { notSupported } from "../sql-error.ts";
 import { keyOfRows, withRows } from "./create-table.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { dropDependents, dropSequences } from "./dependents.ts";
@@ -130,7 +129,7 @@ export async function changeRows(
     await lock();
   }
   // Foreign keys come last: the parent may be this table, and its key a newly built index.
-  await checkReferences(ddl, table, work, isCopied);
+  await checkReferences(ddl, table, work);
 }
 
 /**
@@ -141,14 +140,11 @@ export async function changeRows(
 const childrenOf = (ddl: DdlContext, { oid }: Table): readonly Table[] =>
   ddl.change.catalog.tables().filter((it) => it.oid !== oid && referencesOf(it).some(({ parent }) => parent === oid));
 
-async function checkReferences(ddl: DdlContext, table: Table, work: TableWork, isCopied: boolean): Promise<void> {
+async function checkReferences(ddl: DdlContext, table: Table, work: TableWork): Promise<void> {
   const references = work.newConstraints.filter(({ type }) => type === "foreign-key");
   if (references.length + work.fromChildren.length === 0) return;
-  if (!ddl.rows.seesCopies && (isCopied || work.newIndexes.length > 0)) {
-    throw notSupported("a foreign key for rows that the same statement writes, above READ COMMITTED,");
-  }
   // With new values an existing foreign key is revalidated, and its parent table is not locked.
-  const usesOneSnapshot = ddl.rows.seesCopies && work.newTypes.size === 0;
+  const usesOneSnapshot = work.newTypes.size === 0;
   if (references.length > 0) await ddl.rows.checkRows(table, { notNull: [], constraints: references, usesOneSnapshot });
   for (const { child, constraint } of work.fromChildren) {
     const other = ddl.change.catalog.tableOf(child);

@@ -1,8 +1,9 @@
 /** The execution context of INSERT, UPDATE or DELETE, which extends that of a query. */
-import type { TransactionService } from "../../txn/transaction-service.ts";
+
 import type { Table } from "../catalog/relation.ts";
 import type { Execution, TableLocks } from "../query/query-plan.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { StatementWrites } from "../storage/statement-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -10,6 +11,8 @@ import type { ChangeWork } from "./change-work.ts";
 
 export interface ChangeExecution extends Execution {
   readonly writes: StatementWrites;
+  /** The statement behind `writes`. */
+  readonly statement: SqlStatement;
   readonly session: ChangeSession;
   readonly work: ChangeWork;
 }
@@ -19,16 +22,13 @@ export interface ChangeSession extends TableLocks {
   readonly batchSizes: BatchSizes;
   /** Returns a row number for a table without a primary key, unique within the table. */
   rowNumber(): bigint;
+  /** Reserves `count` such numbers, `step` apart. */
+  rowNumbers(count: number): { readonly first: bigint; readonly step: number };
   /** Returns the key of this transaction's next entry in a change log (`change-log.ts`). */
   logKey(log: number): Uint8Array;
   nextValue(sequence: number): bigint | Promise<bigint>;
   /** Accounts for a batch of changed rows. Returns a promise if the statement should yield to the event loop. */
   spend(rows: number): Promise<void> | undefined;
-  /**
-   * Returns the service for a bulk load into a table that only this transaction can see (`private-load.ts`). undefined:
-   * other transactions see the table, or a savepoint could undo the rows.
-   */
-  loadsInto(table: Table): TransactionService | undefined;
   /** Counts the rows that a statement has changed, and by how many the table has grown, for automatic ANALYZE. */
   countChanges(table: Table, changed: number, grown: number): void;
   /** Runs another statement in the same transaction, which sees this one's changes. Used for referential actions. */

@@ -21,7 +21,7 @@ function setUp(batchRows: number) {
   };
   const read = async (): Promise<readonly number[]> => {
     await cluster.until(reader.poll(begin().statement(), () => Promise.resolve()));
-    const batches = await cluster.collect(reader.take().batches(begin().statement()));
+    const batches = await cluster.collect(reader.take().batches(begin().statement(), begin().large));
     return batches.flatMap((keys) => keys.flatMap((key) => [...key])).sort((a, b) => a - b);
   };
   return { cluster, lanes, begin, writes, read };

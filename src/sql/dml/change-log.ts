@@ -15,11 +15,13 @@
  * Without change-log/lane-order: T1 writes entry 5 and stays open. If T2 could write entry 6 of the same lane and
  * commit, the reader would continue after 6, and miss 5.
  */
+
 import { assert } from "../../base/assert.ts";
-import { compareBytes, concatBytes } from "../../base/bytes.ts";
+import { compareBytes, concatBytes, EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import type { Random } from "../../ports/random.ts";
 import { keyName } from "../../txn/key-name.ts";
+import { ExternalSort, type SortContext } from "../storage/external-sort.ts";
 import { PREFIX_BYTES, storagePrefix, storageRange } from "../storage/row-keys.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
 
@@ -27,6 +29,7 @@ import type { StatementReads } from "../storage/statement-reads.ts";
 const LANE_BYTES = 12;
 /** Lanes whose transaction has an unknown outcome are never released. Dropping a lane is harmless. */
 const LANES_MAX = 4_096;
+const PAUSE_ROWS = 4_096;
 
 export interface LogWriter {
   /** True if the transaction has committed or never will. */
@@ -76,8 +79,8 @@ export class LogLanes {
 /** The entries between two reads of a log. */
 export interface LoggedChanges {
   readonly count: number;
-  /** Yields row keys in batches. A key may repeat across batches, but not within one. May be called again. */
-  batches(reads: StatementReads): AsyncIterable<readonly Uint8Array[]>;
+  /** Yields their row keys in batches, each key once. */
+  batches(reads: StatementReads, context: SortContext): AsyncIterable<readonly Uint8Array[]>;
 }
 
 /** Tails a log. The cost of a poll grows with the new entries and the lanes, not with the earlier entries. */
@@ -135,21 +138,38 @@ export class LogReader {
   take(): LoggedChanges {
     const [spans, count, keys, batchRows] = [[...this.#spans.values()], this.#count, this.#keys, this.#batchRows];
     [this.#spans, this.#count, this.#keys] = [new Map<string, KeyRange>(), 0, []];
-    async function* batches(reads: StatementReads): AsyncGenerator<readonly Uint8Array[]> {
-      const batch = count === keys.length ? [...keys] : [];
-      for (const span of count === keys.length ? [] : spans) {
-        for await (const page of reads.scan(span)) {
-          for (const [, row] of page) if (batch.push(row) === batchRows) yield distinct(batch.splice(0));
-        }
-      }
-      if (batch.length > 0) yield distinct(batch);
-    }
-    return { count, batches };
+    return {
+      count,
+      batches: (reads, context) => distinct(count === keys.length ? [keys] : keysIn(spans, reads), batchRows, context),
+    };
   }
 }
 
 const laneOf = (entry: Uint8Array): Uint8Array => entry.subarray(0, PREFIX_BYTES + LANE_BYTES);
 
-const distinct = (keys: readonly Uint8Array[]): readonly Uint8Array[] => [
-  ...new Map(keys.map((key) => [keyName(key), key])).values(),
-];
+async function* keysIn(spans: readonly KeyRange[], reads: StatementReads): AsyncGenerator<readonly Uint8Array[]> {
+  for (const span of spans) for await (const page of reads.scan(span)) yield page.map(([, row]) => row);
+}
+
+async function* distinct(
+  pages: Iterable<readonly Uint8Array[]> | AsyncIterable<readonly Uint8Array[]>,
+  batchRows: number,
+  context: SortContext,
+): AsyncGenerator<readonly Uint8Array[]> {
+  const sort = new ExternalSort(context);
+  try {
+    for await (const keys of pages) {
+      for (const key of keys) sort.buffer.add(0, key, 0, key.length, EMPTY_BYTES, 0, 0);
+      await sort.spillIfFull();
+    }
+    const batch: Uint8Array[] = [];
+    let last: Uint8Array = EMPTY_BYTES;
+    for (let count = 1, records = await sort.sorted(); await records.next(); count++) {
+      if (count % PAUSE_ROWS === 0) await context.pause();
+      if (!equalBytes(records.key, last) && batch.push((last = records.key)) === batchRows) yield batch.splice(0);
+    }
+    if (batch.length > 0) yield batch;
+  } finally {
+    sort.close();
+  }
+}

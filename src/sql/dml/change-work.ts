@@ -14,50 +14,18 @@
  * At REPEATABLE READ the child may be newer than T2's snapshot. So T2 reads the latest children, and everything else at
  * its snapshot. At SERIALIZABLE the commit of T2 fails, because T2 has scanned for children and there is a new one.
  */
+
 import { keyName } from "../../txn/key-name.ts";
-import type { Constraint, ForeignKey, Index, Table } from "../catalog/relation.ts";
+import type { Index, Table } from "../catalog/relation.ts";
 import { SqlError, type SqlErrorFields } from "../sql-error.ts";
+import type { SortContext } from "../storage/external-sort.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import type { AffectedRows } from "./affected-rows.ts";
+import { type ConstraintCheck, type KeyCheck, type Reference, spillChecks } from "./constraint-check.ts";
 import { isSame, type TypedColumns } from "./same-value.ts";
-
-export type Reference = Constraint & ForeignKey;
-
-/** A child row that needs its parent. */
-export interface ChildCheck {
-  readonly type: "child";
-  readonly table: Table;
-  readonly reference: Reference;
-  readonly values: readonly SqlValue[];
-}
-
-/** A parent whose key was changed or deleted. `to`: the new key, or undefined if the row was deleted. */
-export interface ParentCheck {
-  readonly type: "parent";
-  readonly table: Table;
-  readonly child: Table;
-  readonly reference: Reference;
-  readonly from: readonly SqlValue[];
-  readonly to: readonly SqlValue[] | undefined;
-}
-
-export type ReferenceCheck = ChildCheck | ParentCheck;
-
-/** A deferrable key that has new entries. */
-export interface KeyCheck {
-  readonly type: "key";
-  readonly table: Table;
-  readonly index: Index;
-  readonly constraint: Constraint;
-  /** The key prefix of these entries. undefined: the whole index, which only this transaction can see. */
-  readonly values: Uint8Array | undefined;
-  /** DDL has just filled the index. */
-  readonly isNew?: boolean;
-}
-
-export type ConstraintCheck = ReferenceCheck | KeyCheck;
 
 export interface UniqueEntry {
   readonly table: Table;
@@ -77,32 +45,52 @@ export const tableFields = (table: Table, types: SqlTypes): Pick<SqlErrorFields,
 export const referencesOf = ({ constraints }: Table): readonly Reference[] =>
   constraints.filter((constraint): constraint is Reference => constraint.type === "foreign-key");
 
+/** The approximate memory of a pending check. */
+const CHECK_BYTES = 250;
+
 export class ChangeWork {
   readonly #environment: SqlEnvironment;
   readonly #referencesTo: ReferencesTo;
   /** Allocated lazily, because queries have a `ChangeWork` too. */
   #unique: Map<string, UniqueEntry> | undefined;
-  #touched: Set<string> | undefined;
   #checks: ConstraintCheck[] = [];
+  /** The number of checks after the last `spillChecks`. */
+  #keptChecks = 0;
+  /** Set by ON CONFLICT DO UPDATE. */
+  affected: AffectedRows | undefined;
+  /** For a large statement: by table writer, a function that finds the values of a duplicate key in its table. */
+  describers: Map<object, (key: Uint8Array) => Promise<UniqueEntry | undefined>> | undefined;
 
   constructor(environment: SqlEnvironment, referencesTo: ReferencesTo) {
     this.#environment = environment;
     this.#referencesTo = referencesTo;
   }
 
-  /** The key names of the rows inserted or changed so far. ON CONFLICT DO UPDATE must not affect them again. */
-  get touched(): Set<string> {
-    return (this.#touched ??= new Set());
+  get newChecks(): number {
+    return this.#checks.length - this.#keptChecks;
   }
 
-  get checkCount(): number {
-    return this.#checks.length;
+  /** Moves the values of pending checks to a temporary file. Fails with 53200 if too many have to stay in memory. */
+  async spillChecks({ files }: SortContext): Promise<void> {
+    const { types, budget } = this.#environment;
+    // Those that were kept in memory are not inspected again
+    const spilled = await spillChecks(this.#checks.splice(this.#keptChecks), files.shared, types);
+    for (const check of spilled) this.#checks.push(check);
+    this.#keptChecks = this.#checks.length;
+    budget.checkCapacity(CHECK_BYTES * this.#keptChecks);
+  }
+
+  /** The writes so far have been sent, and were no duplicates. */
+  async forgetKeys(context: SortContext): Promise<void> {
+    this.#unique = undefined;
+    await this.affected?.spill(context);
   }
 
   /** Returns the checks that `references.ts` and `deferrable-keys.ts` have to run after the statement. */
   takeChecks(): readonly ConstraintCheck[] {
     const checks = this.#checks;
     this.#checks = [];
+    this.#keptChecks = 0;
     return checks;
   }
 
@@ -133,7 +121,8 @@ export class ChangeWork {
 
   duplicate({ table, index, values }: UniqueEntry): SqlError {
     return new SqlError("23505", `duplicate key value violates unique constraint "${index.name}"`, {
-      detail: `Key ${keyText(table, index, values, this.#environment)} already exists.`,
+      detail:
+        values.length === 0 ? undefined : `Key ${keyText(table, index, values, this.#environment)} already exists.`,
       ...tableFields(table, this.#environment.types),
       constraint: index.name,
     });
@@ -158,6 +147,10 @@ export class ChangeWork {
     }
   }
 
+  isReferenced(table: Table): boolean {
+    return this.#referencesTo(table).length > 0;
+  }
+
   recordDelete(table: Table, values: SqlRow): void {
     for (const { child, reference } of this.#referencesTo(table)) {
       const from = columnValues(table, reference.parentColumns, values);
@@ -173,7 +166,7 @@ export class ChangeWork {
 }
 
 /** Rewords a duplicate-key error for a failed index build. */
-export function couldNotCreate(index: Index, { fields }: SqlError): SqlError {
+export function couldNotCreate(index: Pick<Index, "name">, { fields }: SqlError): SqlError {
   return new SqlError("23505", `could not create unique index "${index.name}"`, {
     ...fields,
     detail: fields.detail?.replace("already exists", "is duplicated"),

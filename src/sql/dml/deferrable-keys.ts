@@ -21,7 +21,8 @@ import type { SqlError } from "../sql-error.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { StoredRow } from "../storage/statement-reads.ts";
-import { type ChangeWork, columnValues, couldNotCreate, type KeyCheck } from "./change-work.ts";
+import { type ChangeWork, columnValues, couldNotCreate } from "./change-work.ts";
+import { chunksOf, type KeyCheck } from "./constraint-check.ts";
 import { TableWriter } from "./table-writer.ts";
 
 export interface KeyContext {
@@ -39,6 +40,10 @@ type ValuesCheck = KeyCheck & { readonly values: Uint8Array };
 
 /** Fails with 23505. Waits for transactions that add or remove the same values. */
 export async function checkKeys(checks: readonly KeyCheck[], context: KeyContext): Promise<void> {
+  for await (const chunk of chunksOf(checks, context.plan.catalog.types)) await checkChunk(chunk, context);
+}
+
+async function checkChunk(checks: readonly KeyCheck[], context: KeyContext): Promise<void> {
   const withValues = checks.filter(hasValues);
   await context.statement(true).getLocked(lockKeys(withValues), "update");
   const duplicated = await withSeveralEntries(withValues, context);

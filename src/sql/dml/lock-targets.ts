@@ -1,44 +1,43 @@
 /** Locks the target rows of UPDATE and DELETE before they are changed. */
+
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { BATCH_BYTES } from "../budget/budget.ts";
-import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
-import { rowChanged, type TargetRows } from "../query/query-plan.ts";
+import { awaited, type Coroutine, runCoroutine } from "../maybe-promise.ts";
+import { rowChanged } from "../query/query-plan.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
+import { spillWrites } from "./large-writes.ts";
 import type { ChangeRun } from "./planned-change.ts";
+import { applyChange, changeOf, type TargetChange } from "./target-change.ts";
+import { TargetStream } from "./target-stream.ts";
 
 /**
- * `change` returns the row as RETURNING sees it.
  * The run fails with RowChanged if a row has changed since the statement read it, and the session retries. It locks the
- * remaining rows first, so that none of them can cause another retry.
+ * remaining rows first, so that none of them can cause another retry. A statement with many rows leaves the rest of
+ * them to `target-stream.ts`, and is not retried for those.
  * A row that another part of the statement has changed is skipped: `WITH u AS (UPDATE t …) UPDATE t …` changes each row
  * once.
  */
-export function changeLocked(
-  targets: TargetRows,
-  strength: LockedChange["strength"],
-  change: LockedChange["change"],
-): ChangeRun {
-  const plan = { targets, strength, change };
+export function changeLocked(plan: LockedChange): ChangeRun {
   return (execution, emit) => runCoroutine(changeRows(plan, changing(execution), emit));
 }
 
-interface LockedChange {
-  readonly targets: TargetRows;
+interface LockedChange extends TargetChange {
   readonly strength: LockStrength | ((row: SqlRow) => LockStrength);
-  readonly change: (row: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow>;
 }
 
 function* changeRows(
-  { targets, strength, change }: LockedChange,
+  plan: LockedChange,
   execution: ChangeExecution,
   emit: Parameters<ChangeRun>[1],
 ): Coroutine<number> {
-  const { table, returning } = targets;
+  const { targets, writer, strength } = plan;
+  const { table } = targets;
   const { session, writes } = execution;
   const { budget } = execution.environment;
   const source = targets.run(execution);
   let count = 0;
+  let seen = 0;
   let isOutdated = false;
   try {
     for (;;) {
@@ -46,6 +45,11 @@ function* changeRows(
       const rows = next instanceof Promise ? yield* awaited(next) : next;
       if (rows === undefined && isOutdated) throw rowChanged;
       if (rows === undefined) return count;
+      seen += rows.length;
+      if (targets.mayStream && seen >= session.batchSizes.largeKeys) {
+        if (isOutdated) throw rowChanged;
+        return count + (yield* awaited(new TargetStream(plan, execution, emit).run(rows, source)));
+      }
       for (const run of runsOf(rows, strength)) {
         const locked = session.lockRows(table, run.keys, run.strength);
         const states = locked instanceof Promise ? yield* awaited(locked) : locked;
@@ -54,12 +58,19 @@ function* changeRows(
       const results: SqlRow[] = [];
       let fullAt = budget.createdBytes + BATCH_BYTES;
       for (const row of isOutdated ? [] : rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
-        const changed = change(row, execution);
-        const after = changed instanceof Promise ? yield* awaited(changed) : changed;
+        const change = changeOf(plan, row, execution);
+        const applied = applyChange(
+          plan,
+          change instanceof Promise ? yield* awaited(change) : change,
+          execution,
+          false,
+        );
+        const result = applied instanceof Promise ? yield* awaited(applied) : applied;
         count++;
-        if (returning === undefined) continue;
-        const result = returning.evaluate(after, execution);
-        results.push(result instanceof Promise ? yield* awaited(result) : result);
+        const spilled = spillWrites(writer, execution);
+        if (spilled !== undefined) yield* awaited(spilled);
+        if (result === undefined) continue;
+        results.push(result);
         if (budget.createdBytes < fullAt) continue;
         yield* awaited(emit(results.splice(0)));
         fullAt = budget.createdBytes + BATCH_BYTES;

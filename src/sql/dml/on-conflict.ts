@@ -5,9 +5,9 @@
  * Source  PostgreSQL 15, infer_arbiter_indexes() in src/backend/optimizer/util/plancat.c, and its documentation of
  *         INSERT.
  */
+
 import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
 import { equalBytes } from "../../base/bytes.ts";
-import { keyName } from "../../txn/key-name.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { Index, Table } from "../catalog/relation.ts";
 import { rowOfEntry } from "../catalog/table-entries.ts";
@@ -16,8 +16,10 @@ import type { PlanContext } from "../query/query-plan.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import type { RowReader } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
+import { AffectedRows, affectedTwice } from "./affected-rows.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { tableFields } from "./change-work.ts";
+import { flushWrites } from "./large-writes.ts";
 import { assignedKeys, assignments } from "./plan-update.ts";
 import { isKey, type TableEntry, type TableWriter } from "./table-writer.ts";
 
@@ -37,6 +39,7 @@ export function planConflict(
     return async (rows, execution) => {
       const written: SqlRow[] = [];
       for (const row of rows) {
+        await flushWrites(execution);
         const entries = await arbiterEntries(row, arbiters, writer, execution);
         if (entries === "own" || (await findConflict(entries, table, execution)) !== undefined) continue;
         await writer.insert(row, execution);
@@ -51,19 +54,22 @@ export function planConflict(
   const target: ConflictTarget = { writer, reader: writer.reader(), strength };
   return async (rows, execution) => {
     const written: SqlRow[] = [];
+    const affected = (execution.work.affected ??= new AffectedRows());
     for (const row of rows) {
+      await flushWrites(execution);
       const found = await lockExisting(await arbiterEntries(row, arbiters, writer, execution), target, execution);
       if (found === undefined) {
-        execution.work.touched.add(keyName(await writer.insert(row, execution)));
+        affected.written(await writer.insert(row, execution));
         written.push(row);
         continue;
       }
       const { key, before } = found;
+      affected.found(key);
       const values = await update.evaluate([...before, ...row], execution);
       if (values === undefined) continue; // rejected by WHERE
       const after = await assign(before, values, execution);
       await writer.update(key, before, after, execution);
-      execution.work.touched.add(keyName(key));
+      affected.written(table.rows.key.length === 0 ? key : writer.keyOf(after, execution));
       written.push([...after, transactionId(execution)]);
     }
     return written;
@@ -123,7 +129,7 @@ async function lockExisting(
 ): Promise<{ readonly key: Uint8Array; readonly before: SqlRow } | undefined> {
   if (entries === "own") throw affectedTwice();
   const { table } = writer;
-  const { writes, work } = execution;
+  const { writes } = execution;
   const [first] = entries;
   // The entry of the primary key is the row, so one lock is enough whether it exists or not.
   const isRow = entries.length === 1 && first?.index.storage === table.rows.storage && !writes.hasRemoved(first.key);
@@ -131,7 +137,7 @@ async function lockExisting(
     const conflict = isRow ? { entry: first.key, key: first.key } : await findConflict(entries, table, execution);
     if (conflict === undefined) return undefined;
     const { entry, key } = conflict;
-    if (work.touched.has(keyName(key)) || writes.hasReplaced(key)) throw affectedTwice();
+    if (writes.hasReplaced(key)) throw affectedTwice();
     // A row changes its entries only under its lock, which this transaction must have lost.
     if (last !== undefined && equalBytes(last, key)) throw concurrentUpdate();
     const [stored] = await writes.getLocked([key], strength);
@@ -143,11 +149,6 @@ async function lockExisting(
     last = key;
   }
 }
-
-const affectedTwice = (): SqlError =>
-  new SqlError("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time", {
-    hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
-  });
 
 function arbitersOf(
   { infer, action }: OnConflictClause,

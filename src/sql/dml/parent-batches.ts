@@ -12,7 +12,7 @@
 import type { ForeignKey } from "../catalog/relation.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
-import type { ParentCheck } from "./change-work.ts";
+import type { ParentCheck } from "./constraint-check.ts";
 
 export const actionOf = ({ reference, to }: ParentCheck): ForeignKey["onDelete"] =>
   to === undefined ? reference.onDelete : reference.onUpdate;

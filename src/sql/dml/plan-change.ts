@@ -1,4 +1,5 @@
 /** Plans of INSERT, UPDATE and DELETE, for a statement of its own and for one in WITH. */
+
 import type { DeleteStmt, InsertStmt, Node, UpdateStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { andThen } from "../maybe-promise.ts";
@@ -64,7 +65,17 @@ const statementOf = (node: Node): InsertStmt | UpdateStmt | DeleteStmt =>
 function planNode(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {
   const planned = planWithoutCtes(node, change, context);
   const growth = "InsertStmt" in node ? 1 : "DeleteStmt" in node ? -1 : 0;
-  return { ...planned, run: change.within(counted(planned, growth)) };
+  const { locksRows, updatedTables } = change.binding;
+  const run = change.within(counted(planned, growth));
+  if (!locksRows) return { ...planned, run };
+  return {
+    ...planned,
+    run: (execution, emit) => {
+      // One part has to skip the rows that another has changed. The list is complete only after planning.
+      if (new Set(updatedTables).size < updatedTables.length) changing(execution).statement.writes.mode = "memory";
+      return run(execution, emit);
+    },
+  };
 }
 
 /** `growth`: by how many rows each changed row grows the table. An upsert counts as an insert. */

@@ -1,6 +1,5 @@
 /** DELETE. */
 import type { DeleteStmt } from "@pgsql/types";
-import { andThen } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { changeLocked } from "./lock-targets.ts";
@@ -11,15 +10,11 @@ export function planDelete(statement: DeleteStmt, change: ChangeBinding, context
   const targets = change.delete(statement);
   const { table, returning } = targets;
   const writer = new TableWriter(context, table);
-  const width = table.columns.length;
   return {
     columns: returning?.columns,
     table,
     description: { title: `Delete on ${table.name}`, source: targets.operator },
     byKey: targets.isByKey ? { table, strength: "update" } : undefined,
-    run: changeLocked(targets, "update", (row, execution) => {
-      const key = row[0] as Uint8Array; // the first column of target rows
-      return andThen(writer.remove(key, row.slice(2, 2 + width), execution), () => row);
-    }),
+    run: changeLocked({ targets, writer, strength: "update", assign: undefined }),
   };
 }

@@ -2,23 +2,22 @@
  * INSERT, with ON CONFLICT.
  * Source  PostgreSQL 15, transformInsertStmt() and ExecOnConflictUpdate(), for the rules and the messages.
  */
+
 import type { InsertStmt } from "@pgsql/types";
 import { BATCH_BYTES } from "../budget/budget.ts";
 import type { Column, Table } from "../catalog/relation.ts";
-import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
+import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { DEFAULT_VALUE, type InsertRows, type PlanContext, type ReturningRows } from "../query/query-plan.ts";
-import { bytesOf } from "../query/run/runtime.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
-import { referencesOf } from "./change-work.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
+import { spillWrites } from "./large-writes.ts";
 import { planConflict } from "./on-conflict.ts";
 import type { ChangeRun, PlannedChange } from "./planned-change.ts";
-import { PrivateLoad } from "./private-load.ts";
 import { TableWriter } from "./table-writer.ts";
 
 export function planInsert(statement: InsertStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
@@ -35,11 +34,9 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
     statement.returningClause === undefined
       ? undefined
       : change.returning(statement.returningClause.exprs ?? [], relation);
-  // Pending foreign key checks would exhaust memory. A statement that locks rows may need a retry, which a bulk load
-  // does not allow (sql-session/safe-retry).
-  const mayLoad = referencesOf(table).length === 0 && !change.binding.locksRows;
+  const isOnlyChange = !change.binding.locksRows;
   const allDefaults = columns.map(() => DEFAULT_VALUE);
-  const plan = { writer, source, allDefaults, complete, conflict, returning, mayLoad };
+  const plan = { writer, source, allDefaults, complete, conflict, returning, isOnlyChange };
   return {
     columns: returning?.columns,
     table,
@@ -56,17 +53,18 @@ interface InsertPlan {
   readonly complete: RowCompletion;
   readonly conflict: ReturnType<typeof planConflict> | undefined;
   readonly returning: ReturningRows | undefined;
-  readonly mayLoad: boolean;
+  /** No other part of the statement removes rows, so a duplicate is final. */
+  readonly isOnlyChange: boolean;
 }
 
 function* insertRows(
-  { writer, source, allDefaults, complete, conflict, returning, mayLoad }: InsertPlan,
+  { writer, source, allDefaults, complete, conflict, returning, isOnlyChange }: InsertPlan,
   execution: ChangeExecution,
   emit: Parameters<ChangeRun>[1],
 ): Coroutine<number> {
   const { table } = writer;
-  const sink = conflict === undefined ? new RowSink(writer, execution, mayLoad) : undefined;
-  if (sink === undefined) yield* awaited(execution.session.lockForWrites(table));
+  if (conflict !== undefined) yield* awaited(execution.session.lockForWrites(table));
+  else if (isOnlyChange) execution.statement.writes.mode = "early";
   const input = source?.run(execution);
   const { budget } = execution.environment;
   let count = 0;
@@ -76,11 +74,11 @@ function* insertRows(
     for (;;) {
       const next: MaybePromise<readonly SqlRow[] | undefined> = rest ?? input?.next();
       const batch: readonly SqlRow[] | undefined = next instanceof Promise ? yield* awaited(next) : next;
-      if (batch === undefined) {
-        const finished = sink?.finish();
-        if (finished !== undefined) yield* awaited(finished);
-        return count;
+      if (conflict === undefined && count === 0) {
+        const locked = execution.session.lockForWrites(table);
+        if (locked instanceof Promise) yield* awaited(locked);
       }
+      if (batch === undefined) return count;
       const rows: SqlRow[] = [];
       let fullAt = budget.createdBytes + BATCH_BYTES;
       for (const values of batch) {
@@ -90,8 +88,12 @@ function* insertRows(
       }
       rest = rows.length < batch.length ? batch.slice(rows.length) : undefined;
       const written = conflict === undefined ? rows : yield* awaited(conflict(rows, execution));
-      const added = sink?.add(rows);
-      if (added !== undefined) yield* awaited(added);
+      for (const row of conflict === undefined ? rows : []) {
+        const inserted = writer.insert(row, execution);
+        if (inserted instanceof Promise) yield* awaited(inserted);
+        const spilled = spillWrites(writer, execution);
+        if (spilled !== undefined) yield* awaited(spilled);
+      }
       count += written.length;
       if (returning !== undefined && written.length > 0) {
         const results: SqlRow[] = [];
@@ -112,60 +114,6 @@ function* insertRows(
   } finally {
     const closed = input?.close();
     if (closed !== undefined) yield* awaited(closed);
-  }
-}
-
-/** Sends new rows to the write buffer, or to a bulk load if there are many and the table is still private. */
-class RowSink {
-  readonly #writer: TableWriter;
-  readonly #execution: ChangeExecution;
-  readonly #load: PrivateLoad | undefined;
-  /** The first rows, buffered until it is clear whether a bulk load is needed. */
-  #buffer: SqlRow[] = [];
-  #bufferBytes = 0;
-
-  constructor(writer: TableWriter, execution: ChangeExecution, mayLoad: boolean) {
-    this.#writer = writer;
-    this.#execution = execution;
-    const service = mayLoad ? execution.session.loadsInto(writer.table) : undefined;
-    this.#load = service && new PrivateLoad(writer, execution, service);
-  }
-
-  add(rows: readonly SqlRow[]): MaybePromise<void> {
-    return this.#load === undefined ? this.#insert(rows) : this.#addTo(this.#load, rows);
-  }
-
-  async #addTo(load: PrivateLoad, rows: readonly SqlRow[]): Promise<void> {
-    if (!load.hasBegun) {
-      for (const row of rows) {
-        this.#buffer.push(row);
-        this.#bufferBytes += bytesOf(row);
-      }
-      const isSmall = this.#buffer.length < this.#execution.session.batchSizes.loadRows;
-      if (isSmall && this.#bufferBytes < BATCH_BYTES) return;
-      await load.begin();
-      rows = this.#buffer;
-      this.#buffer = [];
-    }
-    for (const row of rows) {
-      const added = load.add(row);
-      if (added !== undefined) await added;
-    }
-  }
-
-  #insert(rows: readonly SqlRow[]): MaybePromise<void> {
-    return andThen(this.#execution.session.lockForWrites(this.#writer.table), () => this.#insertFrom(rows, 0));
-  }
-
-  #insertFrom(rows: readonly SqlRow[], from: number): MaybePromise<void> {
-    for (let i = from; i < rows.length; i++) {
-      const inserted = this.#writer.insert(rows[i] as SqlRow, this.#execution); // in bounds
-      if (inserted instanceof Promise) return inserted.then(() => this.#insertFrom(rows, i + 1));
-    }
-  }
-
-  finish(): MaybePromise<void> {
-    return this.#load?.hasBegun === true ? this.#load.finish() : this.#insert(this.#buffer);
   }
 }
 

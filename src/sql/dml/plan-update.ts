@@ -1,7 +1,8 @@
 /** UPDATE. */
+
 import type { UpdateStmt } from "@pgsql/types";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
-import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { type MaybePromise } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { Assigned, PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
@@ -19,7 +20,6 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
   const { table, returning, assigned, assignedAt } = targets;
   const writer = new TableWriter(context, table);
   const assign = assignments(writer, assigned, context);
-  const width = table.columns.length;
   // As in PostgreSQL, the lock strength depends on the values, because many applications assign every column.
   const keys = assignedKeys(writer, assigned);
   const strengthOf = (row: SqlRow): LockStrength =>
@@ -40,14 +40,7 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
     table,
     description: { title: `Update on ${table.name}`, source: targets.operator },
     byKey: targets.isByKey && typeof strength === "string" ? { table, strength } : undefined,
-    run: changeLocked(targets, strength, (row, execution) => {
-      const before = row.slice(2, 2 + width);
-      return andThen(assign(before, row.slice(assignedAt), execution), (after) =>
-        andThen(writer.update(row[0] as Uint8Array, before, after, execution), () =>
-          returning === undefined ? row : [row[0] ?? null, row[1] ?? null, ...after, ...row.slice(2 + width)],
-        ),
-      );
-    }),
+    run: changeLocked({ targets, writer, strength, assign }),
   };
 }
 

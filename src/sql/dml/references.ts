@@ -18,16 +18,8 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeSession } from "./change-execution.ts";
-import {
-  type ChildCheck,
-  isReferring,
-  missingParent,
-  type ParentCheck,
-  type Reference,
-  type ReferenceCheck,
-  referencesOf,
-  tableFields,
-} from "./change-work.ts";
+import { isReferring, missingParent, referencesOf, tableFields } from "./change-work.ts";
+import type { ChildCheck, ParentCheck, Reference, ReferenceCheck } from "./constraint-check.ts";
 import { actionOf, keyTable, parentBatches } from "./parent-batches.ts";
 
 export interface ReferenceContext {

@@ -9,3 +9,9 @@ export const isSame = (type: SqlType | undefined, a: SqlValue, b: SqlValue): boo
 export interface TypedColumns {
   readonly columnTypes: readonly SqlType[];
 }
+
+/** A quick test that is false for some equal values, such as two objects for one number. */
+export function areIdentical(positions: readonly number[], a: readonly SqlValue[], b: readonly SqlValue[]): boolean {
+  for (const at of positions) if (!Object.is(a[at], b[at])) return false;
+  return true;
+}

@@ -1,17 +1,15 @@
-/**
- * Loads the rows of COPY into one table. If this transaction created or truncated the table, they are written in
- * batches and without a size limit, because no other transaction can see its storage before the commit.
- */
-import type { TransactionService } from "../../txn/transaction-service.ts";
+/** Loads the rows of COPY into one table. */
 import type { Column, Table } from "../catalog/relation.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
+import type { StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf } from "./change-work.ts";
+import { spillWrites } from "./large-writes.ts";
+import { isPackable, PackedRows } from "./packed-rows.ts";
 import { type RowCompletion, rowCompletion } from "./plan-insert.ts";
-import { PrivateLoad } from "./private-load.ts";
 import { TableWriter } from "./table-writer.ts";
 
 /** A few milliseconds of work, after which the loader yields. */
@@ -22,10 +20,9 @@ export interface TableLoaderOptions {
   /** The statement's column list, in order. Empty means all columns. */
   readonly names: readonly string[];
   readonly context: PlanContext;
+  /** Has locked the table for writes. */
   readonly execution: ChangeExecution;
-  readonly service: TransactionService;
-  readonly isPrivate: boolean;
-  /** Flushes the statement's writes so far, and enforces foreign keys. */
+  /** Ends the statement, and enforces foreign keys. */
   readonly finish: () => Promise<void>;
 }
 
@@ -33,14 +30,18 @@ export class TableLoader {
   readonly table: Table;
   readonly columns: readonly Column[];
   readonly types: readonly SqlType[];
+  /** True if a row needs only its given values and NOT NULL: no default, check or other expression. */
+  readonly acceptsStoredRows: boolean;
   readonly #writer: TableWriter;
   readonly #complete: RowCompletion;
   readonly #execution: ChangeExecution;
-  readonly #load: PrivateLoad | undefined;
   readonly #end: () => Promise<void>;
+  readonly #hasParents: boolean;
+  #packed: PackedRows | undefined;
   #count = 0;
+  #pausedAt = 0;
 
-  constructor({ table, names, context, execution, service, isPrivate, finish }: TableLoaderOptions) {
+  constructor({ table, names, context, execution, finish }: TableLoaderOptions) {
     this.table = table;
     this.columns = copiedColumns(table, names);
     this.#writer = new TableWriter(context, table);
@@ -48,36 +49,65 @@ export class TableLoader {
     // COPY may write identity columns, as with OVERRIDING SYSTEM VALUE.
     this.#complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context);
     this.#execution = execution;
-    this.#load = isPrivate ? new PrivateLoad(this.#writer, execution, service) : undefined;
     this.#end = finish;
+    this.#hasParents = referencesOf(table).length > 0;
+    this.acceptsStoredRows =
+      (table.changeLog ?? table.announced) === undefined &&
+      table.columns.every(
+        (it) => this.columns.includes(it) || (it.default ?? it.generated ?? it.identity) === undefined,
+      ) &&
+      table.constraints.every(({ type }) => type !== "check") &&
+      table.indexes.every((index) => isPackable(index) && index.isDeferrable !== true);
+    execution.statement.writes.mode = "early";
+  }
+
+  get storedColumns(): readonly StoredColumn[] {
+    return this.#writer.storedColumns;
+  }
+
+  get isLarge(): boolean {
+    return this.#execution.statement.writes.stream !== undefined;
   }
 
   async add(rows: readonly SqlRow[]): Promise<void> {
     const execution = this.#execution;
-    if (rows.length > 0) await this.#load?.begin();
     for (const given of rows) {
       const completed = this.#complete(given, execution);
-      const row = completed instanceof Promise ? await completed : completed;
-      const written = this.#load === undefined ? this.#writer.insert(row, execution) : this.#load.add(row);
+      const written = this.#writer.insert(completed instanceof Promise ? await completed : completed, execution);
       if (written instanceof Promise) await written;
-      if (++this.#count % BATCH_ROWS === 0) {
-        execution.check?.();
-        await execution.pause?.();
-      }
+      this.#count++;
+      const pause = this.pause();
+      if (pause !== undefined) await pause;
     }
-    // Run the checks before they exhaust memory, unless the table references itself: parents may come later.
-    const isDue = execution.work.checkCount > execution.session.batchSizes.loadChecks;
-    if (this.#load !== undefined && isDue && !this.#hasOwnParents) await this.#end();
     execution.check?.();
   }
 
-  get #hasOwnParents(): boolean {
-    return referencesOf(this.table).some(({ parent }) => parent === this.table.oid);
+  /** Adds the encoded row `row[0, length)`. Requires `isLarge` and `acceptsStoredRows`. Fails with 54000. */
+  addStored(row: Uint8Array, length: number): void {
+    const packed = (this.#packed ??= new PackedRows(this.#writer, this.table.indexes, this.#execution));
+    packed.addRow(row, length);
+    // Values may be views of the row, whose buffer is reused
+    if (this.#hasParents)
+      this.#execution.work.recordInsert(this.table, packed.reader.open(row.slice(0, length)).values());
+    this.#count++;
+  }
+
+  /** Call after adding rows. Bounds the memory, and yields when due. The caller must await the promise, if any. */
+  pause(): Promise<void> | undefined {
+    const spilled = spillWrites(this.#writer, this.#execution);
+    const isDue = this.#count - this.#pausedAt >= BATCH_ROWS || this.#execution.environment.budget.isDue;
+    return isDue ? this.#yield(spilled) : spilled;
+  }
+
+  async #yield(spilled: Promise<void> | undefined): Promise<void> {
+    await spilled;
+    this.#pausedAt = this.#count;
+    this.#execution.check?.();
+    await this.#execution.pause?.();
   }
 
   /** Returns the number of rows. */
   async finish(): Promise<number> {
-    await this.#load?.finish();
     await this.#end();
     return this.#count;
   }

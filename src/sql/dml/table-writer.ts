@@ -23,8 +23,8 @@ import type { SqlRow } from "../values/sql-row.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
-import { tableFields } from "./change-work.ts";
-import { isSame } from "./same-value.ts";
+import { referencesOf, tableFields } from "./change-work.ts";
+import { areIdentical, isSame } from "./same-value.ts";
 
 interface IndexPartWriter {
   readonly position: number;
@@ -62,6 +62,8 @@ export class TableWriter {
   readonly #indexes: readonly IndexWriter[];
   /** True if the entries of some index need expression evaluation. */
   readonly #hasExpressions: boolean;
+  /** The positions of the columns in any index or foreign key. */
+  readonly #usedPositions: readonly number[];
   readonly #checks: readonly PlannedCheck[];
   readonly #generated: readonly { readonly position: number; readonly expression: TableExpression }[];
 
@@ -101,6 +103,11 @@ export class TableWriter {
     this.#hasExpressions = this.#indexes.some(
       ({ parts, where }) => where !== undefined || parts.some(({ expression }) => expression !== undefined),
     );
+    this.#usedPositions = [
+      ...this.#keyPositions,
+      ...this.#indexes.flatMap(({ parts, included }) => [...parts.map(({ position }) => position), ...included]),
+      ...referencesOf(table).flatMap(({ columns }) => columns.map(positionOf)),
+    ];
     this.#checks = planChecks(context, table, table.constraints);
     this.#generated = table.columns.flatMap((column, position) =>
       column.generated === undefined
@@ -209,24 +216,51 @@ export class TableWriter {
     return entries instanceof Promise ? entries.then(insertAll) : insertAll(entries);
   }
 
-  /** `before`: the stored row, which the statement has locked. Usually synchronous. */
-  update(key: Uint8Array, before: SqlRow, after: SqlRow, execution: ChangeExecution): MaybePromise<void> {
+  /** The strength of the write that `update` makes to the row's own key. undefined: the row moves to another key. */
+  strengthOf(key: Uint8Array, before: SqlRow, after: SqlRow): "update" | "no-key-update" | undefined {
+    if (this.#newKey(key, before, after) !== key) return undefined;
+    return this.#changesKeys(before, after) ? "update" : "no-key-update";
+  }
+
+  /** True if `update` would change nothing but the stored row, and record no check. */
+  changesOnlyRow(before: SqlRow, after: SqlRow): boolean {
+    return (
+      this.table.changeLog === undefined && !this.#hasExpressions && areIdentical(this.#usedPositions, before, after)
+    );
+  }
+
+  /** Returns `key` itself unless the row moves. */
+  #newKey(key: Uint8Array, before: SqlRow, after: SqlRow): Uint8Array {
+    if (areIdentical(this.#keyPositions, before, after)) return key;
+    const newKey = rowKey(this.table.rows, this.#keyValues(after), this.#types);
+    return equalBytes(key, newKey) ? key : newKey;
+  }
+
+  /** `before`: the stored row, which is locked. `isWritten`: its own key has been written. Usually synchronous. */
+  update(
+    key: Uint8Array,
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
+    isWritten = false,
+  ): MaybePromise<void> {
     const { writes, work } = execution;
-    const newKey = this.table.rows.key.length === 0 ? key : this.keyOf(after, execution);
-    const bytes = encodeRow(after, this.storedColumns, this.#types);
-    const isMoved = !equalBytes(key, newKey);
+    const newKey = this.#newKey(key, before, after);
+    const isMoved = newKey !== key;
     if (isMoved) {
       this.#recordUnique(newKey, this.#primary, after, execution);
-      writes.remove(key, true);
-      if (!writes.insert(newKey, bytes)) throw work.duplicateOf(newKey);
-    } else {
+      if (!isWritten) writes.remove(key, true);
+      if (!writes.insert(newKey, encodeRow(after, this.storedColumns, this.#types))) throw work.duplicateOf(newKey);
+    } else if (!isWritten) {
       // The row's lock is too weak if a generated column has changed a key.
       const changesKeys = this.#changesKeys(before, after);
+      const bytes = encodeRow(after, this.storedColumns, this.#types);
       if (!writes.update(key, bytes, changesKeys ? "update" : "no-key-update", changesKeys))
         throw work.duplicateOf(key);
     }
     this.#log(key, execution);
     if (isMoved) this.#log(newKey, execution);
+    if (this.changesOnlyRow(before, after)) return;
     if (this.#indexes.length === 0) return work.recordUpdate(this.table, before, after, this);
     return runCoroutine(this.#updateEntries({ key, newKey }, before, after, execution));
   }
@@ -263,13 +297,15 @@ export class TableWriter {
     work.recordUpdate(this.table, before, after, this);
   }
 
-  remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution): MaybePromise<void> {
+  /** `isWritten`: the row itself has been deleted. */
+  remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution, isWritten = false): MaybePromise<void> {
+    if (!isWritten) execution.writes.remove(key);
+    this.#log(key, execution);
+    if (this.#indexes.length === 0) return execution.work.recordDelete(this.table, values);
     return runCoroutine(this.#remove(key, values, execution));
   }
 
   *#remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution): Coroutine<void> {
-    execution.writes.remove(key);
-    this.#log(key, execution);
     yield* this.#removeEntries(yield* awaited(this.entriesOf(values, key, execution)), execution);
     execution.work.recordDelete(this.table, values);
   }
@@ -306,7 +342,8 @@ export class TableWriter {
     if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
       execution.work.recordDeferrable(this.table, index, { values: valuesOfEntry(key, value) });
     if (!entry.isUnique) return execution.writes.add(entry.key, entry.value); // its key includes the row's key
-    execution.work.recordUnique(entry.key, this.table, entry.index, entry.values);
+    if (execution.statement.writes.stream === undefined)
+      execution.work.recordUnique(entry.key, this.table, entry.index, entry.values);
     if (!execution.writes.insert(entry.key, entry.value)) throw execution.work.duplicateOf(entry.key);
   }
 
@@ -332,10 +369,12 @@ export class TableWriter {
   }
 
   #recordUnique(key: Uint8Array, index: Index, values: SqlRow, execution: ChangeExecution): void {
+    if (execution.statement.writes.stream !== undefined) return; // `large-writes.ts` finds the values again
     execution.work.recordUnique(key, this.table, index, this.#keyValues(values));
   }
 
   #changesKeys(before: SqlRow, after: SqlRow): boolean {
+    if (areIdentical(this.referablePositions, before, after)) return false;
     return this.referablePositions.some((at) => !isSame(this.columnTypes[at], before[at] ?? null, after[at] ?? null));
   }
 

@@ -1,7 +1,8 @@
 /** Finds the foreign keys that reference a table. */
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Table } from "../catalog/relation.ts";
-import { type Reference, referencesOf } from "../dml/change-work.ts";
+import { referencesOf } from "../dml/change-work.ts";
+import type { Reference } from "../dml/constraint-check.ts";
 
 export interface ChildReference {
   readonly child: Table;

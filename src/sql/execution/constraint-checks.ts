@@ -6,7 +6,13 @@
 import type { RangeVar } from "@pgsql/types";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Constraint } from "../catalog/relation.ts";
-import type { ConstraintCheck } from "../dml/change-work.ts";
+import {
+  type ConstraintCheck,
+  chunksOf,
+  isUpdateCascade,
+  type ReferenceCheck,
+  spillChecks,
+} from "../dml/constraint-check.ts";
 import { checkKeys, type KeyContext, tryChecks } from "../dml/deferrable-keys.ts";
 import { checkReferences, isDeferrableCheck } from "../dml/references.ts";
 import { SqlError } from "../sql-error.ts";
@@ -19,8 +25,9 @@ const ALL = 0;
 
 export class ConstraintChecks {
   readonly #setup: StatementSetup;
-  /** Set while checks run: the statement's checks, followed by the checks of each referential action. */
+  /** Set while checks run: the checks of each referential action so far, and how many of them are new in memory. */
   #queue: (readonly ConstraintCheck[])[] | undefined;
+  #queued = 0;
 
   constructor(setup: StatementSetup) {
     this.#setup = setup;
@@ -32,13 +39,17 @@ export class ConstraintChecks {
       (check.type === "key" ? check.isNew !== true : isDeferrableCheck(check)) &&
       isDeferred(constraintOf(check), block);
     let deferred = checks.filter(shouldDefer);
-    const keys = deferred.filter((check) => check.type === "key");
+    const keys = deferred.filter((check) => check.type === "key").filter(({ more }) => more === undefined);
     if (keys.length > 0) {
       const open = await tryChecks(keys, this.#keyContext(block, await this.#setup.catalog(block)));
-      deferred = [...open, ...deferred.filter((check) => check.type !== "key")];
+      deferred = [...open, ...deferred.filter((check) => check.type !== "key" || check.more !== undefined)];
     }
-    if (deferred.length > 0)
-      block.state = { ...block.state, deferredChecks: [...block.state.deferredChecks, ...deferred] };
+    if (deferred.length > 0) {
+      const all = [...block.state.deferredChecks, ...deferred];
+      const deferredChecks =
+        all.length > block.transaction.large.batchSizes.checks ? await this.#spill(all, block) : all;
+      block.state = { ...block.state, deferredChecks };
+    }
     const immediate = checks.filter((check) => !shouldDefer(check));
     await this.#check(immediate, block);
   }
@@ -94,16 +105,33 @@ export class ConstraintChecks {
    */
   async #check(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
     if (checks.length === 0) return;
-    if (this.#queue !== undefined) {
-      this.#queue.push(checks);
-      return;
-    }
-    this.#queue = [checks];
+    if (this.#queue !== undefined) return await this.#enqueue(checks, this.#queue, block);
     try {
-      for (const next of this.#queue) await this.#checkNow(next, block);
+      for (let round = [checks]; round.length > 0; round = this.#queue) {
+        [this.#queue, this.#queued] = [[], 0];
+        for (const next of round) await this.#checkNow(next, block);
+      }
     } finally {
       this.#queue = undefined;
     }
+  }
+
+  /** The checks of many actions are combined. Cascades of updates are ordered per statement, so they stay apart. */
+  async #enqueue(
+    checks: readonly ConstraintCheck[],
+    queue: (readonly ConstraintCheck[])[],
+    block: TransactionBlock,
+  ): Promise<void> {
+    queue.push(checks);
+    if ((this.#queued += checks.length) <= block.transaction.large.batchSizes.checks) return;
+    const from = queue.findLastIndex((list) => list.some(isUpdateCascade)) + 1;
+    if (queue.length - from > 1) queue.push(await this.#spill(queue.splice(from).flat(), block));
+    this.#queued = 0;
+  }
+
+  async #spill(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<readonly ConstraintCheck[]> {
+    const { types } = await this.#setup.catalog(block);
+    return await spillChecks(checks, block.transaction.large.files.shared, types);
   }
 
   /** The rows are already written, so this never causes a statement retry (sql-session/safe-retry). */
@@ -113,14 +141,31 @@ export class ConstraintChecks {
     try {
       let catalog = await this.#setup.catalog(block);
       if (keys.length > 0) await checkKeys(keys, this.#keyContext(block, catalog));
-      while (references.length > 0) {
-        const { environment, writes, session, checked } = this.#setup.execution(block, catalog, []);
-        if (await isCurrent(checked))
-          return await checkReferences(references, { catalog, environment, session, writes });
-        catalog = await this.#setup.current(block);
+      // All actions come before the checks of children, as within one chunk.
+      const isSpilled = references.some(({ more }) => more !== undefined);
+      const parts = isSpilled
+        ? ["parent", "child"].map((type) => references.filter((it) => it.type === type))
+        : [references];
+      for (const part of parts) {
+        for await (const chunk of chunksOf(part, catalog.types))
+          catalog = await this.#checkReferences(chunk, block, catalog);
       }
     } catch (error) {
       throw afterWrites(error);
+    }
+  }
+
+  /** Returns the catalog that it has used. */
+  async #checkReferences(
+    checks: readonly ReferenceCheck[],
+    block: TransactionBlock,
+    known: CatalogVersion,
+  ): Promise<CatalogVersion> {
+    for (let catalog = known; ; catalog = await this.#setup.current(block)) {
+      const { environment, writes, session, checked } = this.#setup.execution(block, catalog, []);
+      if (!(await isCurrent(checked))) continue;
+      await checkReferences(checks, { catalog, environment, session, writes });
+      return catalog;
     }
   }
 

@@ -30,4 +30,12 @@ export class RowNumbers {
     this.#last = now > this.#last ? now : this.#last + (1n << BigInt(BITS));
     return this.#last;
   }
+
+  /** Issues `count` numbers, `step` apart. */
+  reserve(count: number): { readonly first: bigint; readonly step: number } {
+    const first = this.next();
+    this.#last += BigInt(count - 1) << BigInt(BITS);
+    this.#remaining = 0;
+    return { first, step: 2 ** BITS };
+  }
 }

@@ -25,7 +25,6 @@ import type { Portal, Prepared, StatementRun } from "../state/portal.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import type { Analyzer } from "../statistics/analyzer.ts";
-import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -153,11 +152,8 @@ export interface StatementServices {
   runDmlSeparately<T>(work: (execution: SessionExecution, context: PlanContext) => Promise<T>): Promise<T>;
   /** Like `runDmlSeparately`, for DDL. Error positions refer to `statement`. */
   runDdlSeparately<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T>;
-  /** Runs INSERT, UPDATE or DELETE to completion. `rows` is the RETURNING output. */
-  change(
-    planned: { readonly plan: PlannedChange },
-    execution: SessionExecution,
-  ): MaybePromise<{ readonly rows: readonly SqlRow[]; readonly count: number }>;
+  /** Runs INSERT, UPDATE or DELETE to completion. Discards the rows of RETURNING, and returns their number. */
+  change(planned: { readonly plan: PlannedChange }, execution: SessionExecution): Promise<number>;
   /** Sends the statement's buffered writes, then checks its immediate constraints. */
   finish(execution: SessionExecution): MaybePromise<void>;
   readonly setup: {
@@ -189,7 +185,6 @@ export interface StatementServices {
 
 /** An execution with the session state that session functions need. */
 export interface SessionExecution extends ChangeExecution {
-  readonly statement: SqlStatement;
   /** `statement`, wrapped with the catalog check. */
   readonly checked: CheckedStatement;
   readonly owner: SessionContext;

@@ -1,7 +1,7 @@
 /** The session services for changing rows. Even a read-only statement has an instance, so construction is cheap. */
 import { assert } from "../../base/assert.ts";
 import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
-import type { RowLockState, TransactionService } from "../../txn/transaction-service.ts";
+import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { ChangeSession } from "../dml/change-execution.ts";
@@ -60,6 +60,10 @@ export class StatementChanges implements ChangeSession {
     return this.#services.rowNumbers.next();
   }
 
+  rowNumbers(count: number): ReturnType<ChangeSession["rowNumbers"]> {
+    return this.#services.rowNumbers.reserve(count);
+  }
+
   logKey(log: number): Uint8Array {
     return this.#services.logLanes.nextKey(log, this.#scope.block.transaction);
   }
@@ -90,10 +94,6 @@ export class StatementChanges implements ChangeSession {
     return this.#services.pause?.();
   }
 
-  loadsInto(table: Table): TransactionService | undefined {
-    return this.#scope.block.isPrivate(table.rows.storage) ? this.#services.transactions : undefined;
-  }
-
   willLockByKey(table: Table, strength: RowLockStrength, wait: LockWait, keysMax: number): void {
     this.#scope.checked.willLockByKey(table, strength, wait, keysMax);
   }
@@ -114,9 +114,7 @@ export class StatementChanges implements ChangeSession {
 
   #needsLock({ rows: { storage } }: Table): boolean {
     const { block } = this.#scope;
-    if (block.state.draft?.storageIds.has(storage) !== true) return !block.state.lockedTables.has(storage);
-    block.written.add(storage);
-    return false;
+    return block.state.draft?.storageIds.has(storage) !== true && !block.state.lockedTables.has(storage);
   }
 
   #locked({ rows }: Table): void {

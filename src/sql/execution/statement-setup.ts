@@ -9,18 +9,16 @@ import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { Table } from "../catalog/relation.ts";
 import { nameOfRange } from "../ddl/ddl-context.ts";
 import { ChangeWork } from "../dml/change-work.ts";
 import { loopOptionsOf } from "../query/loops/loop-options.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
-import { concurrentUpdate, hasState, notSupported, SqlError } from "../sql-error.ts";
+import { concurrentUpdate, hasState, SqlError } from "../sql-error.ts";
 import { PendingNotifications } from "../state/pending-notifications.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import { TransactionBlock } from "../state/transaction-block.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
-import type { StatementReads } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
@@ -113,6 +111,8 @@ export class StatementSetup {
       scanThreads: session.services.scanThreads,
       waits: session.advisoryLocks,
       budget: session.budget,
+      temporaryFiles: session.services.temporaryFiles(),
+      kernels: session.services.kernels,
     });
   }
 
@@ -205,20 +205,6 @@ export class StatementSetup {
   relation(catalog: Catalog, range: RangeVar | undefined): ReturnType<Catalog["relation"]> {
     const path = range?.schemaname === undefined ? this.path : [range.schemaname];
     return catalog.relation(range?.relname ?? "", path);
-  }
-
-  /**
-   * Above READ COMMITTED, the transaction's snapshot may predate the table lock. So the rows are read in a separate
-   * transaction, which cannot see this transaction's own writes.
-   */
-  newReads(table: Table, block: TransactionBlock): StatementReads {
-    if (block.level === "read-committed") return block.transaction.statement();
-    const { storage } = table.rows;
-    const mayHaveWritten = block.state.lockedTables.has(storage) && block.transaction.hasWritten;
-    if (mayHaveWritten || block.state.draft?.storageIds.has(storage) === true) {
-      throw notSupported(`DDL on the table "${table.name}" after writing to it above READ COMMITTED`);
-    }
-    return this.transaction("read-committed").statement();
   }
 
   execution(

@@ -2,6 +2,7 @@
  * Plans the read side of INSERT, UPDATE and DELETE.
  * Source  PostgreSQL 15, src/backend/parser/analyze.c and parse_target.c, for the assignment rules and the messages.
  */
+
 import type {
   DeleteStmt,
   InferClause,
@@ -27,6 +28,8 @@ import { bindStored } from "./bind/stored-expressions.ts";
 import { bindWith, referencesName } from "./bind/with.ts";
 import type { Computed, Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 import { conjunctsOf, constantOf, keyOf, passThrough, some, variableOf } from "./bound/expression.ts";
+import { withinSteps } from "./bound/planning-steps.ts";
+import { givenRowsTable, runOnGivenRows } from "./given-rows.ts";
 import { implies } from "./plan/implies.ts";
 import { planNode } from "./plan-query.ts";
 import {
@@ -52,11 +55,16 @@ export class ChangeBinding {
   /** A separate one-row plan for WITH, used if the CTEs must outlive the statement's source rows. */
   readonly #withPlan: Operator | undefined;
 
+  /** Plans the statement again with given rows as its target. */
+  readonly #planRecheck: TargetRows["planRecheck"];
+  #isRecheck = false;
+
   /** `outer`: the binding passed to `ChangePlanner.plan`, for a statement inside WITH. */
   constructor(context: PlanContext, text: string, statement: InsertStmt | UpdateStmt | DeleteStmt, outer?: unknown) {
     const parent = outer as { readonly binding: Binding; readonly scope: NameScope } | undefined;
     this.binding = parent?.binding ?? new Binding(context, text, binders);
     this.binding.isWriting = true;
+    this.#planRecheck = ChangeBinding.#recheckOf(context, text, statement);
     this.scope = new NameScope(undefined);
     if (parent !== undefined) this.scope.ctes = parent.scope.ctes;
     const { withClause, returningClause } = statement;
@@ -65,6 +73,17 @@ export class ChangeBinding {
     const wrap = withClause && bindWith(this.binding, this.scope, withClause, isShared);
     this.#finish = wrap === undefined || isShared ? (node) => node : wrap;
     this.#withPlan = wrap !== undefined && isShared ? planNode(this.binding, wrap({ type: "one-row" }), []) : undefined;
+  }
+
+  static #recheckOf(context: PlanContext, text: string, statement: UpdateStmt & DeleteStmt): TargetRows["planRecheck"] {
+    return (environment) => {
+      const [change, targets] = withinSteps(() => {
+        const again = new ChangeBinding({ ...context, environment }, text, statement);
+        again.#isRecheck = true;
+        return [again, statement.targetList === undefined ? again.delete(statement) : again.update(statement)] as const;
+      });
+      return (rows, execution) => runOnGivenRows(rows, execution, targets, change.#withPlan);
+    };
   }
 
   /** Wraps the execution of the whole statement so that its CTEs stay readable throughout. */
@@ -114,8 +133,9 @@ export class ChangeBinding {
     scope.ctes = new Map(); // a CTE never shadows the target table
     const target = bindTable(binding, scope, range);
     scope.ctes = ctes;
-    const scan = target.node;
-    if (scan.type !== "scan") throw new TypeError("the target of a DML statement must be a table");
+    if (target.node.type !== "scan") throw new TypeError("the target of a DML statement must be a table");
+    const scan = this.#isRecheck ? { ...target.node, table: givenRowsTable(table) } : target.node;
+    binding.updatedTables.push(table.oid);
     const { identity } = scan;
     // FROM does not see the target, but everything after it does
     const others = from === undefined ? undefined : bindFrom(binding, scope, from);
@@ -157,6 +177,9 @@ export class ChangeBinding {
       assigned: assignments.map(({ assigned }) => assigned),
       returning: returning && returningRows(binding, scope, returning, row),
       isByKey: operator.isByKey === true,
+      mayStream: !binding.locksRows && operator.isByKey !== true,
+      types: variables.map(({ type }) => type),
+      planRecheck: this.#planRecheck,
       operator,
       run: (execution) => start(operator, execution),
     };
@@ -271,6 +294,7 @@ export class ChangeBinding {
   conflict({ targetList = [], whereClause }: OnConflictClause, relation: RangeVar, table: Table): ConflictUpdate {
     const { binding } = this;
     const { scope, row } = this.#rowScope(relation, true);
+    binding.updatedTables.push(table.oid);
     const before = this.scope.tables;
     this.scope.tables = scope.tables;
     this.scope.clause = "UPDATE";

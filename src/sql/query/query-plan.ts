@@ -10,7 +10,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import type { DatabaseStatistics, Oid, Table } from "../catalog/relation.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
-import type { LockWait, StatementReads, StatementWrites } from "../storage/statement-reads.ts";
+import type { LockWait, StatementReads, StatementWrites, StoredRow } from "../storage/statement-reads.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -205,9 +205,15 @@ export interface TargetRows {
   readonly returning: ReturningRows | undefined;
   /** The rows are read by key in one call, and no predicate filters them. */
   readonly isByKey: boolean;
+  /** Nothing else in the statement locks or changes rows, and their number is not known in advance. */
+  readonly mayStream: boolean;
+  /** The type of each value of a row. */
+  readonly types: readonly SqlType[];
   /** The operator, for EXPLAIN. */
   readonly operator: unknown;
   run(execution: Execution): QueryRows;
+  /** Plans `run` for given rows in place of the target table. Requires `mayStream`. */
+  planRecheck(environment: SqlEnvironment): (rows: readonly StoredRow[], execution: Execution) => QueryRows;
 }
 
 /** Rows for INSERT: a value of the column's type for each listed column, or `DEFAULT_VALUE` for DEFAULT. */

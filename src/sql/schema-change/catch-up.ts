@@ -4,8 +4,8 @@
  * Owns    the order of rounds, throttling writers, and the final locks.
  * Leaves  what is derived from a row to its `CatchUpTarget`; the log to `change-log.ts`.
  *
- * catch-up/exact-snapshot. After a round, each target reflects exactly the rows of the round's snapshot. All old
- *     entries of changed rows are removed before any new entry is added. So any duplicate existed in the table at that
+ * catch-up/exact-snapshot. After a round, each target reflects exactly the rows of the round's snapshot. The writes of
+ *     a round are one statement, in which their order does not matter. So any duplicate existed in the table at that
  *     snapshot.
  * catch-up/last-round-locked. The last round's snapshot is newer than the table lock.
  * catch-up/converges. Rounds get shorter. While writers are more than half as fast as a round, it holds the table lock
@@ -18,7 +18,7 @@
  * batches. If row 1 got b before row 2 lost it, the statement would fail on a duplicate that never existed.
  */
 import { EXTRA_LOCK_TIMEOUT_MS, LOCK_ATTEMPTS_MAX } from "../catalog/ddl-locks.ts";
-import { type LoggedChanges, LogReader } from "../dml/change-log.ts";
+import { LogReader } from "../dml/change-log.ts";
 import { hasState } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -31,12 +31,14 @@ export interface RoundReads {
   readonly now: StatementReads;
 }
 
-/** A table copy, a new index, or a row validation. Both methods may receive the same row several times in a round. */
-export interface CatchUpTarget {
-  /** Removes what was written for the rows with these keys. */
-  remove(keys: readonly Uint8Array[], reads: RoundReads): Promise<void>;
-  /** Validates these rows and writes their entries. */
-  add(rows: readonly StoredRow[], reads: RoundReads): Promise<void>;
+/** A table copy, a new index, or a row validation. Begins a round. */
+export type CatchUpTarget = (reads: RoundReads) => TargetRound;
+
+export interface TargetRound {
+  /** Replaces what was written for the rows with these keys. `rows`: those that exist now. Each key comes once. */
+  replace(keys: readonly Uint8Array[], rows: readonly StoredRow[]): Promise<void>;
+  /** Sends the writes. Until then none is sent, because releasing the table lock rolls back to a savepoint. */
+  finish(): Promise<void>;
 }
 
 export interface CatchUpOptions {
@@ -156,42 +158,26 @@ export class CatchUp {
   /** catch-up/exact-snapshot. The log must have been read exactly up to `now`. */
   async #round(now: StatementReads, hasWriters: boolean): Promise<void> {
     await this.#options.checkCatalog(now);
-    const reads = { before: this.#reads, now };
-    const changes = this.#log.take();
-    this.#debt = 0;
-    const remove = async (keys: readonly Uint8Array[]): Promise<void> => {
-      for (const target of this.#targets) await target.remove(keys, reads);
-    };
-    const add = async (keys: readonly Uint8Array[]): Promise<void> => {
-      const values = await now.get(keys);
-      const rows = keys.flatMap((key, i): StoredRow[] => (values[i] === undefined ? [] : [[key, values[i]]]));
-      for (const target of this.#targets) await target.add(rows, reads);
-    };
-    for (const step of [remove, add]) await this.#pass(changes, now, step, hasWriters);
-    await this.#releaseThrottle();
-    this.#reads = now;
-  }
-
-  async #pass(
-    changes: LoggedChanges,
-    now: StatementReads,
-    step: (keys: readonly Uint8Array[]) => Promise<void>,
-    hasWriters: boolean,
-  ): Promise<void> {
     const { transaction, rows, batchRows, pause } = this.#options;
-    for await (const keys of changes.batches(now)) {
-      await step(keys);
+    const rounds = this.#targets.map((target) => target({ before: this.#reads, now }));
+    this.#debt = 0;
+    for await (const keys of this.#log.take().batches(now, transaction.large)) {
+      const values = await now.get(keys);
+      const found = keys.flatMap((key, i): StoredRow[] => (values[i] === undefined ? [] : [[key, values[i]]]));
+      for (const round of rounds) await round.replace(keys, found);
       await pause();
       if (!hasWriters) continue;
-      // catch-up/converges. A pass is half the work. A lead earns no credit, or writers would wait for it later.
-      const done = batchRows / 2;
-      this.#debt = Math.max(0, this.#debt + (await this.#log.poll(transaction.statement(), pause)) - done / 2);
+      // catch-up/converges. A lead earns no credit, or writers would wait for it later.
+      this.#debt = Math.max(0, this.#debt + (await this.#log.poll(transaction.statement(), pause)) - batchRows / 2);
       if (this.#debt === 0) await this.#releaseThrottle();
       else if (this.#debt > batchRows && this.#throttle === undefined) {
         this.#throttle = await transaction.savepoint();
         await this.#lock([rows], undefined);
       }
     }
+    await this.#releaseThrottle();
+    for (const round of rounds) await round.finish();
+    this.#reads = now;
   }
 
   async #releaseThrottle(): Promise<void> {

@@ -4,11 +4,10 @@
  */
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
-import { requestedLocks } from "../../txn/testing/memory-link.ts";
-import { CatalogStore, encodeCatalogValue, garbageKey, storageIdsOf } from "../catalog/catalog-store.ts";
-import { StorageCleaner, tryDiscarding } from "../catalog/dropped-storages.ts";
+import { CatalogStore, storageIdsOf } from "../catalog/catalog-store.ts";
+import { StorageCleaner } from "../catalog/dropped-storages.ts";
 import { MemoryServer, type TestSession } from "../session/testing/memory-server.ts";
-import { entryKey, storagePrefix } from "../storage/row-keys.ts";
+import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 
 const TABLES = `create table p (id int primary key); insert into p values (1), (2), (3);
@@ -54,6 +53,7 @@ async function setUp({ isStill = false, batchRows = 1 } = {}) {
 /** All tables, and how many entries each of their storages has. `strays`: entries of other storages, after cleaning. */
 async function storedIn({ cluster }: MemoryServer) {
   const poll = async () => {
+    cluster.link.collectGarbage();
     await new StorageCleaner(cluster.gateway, cluster.link.clock).cleanAll();
     const store = new CatalogStore(cluster.gateway);
     const objects = [...(await store.current((await store.databases())[0]?.oid ?? 0)).objects()];
@@ -145,7 +145,7 @@ describe.each(forms)("%s", (text, question) => {
           await online.step();
         }
         expect(answer).toEqual(wanted);
-        if (when !== "during the copy" && i >= 6) await online.step(2);
+        if (when !== "during the copy" && i >= 6) await online.step();
       }
       expect(await ends()).toBe((await twin.b.run(`begin; ${text}; commit`))[1]);
       expect(await online.b.run(`${contents}; ${question}`)).toEqual(await twin.b.run(`${contents}; ${question}`));
@@ -368,7 +368,7 @@ test("online-ddl/log-withdrawn: nothing is left soon after its node has died", a
   await starts(REWRITE);
   await b.run("update t set n = n");
   await step(3);
-  expect((await storedIn(server)).strays).not.toEqual([]);
+  expect(await hasLog(server)).toBe(true);
   void gateway?.close();
   await server.cluster.pass(15_000);
   expect(await storedIn(server)).toEqual(before);
@@ -383,7 +383,7 @@ test("online-ddl/log-withdrawn: the log of a statement that runs stays", async (
   expect([await ends(), await b.run("select sum(n) from t")]).toEqual(["ALTER TABLE", ["6"]]);
 });
 
-test("it is retried if it has lost its locks, and reports no duplicate that cleaning has caused", async () => {
+test("it is retried if it has lost its locks during a round", async () => {
   const { server, b, starts, step } = await setUp();
   const { link } = server.cluster;
   link.readsNow = false;
@@ -391,13 +391,7 @@ test("it is retried if it has lost its locks, and reports no duplicate that clea
   await b.run("update t set n = 0 where id < 3");
   await b.run("update t set n = 1");
   await step();
-  // Only the claim of the new rows is lost, so their entries stay.
-  const claim = link.sent
-    .flatMap(requestedLocks)
-    .filter((it) => it.key[5] === 0xff)
-    .at(-4);
-  if (claim === undefined) return expect.unreachable("it has claimed four storages");
-  link.send(claim.key, { type: "unlock", transaction: claim.transaction, keys: [claim.key] }, 1_000, () => undefined);
+  link.changeLeaders();
   await storedIn(server);
   expect([await ends(), await b.run("select sum(n) from t")]).toEqual(["ALTER TABLE", ["6"]]);
 });
@@ -480,46 +474,4 @@ test("online-ddl/log-withdrawn: a log that is left while a writer stays open kee
   await c.run("commit");
   await server.cluster.pass(15_000);
   expect(await storedIn(server)).toEqual(before);
-});
-
-test("dropped-storage/relisted: a cleaner that is under way leaves an entry that was listed again", async () => {
-  const { server } = await setUp();
-  const { cluster } = server;
-  const store = new CatalogStore(cluster.gateway);
-  const database = (await cluster.until(store.databases()))[0]?.oid ?? 0;
-  const begin = (): SqlTransaction =>
-    new SqlTransaction(cluster.gateway, { level: "read-committed", lockTimeoutMs: 0 });
-  const storage = 2 ** 20;
-  const rowOf = (n: number): Uint8Array => entryKey(storagePrefix(storage), Uint8Array.of(n >> 8, n & 0xff));
-  const write = async (keys: readonly Uint8Array[]): Promise<void> => {
-    const transaction = begin();
-    const statement = transaction.statement();
-    for (const key of keys) statement.update(key, encodeCatalogValue({}));
-    await statement.finish();
-    await transaction.commit();
-  };
-  await cluster.until(write([garbageKey(storage), ...Array.from({ length: 250 }, (_, i) => rowOf(i + 1))]));
-  // The cleaner sleeps after its first batch, until its clock advances.
-  const clock = new ManualClock();
-  const state = { isOver: false };
-  void new StorageCleaner(cluster.gateway, clock).cleanAll().then(() => (state.isOver = true));
-  await cluster.pass(100);
-  await cluster.until(write([rowOf(0)]));
-  await cluster.until(tryDiscarding(begin(), { store, database }, [storage]));
-  for (; !state.isOver; await cluster.pass(100)) await clock.advance(1_000);
-  expect((await storedIn(server)).strays).toEqual([]);
-});
-
-test("dropped-storage/relisted: nothing is left of a copy that continued after its storages were cleaned", async () => {
-  const { server, b, starts } = await setUp();
-  const { link } = server.cluster;
-  link.readsNow = false;
-  const { ends } = await starts(REWRITE);
-  for (const it of link.sent.flatMap(requestedLocks).filter((one) => one.key[5] === 0xff)) {
-    link.send(it.key, { type: "unlock", transaction: it.transaction, keys: [it.key] }, 1_000, () => undefined);
-  }
-  await storedIn(server);
-  await b.run("update t set n = 1");
-  expect(await ends()).toBe("ALTER TABLE");
-  expect((await storedIn(server)).strays).toEqual([]);
 });

@@ -18,10 +18,10 @@
  *     ts 30   A catch-up round finds key 7, removes ('a', 7) and adds ('b', 7).
  *     ts 35   The backlog is small. The statement locks t, runs the last round, and commits the index.
  */
+
 import type { Node } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
-import { shortWaitTransaction, tryWithdrawing } from "../catalog/announced-checks.ts";
-import { tryDiscarding } from "../catalog/dropped-storages.ts";
+import { tryWithdrawing } from "../catalog/announced-checks.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
 import { alterTable } from "../ddl/alter-table.ts";
 import type { DdlContext, OnlineRows, OnlineStart } from "../ddl/ddl-context.ts";
@@ -33,6 +33,7 @@ import { ATTEMPTS_MAX } from "../execution/statement-setup.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { concurrentUpdate, hasState } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { Definition } from "./alter-table-online.ts";
@@ -59,21 +60,15 @@ export async function changeOnline(
 ): Promise<StatementRun> {
   const { runner, services, database } = session;
   let announcements = 0;
-  /** The storages that each attempt has filled. */
-  const runs: number[][] = [];
   const work = (ddl: DdlContext): Promise<string> => {
     if (announcements > 0) ddl.mute(); // step 1 has already sent the notices
-    const filled: number[] = [];
-    runs.push(filled);
-    return runOnce(session, ddl, statement.node, filled);
+    return runOnce(session, ddl, statement.node);
   };
   try {
     // Another statement may withdraw the log between steps 2 and 3.
     while (announcements < ATTEMPTS_MAX) {
       try {
-        const run = await define({ work });
-        runs.pop(); // it has committed
-        return run;
+        return await define({ work });
       } catch (error) {
         if (!(error instanceof LogNeeded)) throw error;
         session.rollBack();
@@ -87,10 +82,6 @@ export async function changeOnline(
     session.rollBack(); // it holds the catalog lock
     await tryWithdrawing(services.transactions, services.store, database.oid);
     throw error;
-  } finally {
-    const { transactions, store } = services;
-    if (runs.some((filled) => filled.length > 0))
-      await tryDiscarding(shortWaitTransaction(transactions), { store, database: database.oid }, runs.flat());
   }
 }
 
@@ -110,46 +101,25 @@ async function announceLog({ change }: DdlContext, oid: Oid): Promise<void> {
   change.put({ ...table, changeLog: await change.newStorage() });
 }
 
-async function runOnce(session: SessionContext, ddl: DdlContext, node: Node, filled: number[]): Promise<string> {
+async function runOnce(session: SessionContext, ddl: DdlContext, node: Node): Promise<string> {
   const { backfillBatchRows: batchRows = BACKFILL_BATCH_ROWS } = session.services;
-  const state = { isOnline: false };
   const startOnline: OnlineStart = async (table) => {
     if (table.changeLog === undefined) {
       if (await ddl.rows.hasMoreRows(table, batchRows)) throw new LogNeeded(table.oid);
       return undefined;
     }
-    state.isOnline = true;
-    return await onlineRows(session, ddl, table, { log: table.changeLog, batchRows, filled });
+    return await onlineRows(session, ddl, table, { log: table.changeLog, batchRows });
   };
-  try {
-    if ("IndexStmt" in node) return await createIndex(ddl, node.IndexStmt, startOnline);
-    assert("AlterTableStmt" in node, "only these two statements come here");
-    return (await alterTable(ddl, node.AlterTableStmt, undefined, startOnline)).tag;
-  } catch (error) {
-    if (!state.isOnline) throw error;
-    // The unknown commit was a batch for a storage that no table references. The statement itself has not committed.
-    if (hasState(error, "40003")) throw concurrentUpdate({ cause: error });
-    if (hasState(error, "23505")) await verifyLocks(session);
-    throw error;
-  }
-}
-
-/**
- * Verifies that the statement still holds its locks. If it lost them in a leader change, cleanup of its log and
- * storages may have begun. Stale entries of changed rows then remain and look like duplicates. After such a loss a
- * commit fails with 40001. The commit writes nothing, because a statement's writes are buffered until it ends.
- */
-async function verifyLocks(session: SessionContext): Promise<void> {
-  const { transaction } = session.begin();
-  assert(!transaction.hasWritten, "a statement that has failed commits nothing");
-  await transaction.commit();
+  if ("IndexStmt" in node) return await createIndex(ddl, node.IndexStmt, startOnline);
+  assert("AlterTableStmt" in node, "only these two statements come here");
+  return (await alterTable(ddl, node.AlterTableStmt, undefined, startOnline)).tag;
 }
 
 async function onlineRows(
   session: SessionContext,
   ddl: DdlContext,
   table: Table,
-  { log, batchRows, filled }: { readonly log: number; readonly batchRows: number; readonly filled: number[] },
+  { log, batchRows }: { readonly log: number; readonly batchRows: number },
 ): Promise<OnlineRows> {
   const { setup } = session.runner;
   const block = session.begin();
@@ -160,24 +130,12 @@ async function onlineRows(
     await execution.pause?.();
     execution.check?.();
   };
-  // Runs early, because at the end of the statement writers would wait for it. Its locks are not needed later, so it
-  // uses a separate transaction.
+  // Runs early, because at the end of the statement writers would wait for it.
   const checkDeferrable = async (): Promise<void> => {
     const checks = execution.work.takeChecks().filter((check) => check.type === "key");
-    if (checks.length === 0) return;
-    const own = setup.transaction("read-committed");
-    try {
-      const checksMax = execution.session.batchSizes.keyChecks;
-      await checkKeys(checks, {
-        plan: context(),
-        work: execution.work,
-        checksMax,
-        statement: () => own.statement(),
-        pause,
-      });
-    } finally {
-      own.rollBack();
-    }
+    const { work, session: changes } = execution;
+    const statement = (): SqlStatement => transaction.statement();
+    await checkKeys(checks, { plan: context(), work, checksMax: changes.batchSizes.keyChecks, statement, pause });
   };
   const checkCatalog = (reads: StatementReads): Promise<void> => ddl.change.checkNoOtherChange(reads);
   const catchUp = await CatchUp.begin({
@@ -192,15 +150,12 @@ async function onlineRows(
   const rows = new StoredRows({
     context,
     execution,
-    service: session.services.transactions,
-    newReads: () => catchUp.reads,
-    isBulk: true,
+    newStatement: () => transaction.statement(),
     hooks: {
+      reads: () => catchUp.reads,
       follow: (target) => catchUp.follow(target),
-      latest: () => transaction.statement(),
       checkDeferrable,
       scratchStorage: () => ddl.change.newStorage(),
-      willFill: (storageIds) => filled.push(...storageIds),
     },
   });
   return {

@@ -1,57 +1,52 @@
 /** The operations of DDL on existing rows: backfilling an index, validating constraints, rewriting a table. */
-import { equalBytes } from "../../base/bytes.ts";
-import type { TransactionService } from "../../txn/transaction-service.ts";
-import { encodeCatalogValue, garbageKey, storageIdsOf } from "../catalog/catalog-store.ts";
-import { claimStorages } from "../catalog/dropped-storages.ts";
+
+import { encodeCatalogValue, garbageKey } from "../catalog/catalog-store.ts";
 import type { Index, Table } from "../catalog/relation.ts";
-import { valuesOfEntry } from "../catalog/table-entries.ts";
 import type { RowChanges, RowChecks } from "../ddl/ddl-context.ts";
-import { BulkWriter, removeInBatches } from "../dml/bulk-writer.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
-import { columnValues, couldNotCreate, isReferring, type Reference, tableFields } from "../dml/change-work.ts";
+import { columnValues, couldNotCreate, isReferring, tableFields } from "../dml/change-work.ts";
+import type { Reference } from "../dml/constraint-check.ts";
+import { isPackable } from "../dml/packed-rows.ts";
 import { checkChildren } from "../dml/references.ts";
 import { planChecks, type TableEntry, TableWriter } from "../dml/table-writer.ts";
+import { PACKING_PROGRAM, unpackedRows } from "../query/programs/packing-program.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import { tableRange } from "../storage/row-keys.ts";
-import type { StatementReads, StoredRow, StoredValues } from "../storage/statement-reads.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
+import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
-import type { CatchUpTarget } from "./catch-up.ts";
-import { keepsKeys, TableCopy } from "./table-copy.ts";
-
-interface EntrySink {
-  /** Returns an entry whose key already exists, if any. Usually synchronous. */
-  add(entry: TableEntry): Promise<TableEntry | undefined> | TableEntry | undefined;
-  finish(): Promise<TableEntry | undefined>;
-}
+import type { CatchUpTarget, RoundReads } from "./catch-up.ts";
+import { NewEntries } from "./new-entries.ts";
+import { hasDerivedKeys, TableCopy } from "./table-copy.ts";
 
 export interface StoredRowsOptions {
   /** Returns a planning context with the current catalog. */
   readonly context: () => PlanContext;
   readonly execution: ChangeExecution;
-  /** Returns a snapshot newer than the table lock, so that it includes the writes of all earlier lock holders. */
-  readonly newReads: (table: Table) => StatementReads;
-  readonly service: TransactionService;
-  /** True at READ COMMITTED, where the transaction's next statements see entries committed by separate transactions. */
-  readonly isBulk: boolean;
-  /** Set for an online change. `newReads` then returns one snapshot, and catch-up targets apply concurrent changes. */
+  /** Returns a statement whose snapshot is newer than the table lock, so it sees all earlier writers. */
+  readonly newStatement: () => SqlStatement;
+  /** Set for an online change. Rows are then read at one snapshot, and catch-up targets apply concurrent changes. */
   readonly hooks?: CatchUpHooks;
 }
 
 export interface CatchUpHooks {
   follow(target: CatchUpTarget): void;
-  /** Returns a new snapshot. */
-  latest(): StatementReads;
+  /** The snapshot that the targets reflect. */
+  reads(): StatementReads;
   /** Checks the deferrable keys recorded so far. */
   checkDeferrable(): Promise<void>;
   /** Allocates a storage id that no table will reference. */
   scratchStorage(): Promise<number>;
-  /** Called before the first entries are written to these storages. */
-  willFill(storageIds: readonly number[]): void;
 }
 
-const keysOf = (rows: readonly StoredRow[]): readonly Uint8Array[] => rows.map(([key]) => key);
+/** Returns the entries to remove and to add for changed rows. The parameters are those of `TargetRound.replace`. */
+type EntryChanges = (
+  keys: readonly Uint8Array[],
+  rows: readonly StoredRow[],
+  reads: RoundReads,
+) => Promise<{ readonly removed: readonly Uint8Array[]; readonly added: readonly TableEntry[] }>;
 
 export class StoredRows implements RowChanges {
   readonly #options: StoredRowsOptions;
@@ -64,91 +59,92 @@ export class StoredRows implements RowChanges {
     return this.#options.execution.session.batchSizes;
   }
 
-  get seesCopies(): boolean {
-    return this.#options.isBulk;
+  #reads(): StatementReads {
+    return this.#options.hooks?.reads() ?? this.#options.newStatement();
   }
 
   async hasMoreRows(table: Table, count: number): Promise<boolean> {
     let remaining = count;
-    for await (const page of this.#pages(table, undefined, count + 1)) remaining -= page.length;
+    for await (const page of this.#pages(table, { limit: count + 1 })) remaining -= page.length;
     return remaining < 0;
   }
 
+  /** Yields to the event loop between pages. `sink` decides their size. */
   async *#pages(
     table: Table,
-    reads: StatementReads = this.#options.newReads(table),
-    limit?: number,
+    { reads = this.#reads(), sink, ...options }: { reads?: StatementReads; sink?: NewEntries; limit?: number },
   ): AsyncGenerator<readonly StoredRow[]> {
     const { execution } = this.#options;
-    for await (const page of reads.scan(tableRange(table.rows.storage), limit === undefined ? {} : { limit })) {
-      for (let at = 0; at < page.length; at += this.#sizes.storedRows) {
-        yield page.slice(at, at + this.#sizes.storedRows);
+    const program = options.limit === undefined ? () => PACKING_PROGRAM : undefined;
+    for await (const page of reads.scan(tableRange(table.rows.storage), { ...options, program })) {
+      for (const rows of unpackedRows(page, () => sink?.pageRows ?? this.#sizes.storedRows)) {
+        yield rows;
         await execution.pause?.();
         execution.check?.();
       }
     }
   }
 
-  async fillIndex(table: Table, index: Index): Promise<void> {
-    const { execution } = this.#options;
-    const writer = new TableWriter(this.#options.context(), {
-      ...table,
-      indexes: [...table.indexes.filter(({ oid }) => oid !== index.oid), index],
-    });
-    const reader = writer.reader();
-    const sink = await this.#sink([index.storage], writer);
-    const rejectDuplicate = this.#duplicateCheck(writer);
-    for await (const page of this.#pages(table)) {
-      for (const [key, stored] of page) {
-        const values = reader.open(stored).values();
-        const entry = await writer.entryFor(index, values, key, execution);
-        if (entry === undefined) continue; // excluded by the index predicate
-        const added = sink.add(entry);
-        rejectDuplicate(added instanceof Promise ? await added : added);
-      }
-    }
-    rejectDuplicate(await sink.finish());
-    execution.work.recordDeferrable(table, index, { values: undefined, isNew: true });
-    this.#followWithIndex(index, writer);
+  #newEntries(writer: TableWriter, mode: "early" | "sorted"): NewEntries {
+    return new NewEntries(writer, this.#options.execution, this.#options.newStatement(), mode);
   }
 
-  /** An entry depends only on its row, so the row at the previous snapshot determines which entry to remove. */
-  #followWithIndex(index: Index, writer: TableWriter): void {
-    const { execution, service, hooks } = this.#options;
+  async fillIndex(table: Table, index: Index): Promise<void> {
+    const { execution } = this.#options;
+    const writer = new TableWriter(this.#options.context(), { ...table, indexes: [index] });
     const reader = writer.reader();
-    const entriesOf = async (keys: readonly Uint8Array[], values: StoredValues): Promise<readonly TableEntry[]> => {
+    const entriesOf = async (rows: readonly StoredRow[]): Promise<readonly TableEntry[]> => {
       const entries: TableEntry[] = [];
-      for (const [i, key] of keys.entries()) {
-        const stored = values[i];
-        const entry = stored && (await writer.entryFor(index, reader.open(stored).values(), key, execution));
-        if (entry !== undefined) entries.push(entry);
+      for (const [key, stored] of rows) {
+        const found = writer.entriesOf(reader.open(stored).values(), key, execution);
+        entries.push(...(found instanceof Promise ? await found : found));
       }
       return entries;
     };
-    hooks?.follow({
-      remove: async (keys, { before }) => {
-        const entries = await entriesOf(keys, await before.get(keys));
-        const written = entries.map(({ key }) => key);
-        await removeInBatches(service, written, this.#sizes.bulkEntries);
-      },
-      add: async (rows) => {
-        const values = rows.map(([, value]) => value);
-        const entries = await entriesOf(keysOf(rows), values);
-        const found = await hooks.latest().get(entries.map(({ key }) => key));
-        const missing = entries.filter(({ value }, i) => found[i] === undefined || !equalBytes(found[i], value));
-        await this.#addChanged(missing, writer);
-      },
+    const sink = this.#newEntries(writer, "early");
+    for await (const page of this.#pages(table, { sink })) {
+      const packed = isPackable(index) ? sink.packed() : undefined;
+      if (packed !== undefined) for (const row of page) packed.addEntries(row[0], row[1]);
+      await sink.add(packed === undefined ? await entriesOf(page) : []);
+    }
+    await sink.finish();
+    execution.work.recordDeferrable(table, index, { values: undefined, isNew: true });
+    // An entry depends only on its row, so the row at the previous snapshot determines which entry to remove.
+    this.#follow(writer, async (keys, rows, { before }) => {
+      const values = await before.get(keys);
+      const old = await entriesOf(
+        keys.flatMap((key, i): StoredRow[] => (values[i] === undefined ? [] : [[key, values[i]]])),
+      );
+      return { removed: old.map(({ key }) => key), added: await entriesOf(rows) };
+    });
+  }
+
+  /** In an online change, replaces the entries of concurrently changed rows. */
+  #follow(writer: TableWriter, changesOf: EntryChanges): void {
+    const { hooks } = this.#options;
+    hooks?.follow((reads) => {
+      const sink = this.#newEntries(writer, "sorted");
+      return {
+        replace: async (keys, rows) => {
+          const { removed, added } = await changesOf(keys, rows, reads);
+          await sink.replace(removed, added);
+        },
+        finish: async () => {
+          await sink.finish();
+          await hooks.checkDeferrable();
+        },
+      };
     });
   }
 
   async checkRows(table: Table, checks: RowChecks): Promise<void> {
-    const reads = this.#options.newReads(table);
+    const reads = this.#reads();
     const check = this.#checksOf(table, checks, checks.usesOneSnapshot === true ? reads : undefined);
     const reader = new TableWriter(this.#options.context(), table).reader();
     const add = (page: readonly StoredRow[]): Promise<void> =>
       check(page.map(([, stored]) => reader.open(stored).values()));
-    for await (const page of this.#pages(table, reads)) await add(page);
-    this.#options.hooks?.follow({ remove: () => Promise.resolve(), add });
+    for await (const page of this.#pages(table, { reads })) await add(page);
+    this.#options.hooks?.follow(() => ({ replace: (_, rows) => add(rows), finish: () => Promise.resolve() }));
   }
 
   /** Returns a validator that throws 23502, 23514 or 23503 for the first violating row. */
@@ -194,9 +190,9 @@ export class StoredRows implements RowChanges {
   }
 
   async copyRows(from: Table, to: Table, values: ReadonlyMap<number, string>, checks: RowChecks): Promise<void> {
-    const { execution, hooks, service } = this.#options;
+    const { execution, hooks } = this.#options;
     const shape = { from, to, values };
-    const map = keepsKeys(shape) ? undefined : await hooks?.scratchStorage();
+    const map = hasDerivedKeys(shape) ? undefined : await hooks?.scratchStorage();
     const copy = new TableCopy(this.#options.context(), shape, execution, map);
     const check = this.#checksOf(to, checks);
     const entriesOf = async (...[page, earlier]: Parameters<TableCopy["convert"]>): Promise<readonly TableEntry[]> => {
@@ -204,76 +200,31 @@ export class StoredRows implements RowChanges {
       await check(rows);
       return await copy.entries(page, rows);
     };
-    const sink = await this.#sink([...storageIdsOf(to), ...(map === undefined ? [] : [map])], copy.writer);
     // Garbage even if the statement commits
     if (map !== undefined) execution.writes.update(garbageKey(map), encodeCatalogValue({}));
-    const rejectDuplicate = this.#duplicateCheck(copy.writer);
-    for await (const page of this.#pages(from)) {
-      for (const entry of await entriesOf(page)) {
-        const added = sink.add(entry);
-        rejectDuplicate(added instanceof Promise ? await added : added);
-        if (added instanceof Promise) execution.check?.();
+    const sink = this.#newEntries(copy.writer, "early");
+    const isVerbatim =
+      copy.isSame && map === undefined && checks.constraints.length === 0 && to.indexes.every(isPackable);
+    const notNull = checks.notNull.map((number) => to.columns.findIndex((column) => column.number === number));
+    for await (const page of this.#pages(from, { sink })) {
+      const packed = isVerbatim ? sink.packed() : undefined;
+      for (const row of packed === undefined ? [] : page) {
+        packed?.addRow(row[1], row[1].length);
+        if (packed?.hasValues(notNull) === false) await check(await copy.convert([row]));
       }
+      await sink.add(packed === undefined ? await entriesOf(page) : []);
     }
-    rejectDuplicate(await sink.finish());
+    await sink.finish();
     for (const index of to.indexes) execution.work.recordDeferrable(to, index, { values: undefined, isNew: true });
-    hooks?.follow({
-      remove: async (keys, { now }) =>
-        await removeInBatches(service, await copy.writtenFor(keys, now), this.#sizes.bulkEntries),
-      add: async (rows, { now }) => {
-        const done = await copy.copiesOf(keysOf(rows), hooks.latest());
-        const page = rows.filter((_, i) => done[i] === undefined);
-        await this.#addChanged(await entriesOf(page, await copy.copiesOf(keysOf(page), now)), copy.writer);
-      },
+    this.#follow(copy.writer, async (keys, rows, reads) => {
+      const copies = await copy.copiesOf(keys, reads);
+      const earlier = new Map(keys.map((key, i) => [key, copies[i]]));
+      const added = await entriesOf(
+        rows,
+        rows.map(([key]) => earlier.get(key)),
+      );
+      return { removed: await copy.writtenFor(keys, copies), added };
     });
-  }
-
-  /** Adds the entries of concurrently changed rows. */
-  async #addChanged(entries: readonly TableEntry[], writer: TableWriter): Promise<void> {
-    const { execution, service, hooks } = this.#options;
-    const sink = new BulkWriter<TableEntry>(service, { batchEntries: this.#sizes.bulkEntries });
-    const rejectDuplicate = this.#duplicateCheck(writer);
-    for (const entry of entries) {
-      const added = sink.add(entry);
-      rejectDuplicate(added instanceof Promise ? await added : added);
-      const { index, key, value, values } = entry;
-      if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
-        execution.work.recordDeferrable(writer.table, index, { values: valuesOfEntry(key, value), isNew: true });
-    }
-    rejectDuplicate(await sink.finish());
-    await hooks?.checkDeferrable();
-  }
-
-  /**
-   * New storages are bulk-written in separately committed batches. A transaction with a fixed snapshot would not see
-   * those, so it writes the entries itself.
-   */
-  async #sink(storageIds: readonly number[], writer: TableWriter): Promise<EntrySink> {
-    const { execution, service, isBulk, hooks } = this.#options;
-    if (isBulk) {
-      await claimStorages(service, execution.writes, storageIds);
-      hooks?.willFill(storageIds);
-      const { bulkEntries, onlineBulkEntries } = this.#sizes;
-      return new BulkWriter<TableEntry>(service, {
-        batchEntries: hooks === undefined ? bulkEntries : onlineBulkEntries,
-      });
-    }
-    return {
-      add: (entry) => {
-        const { key, value, isUnique, index, values } = entry;
-        if (isUnique) execution.work.recordUnique(key, writer.table, index, values);
-        return execution.writes.insert(key, value) ? undefined : entry;
-      },
-      finish: () => Promise.resolve(undefined),
-    };
-  }
-
-  /** Returns a function that throws for a duplicate entry. */
-  #duplicateCheck(writer: TableWriter): (duplicate: TableEntry | undefined) => void {
-    return (duplicate) => {
-      if (duplicate === undefined) return;
-      throw duplicateInIndex(duplicate, writer.table, this.#options.execution);
-    };
   }
 }
 

@@ -3,22 +3,24 @@
  * its copy.
  * Leaves  reading, validating and writing them to `stored-rows.ts`.
  *
- * A copy has the key of its row, with another prefix. If the primary key changes, or there is none, the new key may not
- * be derivable from the row, as with `ADD id serial PRIMARY KEY`. An online rewrite then keeps a map from old keys to
- * new keys in a separate storage.
+ * The key of a copy usually follows from its row. It does not if the new table has no primary key, or if the key is
+ * computed, as with `ADD id serial PRIMARY KEY`. An online rewrite then keeps a map from old keys to new keys in a
+ * separate storage.
  */
-import type { Table } from "../catalog/relation.ts";
+
+import type { IndexPart, Table } from "../catalog/relation.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { columnsOf, entryKey, storagePrefix } from "../storage/row-keys.ts";
-import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
+import type { StoredRow } from "../storage/statement-reads.ts";
 import type { RowReader } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import type { RoundReads } from "./catch-up.ts";
 
 export interface CopyShape {
   readonly from: Table;
@@ -34,11 +36,11 @@ interface Source {
   readonly expression: TableExpression | undefined;
 }
 
-/** Whether each copy has the key of its row. */
-export function keepsKeys({ from, to, values }: CopyShape): boolean {
-  const { key } = from.rows;
-  const isSame = key.length > 0 && JSON.stringify(key) === JSON.stringify(to.rows.key);
-  return isSame && !key.some(({ column = 0 }) => values.has(column));
+/** Whether the key of each copy consists of values of its old row. */
+export function hasDerivedKeys({ to, values }: CopyShape): boolean {
+  const isOld = ({ column = 0 }: IndexPart): boolean =>
+    !values.has(column) && to.columns.find(({ number }) => number === column)?.generated === undefined;
+  return to.rows.key.length > 0 && to.rows.key.every(isOld);
 }
 
 export class TableCopy {
@@ -46,7 +48,7 @@ export class TableCopy {
   readonly #oldReader: RowReader;
   readonly #sources: readonly Source[];
   /** True if the columns are unchanged. Rows are then copied verbatim under new keys. */
-  readonly #isSame: boolean;
+  readonly isSame: boolean;
   readonly #execution: ChangeExecution;
   readonly #map: number | undefined;
 
@@ -64,7 +66,7 @@ export class TableCopy {
       const use = { clause: "UPDATE", column: target } as const;
       return { position, isGenerated, expression: planStoredExpression(context, isGenerated ? to : from, stored, use) };
     });
-    this.#isSame = values.size === 0 && to.columns.every((column, i) => column.number === from.columns[i]?.number);
+    this.isSame = values.size === 0 && to.columns.every((column, i) => column.number === from.columns[i]?.number);
     this.#execution = execution;
     this.#map = map;
   }
@@ -79,7 +81,7 @@ export class TableCopy {
     let bytes = 0;
     for (const [, stored] of page) {
       const before = this.#oldReader.open(stored).values();
-      if (this.#isSame) {
+      if (this.isSame) {
         rows.push(before);
         continue;
       }
@@ -109,22 +111,28 @@ export class TableCopy {
     const all: TableEntry[] = [];
     for (const [i, [key, stored]] of page.entries()) {
       // `rows` and `page` have the same length
-      const created = this.writer.allEntries(rows[i] as SqlRow, this.#execution, this.#isSame ? stored : undefined);
+      const created = this.writer.allEntries(rows[i] as SqlRow, this.#execution, this.isSame ? stored : undefined);
       const entries = created instanceof Promise ? await created : created;
       all.push(...entries);
       const [row] = entries;
       if (this.#map === undefined || row === undefined) continue;
-      const index = { ...row.index, storage: this.#map };
+      const index = { ...row.index, storage: this.#map, isDeferrable: false };
       all.push({ key: withPrefix(this.#map, key), value: row.key, isUnique: false, index, values: [] });
     }
     return all;
   }
 
   /** Returns the copy, if any, for each old row key. */
-  async copiesOf(keys: readonly Uint8Array[], reads: StatementReads): Promise<readonly (StoredRow | undefined)[]> {
-    const mappedKeys = keys.map((key) => withPrefix(this.#map ?? this.writer.table.rows.storage, key));
-    const newKeys = this.#map === undefined ? mappedKeys : await reads.get(mappedKeys);
-    const values = await reads.get(newKeys.filter((key) => key !== undefined));
+  async copiesOf(
+    keys: readonly Uint8Array[],
+    { before, now }: RoundReads,
+  ): Promise<readonly (StoredRow | undefined)[]> {
+    const map = this.#map;
+    const newKeys =
+      map === undefined
+        ? (await before.get(keys)).map((stored) => stored && this.#derivedKey(stored))
+        : await now.get(keys.map((key) => withPrefix(map, key)));
+    const values = await now.get(newKeys.filter((key) => key !== undefined));
     let next = 0;
     return newKeys.map((key) => {
       const value = key === undefined ? undefined : values[next++];
@@ -132,12 +140,22 @@ export class TableCopy {
     });
   }
 
-  /** Returns the keys of all entries written for these old rows. */
-  async writtenFor(keys: readonly Uint8Array[], reads: StatementReads): Promise<readonly Uint8Array[]> {
+  #derivedKey(stored: Uint8Array): Uint8Array {
+    const before = this.#oldReader.open(stored).values();
+    const row = this.#sources.map(({ position }) => before[position] ?? null);
+    return this.writer.keyOf(row, this.#execution);
+  }
+
+  /** Returns the keys of all entries written for the old rows with these keys and copies. */
+  async writtenFor(
+    keys: readonly Uint8Array[],
+    copies: readonly (StoredRow | undefined)[],
+  ): Promise<readonly Uint8Array[]> {
     const map = this.#map;
-    const written = map === undefined ? [] : keys.map((key) => withPrefix(map, key));
+    const written =
+      map === undefined ? [] : keys.filter((_, i) => copies[i] !== undefined).map((key) => withPrefix(map, key));
     const reader = this.writer.reader();
-    for (const copy of await this.copiesOf(keys, reads)) {
+    for (const copy of copies) {
       if (copy === undefined) continue;
       const entries = await this.writer.entriesOf(reader.open(copy[1]).values(), copy[0], this.#execution);
       written.push(copy[0], ...entries.map(({ key }) => key));

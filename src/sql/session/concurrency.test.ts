@@ -255,7 +255,7 @@ test("rows without a key that several sessions add at the same moment", async ()
   expect(await a.run("select count(*) from t")).toEqual(["27"]);
 });
 
-test("rows of dropped tables go, and those that a load fills stay (dropped-storage/unused-only)", async () => {
+test("rows of dropped and rewritten tables go, and those of a new table stay (dropped-storage/listed)", async () => {
   const { server, a, b } = await setUp(
     "create table t (id int primary key)",
     "insert into t select generate_series(1, 900)",
@@ -271,11 +271,13 @@ test("rows of dropped tables go, and those that a load fills stay (dropped-stora
   };
   await b.run("begin");
   await b.run("create table u as select * from t");
-  await b.run("alter table u add primary key (id)"); // copies the rows outside of this transaction
+  await b.run("alter table u add primary key (id)");
   await server.until(cleaner.cleanAll());
   await b.run("commit");
   expect(await b.run("select count(*) from u")).toEqual(["900"]);
   await a.run("drop table t, u");
+  await server.cluster.pass(100);
+  server.cluster.link.collectGarbage();
   await server.until(cleaner.cleanAll());
   expect(await server.until(count())).toBe(0);
 });
@@ -288,7 +290,7 @@ test("cleaning after DROP TABLE ends with the node", async () => {
   const cleaner = new StorageCleaner(service, server.cluster.link.clock);
   const stop = new AbortController();
   const running = cleaner.cleanAll(stop.signal);
-  await server.cluster.pass(5); // it is in the middle of the first table
+  await server.cluster.pass(2); // it is between the two tables
   stop.abort();
   void service.close();
   await server.until(running);

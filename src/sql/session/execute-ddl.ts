@@ -94,9 +94,8 @@ async function attemptDdl<T>(
   const rows = new StoredRows({
     context,
     execution,
-    service: services.transactions,
-    newReads: (table) => setup.newReads(table, block),
-    isBulk: block.level === "read-committed",
+    // Above READ COMMITTED the transaction's snapshot may be older than the table lock.
+    newStatement: () => block.transaction.statement(block.level !== "read-committed"),
   });
   const ddl = new DdlContext({
     change,

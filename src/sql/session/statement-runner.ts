@@ -4,20 +4,22 @@
  *         concurrently.
  * Leaves  statement semantics to `query/`, `dml/` and `ddl/`.
  *
- * sql-session/safe-retry. A statement is retried only if it has had no visible effect and has left nothing but locks.
- *     So after its first write only the whole transaction can be retried, which this module does for a single-statement
- *     transaction.
+ * sql-session/safe-retry. A statement is retried only if it has had no visible effect and has left nothing but locks:
+ *     what a large statement has written early is undone first. Once its writes have ended, only the whole transaction
+ *     can be retried, which this module does for a single-statement transaction.
  *
  * Two transactions at READ COMMITTED run `UPDATE t SET n = n + 1 WHERE id = 1`, and n is 5:
  *     T1 reads 5, locks the row, writes 6, commits
  *     T2 read 5 before that, and waits for the lock. Then the row has changed, so it reads again: 6. It writes 7.
  */
+
 import type { RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { DirectResult, ParameterReader, StatementDescription } from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import { isDdl, runDdl } from "../ddl/run-ddl.ts";
+import { finishWrites } from "../dml/large-writes.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
@@ -38,7 +40,7 @@ import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } fro
 import { CatalogQueries } from "../mirror/catalog-queries.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
-import { type PlanContext, type QueryRows, RowChanged } from "../query/query-plan.ts";
+import { type PlanContext, RowChanged } from "../query/query-plan.ts";
 import { alterTableOnline, type Definition, mayBeOnline } from "../schema-change/alter-table-online.ts";
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { changeOnline } from "../schema-change/online-change.ts";
@@ -48,7 +50,7 @@ import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { BufferedRows, collected } from "./buffered-rows.ts";
+import { BufferedRows } from "./buffered-rows.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { executeDdl } from "./execute-ddl.ts";
 import { runFrom, withFirst } from "./first-rows.ts";
@@ -59,7 +61,7 @@ import { TemplatePlans } from "./template-plans.ts";
 export type DirectStatement = Pick<Prepared, "statement" | "parameterTypes"> & Partial<Prepared>;
 
 interface ChangeResult {
-  readonly rows: readonly SqlRow[];
+  readonly rows: BufferedRows;
   readonly count: number;
 }
 
@@ -163,14 +165,16 @@ export class StatementRunner implements StatementServices {
     for (const attempts = new Attempts(); ; ) {
       const block = session.begin();
       block.isUsed = true;
+      let run: StatementRun | undefined;
       try {
-        const run = isPlannable(statement.node)
+        run = isPlannable(statement.node)
           ? yield* this.#runOnce(statement, options, block, isSingleStatement)
           : yield* awaited(this.#runDdl(statement, block, isSingleStatement, definition));
         // Commit before sending RETURNING rows, because they cannot be taken back if the commit fails.
         if (isSingleStatement && (run.type !== "rows" || run.isComplete === true)) yield* awaited(session.commit());
         return run;
       } catch (error) {
+        if (run?.type === "rows") yield* awaited(run.rows.close());
         if (
           !attempts.allowsAnother(error, this.setup.knownCatalog(block)) ||
           !isRetryable(error, block, isSingleStatement)
@@ -275,7 +279,7 @@ export class StatementRunner implements StatementServices {
     if (isSingleStatement || block.isExplicit)
       execution.checked.willChange(byKey, columns !== undefined && !isSingleStatement);
     const { rows, count } = yield* this.#change(planned.plan, execution);
-    return columns === undefined ? { type: "done", tag: `${verb} ${count}` } : runOfRows(columns, rows, verb, true);
+    return columns === undefined ? { type: "done", tag: `${verb} ${count}` } : rows.toRun(columns, verb);
   }
 
   /** Implements `SqlSession.executeDirect`, outside a transaction. */
@@ -360,38 +364,51 @@ export class StatementRunner implements StatementServices {
       return runOfRows(columns, [], "SELECT", false);
     }
     if (execution.block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
-    const all = yield* lockedRows(rows, execution);
-    yield* awaited(this.finish(execution));
-    return runOfRows(columns, all, "SELECT", true);
+    const all = new BufferedRows(execution, columns);
+    try {
+      yield* all.collect(rows);
+      yield* awaited(all.flush());
+      yield* awaited(this.finish(execution));
+    } catch (error) {
+      yield* discard(execution, all, error);
+      throw error;
+    }
+    return all.toRun(columns, "SELECT");
   }
 
-  change({ plan }: { readonly plan: PlannedChange }, execution: SessionExecution): MaybePromise<ChangeResult> {
-    return runCoroutine(this.#change(plan, execution));
+  /** Discards the rows of RETURNING, and returns their number. */
+  async change({ plan }: { readonly plan: PlannedChange }, execution: SessionExecution): Promise<number> {
+    const { rows } = await runCoroutine(this.#change(plan, execution));
+    const { count } = rows;
+    await rows.close();
+    return count;
   }
 
   *#change(plan: PlannedChange, execution: SessionExecution): Coroutine<ChangeResult> {
-    const buffered = new BufferedRows(execution);
-    let count: number;
+    const rows = new BufferedRows(execution, plan.columns);
+    let isRunning = true;
     try {
-      const changed = plan.run(execution, (rows) => buffered.add(rows));
-      count = changed instanceof Promise ? yield* awaited(changed) : changed;
+      const changed = plan.run(execution, (batch) => rows.add(batch));
+      const count = changed instanceof Promise ? yield* awaited(changed) : changed;
+      isRunning = false;
+      if (!execution.checked.mayWrite) yield* awaited(execution.checked.check()); // it has not read a table
+      const flushed = rows.flush();
+      if (flushed !== undefined) yield* awaited(flushed);
+      const finished = this.finish(execution);
+      if (finished !== undefined) yield* awaited(finished);
+      return { rows, count };
     } catch (error) {
-      if (error instanceof RowChanged) execution.statement.abandon();
+      yield* discard(execution, rows, error);
       // The error may be spurious: from a constraint of an outdated catalog, or a row of a deposed leader.
-      if (error instanceof SqlError && !/^(40|5)/.test(error.sqlState)) yield* awaited(execution.checked.check());
+      if (isRunning && error instanceof SqlError && !/^(40|5)/.test(error.sqlState)) yield* recheckCatalog(execution);
       throw error;
     }
-    if (!execution.checked.mayWrite) yield* awaited(execution.checked.check()); // it has not read a table
-    const finished = this.finish(execution);
-    if (finished !== undefined) yield* awaited(finished);
-    return { rows: buffered.rows, count };
   }
 
-  finish({ work, block, statement }: SessionExecution): MaybePromise<void> {
-    return andThen(statement.finish(), (duplicate) => {
-      if (duplicate !== undefined) throw work.duplicateOf(duplicate);
-      const checks = work.takeChecks();
-      return checks.length > 0 ? this.constraints.afterStatement(checks, block) : undefined;
+  finish(execution: SessionExecution): MaybePromise<void> {
+    return andThen(finishWrites(execution), () => {
+      const checks = execution.work.takeChecks();
+      return checks.length > 0 ? this.constraints.afterStatement(checks, execution.block) : undefined;
     });
   }
 
@@ -451,11 +468,14 @@ export class StatementRunner implements StatementServices {
       );
       const latest = isLatest ? block.transaction.statement(isLatest) : undefined;
       const execution = this.setup.execution(block, catalog, parameters, latest);
+      const rows = new BufferedRows(execution);
       try {
-        if (planned.type === "change") return (await this.change(planned, execution)).rows;
+        if (planned.type === "change") return (await runCoroutine(this.#change(planned.plan, execution))).rows.rows;
         assert(planned.type === "query", "an inner statement reads or changes rows");
-        return await runCoroutine(lockedRows(planned.plan.run(execution), execution));
+        await runCoroutine(rows.collect(planned.plan.run(execution)));
+        return rows.rows;
       } catch (error) {
+        if (planned.type === "query") await runCoroutine(discard(execution, rows, error));
         if (!attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
         if (error instanceof CatalogOutdated) catalog = await this.setup.current(block);
         else if (!(error instanceof RowChanged) || (block.level !== "read-committed" && !isLatest)) throw error;
@@ -469,12 +489,20 @@ function descriptionOf(planned: PlannedStatement, usesCachedCatalog: boolean): S
   return usesCachedCatalog ? { parameterTypes, columns, usesCachedCatalog } : { parameterTypes, columns };
 }
 
-/** Collects all rows of a query that may lock them. */
-function* lockedRows(rows: QueryRows, execution: SessionExecution): Coroutine<readonly SqlRow[]> {
+/** Frees what a failed statement holds. If it may be retried, also undoes its writes (sql-session/safe-retry). */
+function* discard({ statement }: SessionExecution, rows: BufferedRows, error: unknown): Coroutine<void> {
+  yield* awaited(rows.close());
+  statement.writes.close();
+  if (error instanceof RowChanged || error instanceof CatalogOutdated) yield* awaited(statement.writes.undo());
+  if (error instanceof RowChanged) statement.abandon();
+}
+
+/** Fails with CatalogOutdated, after which the statement may be retried. */
+function* recheckCatalog({ checked, statement }: SessionExecution): Coroutine<void> {
   try {
-    return yield* collected(rows, execution);
+    yield* awaited(checked.check());
   } catch (error) {
-    if (error instanceof RowChanged) execution.statement.abandon();
+    if (error instanceof CatalogOutdated) yield* awaited(statement.writes.undo());
     throw error;
   }
 }

@@ -27,7 +27,7 @@ describe("statements", () => {
   const isLong = process.env["ALTHING_LONG"] === "1";
   // This script has thousands of rows.
   const scripts = readdirSync(folder).filter((name) => isLong || name !== "deferrable-keys.slt");
-  describe.each(isLong ? [1, 2, 3, 7] : [2])("on the general path, in batches of %i", (size) => {
+  describe.each(isLong ? [1, 2, 3, 7] : [1])("on the general path, in batches of %i", (size) => {
     it.each(scripts)("%s", async (name) => {
       const server = new MemoryServer();
       const session = await server.connect(server.newServer(2, withBatchesOf(size), "general"));

@@ -12,7 +12,7 @@ import { assert } from "../../base/assert.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { CatalogDraft } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { ConstraintCheck } from "../dml/change-work.ts";
+import type { ConstraintCheck } from "../dml/constraint-check.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -89,11 +89,6 @@ export class TransactionBlock {
   readonly #first: BlockState;
   /** The process's portal count when the transaction began. */
   readonly portals: number = portalsCreated();
-  /**
-   * Storages that this transaction created and that ordinary statements have written to. Those rows are not stored yet,
-   * so a bulk load would not detect conflicts with them.
-   */
-  readonly written: Set<number> = new Set();
   /** The catalog version of this transaction's snapshot. Never set at READ COMMITTED, which uses the newest. */
   catalog: CatalogVersion | undefined;
   readonly #savepoints: NamedSavepoint[] = [];
@@ -144,12 +139,6 @@ export class TransactionBlock {
     this.isFailed = true;
     if (this.#savepoints.length === 0) this.transaction.rollBack();
     return this.#savepoints.at(-1)?.state ?? this.#first;
-  }
-
-  /** True if the transaction created this storage and no savepoint could undo writes, so a bulk load may fill it. */
-  isPrivate(storage: number): boolean {
-    if (this.level !== "read-committed" || this.#savepoints.length > 0 || this.written.has(storage)) return false;
-    return this.state.draft?.storageIds.has(storage) === true;
   }
 
   async savepoint(name: string): Promise<void> {

@@ -15,14 +15,15 @@ export interface BatchSizes {
   readonly keyChecks: number;
   /** Stored rows that DDL processes between two yields: about a millisecond of work. */
   readonly storedRows: number;
-  /** Entries in one commit of a bulk write. Each step of such a commit takes a few milliseconds. */
-  readonly bulkEntries: number;
-  /** Replaces `bulkEntries` while concurrent writers' commits queue behind these entries, often in the same tablet. */
-  readonly onlineBulkEntries: number;
-  /** An INSERT of this many rows into a table created by the same transaction becomes a bulk write. */
-  readonly loadRows: number;
-  /** COPY into such a table checks its foreign keys when more checks than this have accumulated. */
-  readonly loadChecks: number;
+  /** A statement that writes this many keys is large: it sorts its writes and ingests them as segments. */
+  readonly largeKeys: number;
+  /** The size of such a segment. A statement that writes this many bytes is large too. */
+  readonly segmentBytes: number;
+  /** The bytes that a large statement sorts in memory, and the temporary files that it merges at once. */
+  readonly sortBytes: number;
+  readonly sortFanIn: number;
+  /** Pending checks of constraints that stay in memory. */
+  readonly checks: number;
 }
 
 export const defaultBatchSizes: BatchSizes = {
@@ -35,8 +36,9 @@ export const defaultBatchSizes: BatchSizes = {
   parents: 500,
   keyChecks: 256,
   storedRows: 128,
-  bulkEntries: 1_024,
-  onlineBulkEntries: 256,
-  loadRows: 1_000,
-  loadChecks: 5_000,
+  largeKeys: 2_048,
+  segmentBytes: 1024 * 1024,
+  sortBytes: 4 * 1024 * 1024,
+  sortFanIn: 128,
+  checks: 4_096,
 };

@@ -28,6 +28,11 @@ export function putPrefix(key: Uint8Array, storage: number): void {
   for (let i = 1; i < PREFIX_BYTES; i++) key[i] = storage >>> (8 * (PREFIX_BYTES - 1 - i));
 }
 
+/** The storage id of a key of SQL. */
+export const storageOfKey = (key: Uint8Array): number =>
+  // Each such key has a prefix
+  (((key[1] as number) << 24) | ((key[2] as number) << 16) | ((key[3] as number) << 8) | (key[4] as number)) >>> 0;
+
 /** All entries of an index, and nothing else. */
 export const storageRange = (storage: number): KeyRange => prefixRange(storagePrefix(storage));
 

@@ -1,42 +1,35 @@
 /**
- * One statement of a SQL transaction: its snapshot, the order of its calls, and its writes, which are buffered until it
- * ends. Its invariants are stated in `sql-transaction.ts`.
+ * One statement of a SQL transaction: its snapshot and the order of its calls. Its writes are in `write-set.ts`.
+ * Its invariants are stated in `sql-transaction.ts`.
  */
+
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { type KeyRange, successor } from "../../keyspace/key-range.ts";
-import { keyName } from "../../txn/key-name.ts";
 import type { Guard, LockStrength } from "../../txn/tablet-protocol.ts";
 import type {
   LeaseUse,
   PlainRead,
   PlainTransaction,
-  PlainWrite,
   RangeScans,
   ReadResponse,
   RowLockState,
   RowPage,
-  StepResult,
   TransactionStep,
-  WriteStatement,
 } from "../../txn/transaction-service.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { type Producer, ProducerCursor } from "../producer.ts";
 import { hasState, SqlError } from "../sql-error.ts";
-import type { BatchSizes } from "./batch-sizes.ts";
 import type { HeldLease, LeaseHold } from "./lease-hold.ts";
 import { readableRange } from "./row-keys.ts";
 import type { ScanPrefetcher } from "./scan-prefetcher.ts";
 import type { LockWait, StatementScanOptions, StatementWrites, StoredRow, StoredValues } from "./statement-reads.ts";
+import { INSERT_STRENGTH, type StepSuccess, type WriteContext, WriteSet } from "./write-set.ts";
+import type { StreamContext } from "./write-stream.ts";
 
 /** A smaller page is no cheaper. */
 const PAGE_ROWS_MIN = 8;
-/** The approximate memory of a buffered write and its lock, in addition to the key and the value. */
-const WRITE_BYTES = 500;
-/** Conflicts with other writers of the key, but does not wait for foreign keys that refer to an existing one. */
-const INSERT_STRENGTH = "no-key-update";
 
-export type StepSuccess = Exclude<StepResult, { readonly type: "failed" | "rejected" }>;
 export interface LockedReadOptions
   extends Pick<Extract<TransactionStep, { readonly type: "locked-read" }>, "lock" | "isClientVisible"> {
   /** NOWAIT and SKIP LOCKED: there is no locked read if a row is busy. */
@@ -44,14 +37,10 @@ export interface LockedReadOptions
 }
 type LockStates = readonly RowLockState[];
 
-interface StatementContext {
-  readonly lockMs: number;
-  run(step: TransactionStep): MaybePromise<StepSuccess>;
+interface StatementContext extends WriteContext {
   /** `written`: how many writes of its own transaction the statement sees, if its snapshot is known. */
   readNow(read: PlainRead, written: number | undefined): ReadResponse | undefined;
   prefetcher(range: KeyRange, program: Uint8Array, snapshot: Snapshot): ScanPrefetcher | undefined;
-  /** Fails with 54000. */
-  apply(writes: readonly PlainWrite[]): void;
   readonly locks: Required<Pick<PlainTransaction, "lockPosition" | "abandonLocks">>;
   readonly leases: {
     /** Returns undefined if the transaction cannot rely on the lease. */
@@ -59,47 +48,9 @@ interface StatementContext {
     hasLeaseBefore(version: number): boolean;
     readonly validatesReads: boolean;
   };
-  /** The size limit of a transaction, and therefore of a statement. */
-  readonly sizeMax: Size;
   readonly keyBytesMax: number;
-  readonly isLatest: boolean;
   readonly isReadCommitted: boolean;
-  readonly pause: (() => Promise<void>) | undefined;
-  readonly lockedEntriesMax: number;
   readonly plainRows: number;
-  /** Charges memory until the transaction ends. Fails with 53200. */
-  readonly hold: (bytes: number) => void;
-  readonly batchSizes: BatchSizes;
-}
-
-/** `rows` counts keys, including index entries. */
-export interface Size {
-  readonly bytes: number;
-  readonly rows: number;
-}
-
-export function checkSize(bytes: number, rows: number, max: Size): void {
-  if (bytes <= max.bytes && rows <= max.rows) return;
-  const [what, limit] =
-    bytes > max.bytes
-      ? [`${max.bytes} bytes`, "transactionBytesMax"]
-      : [`${max.rows} rows and entries of indexes`, "transactionRowsMax"];
-  throw new SqlError("54000", `the transaction would write more than ${what}`, {
-    hint: `Write the rows in several transactions, or raise limits.${limit} of the nodes.`,
-  });
-}
-
-interface Change {
-  readonly key: Uint8Array;
-  /** The new value; undefined: there is none. */
-  value: Uint8Array | undefined;
-  /** An existing entry is removed or overwritten. */
-  isReplaced: boolean;
-  /** A transaction that inserts the same key has to wait. */
-  locks: boolean;
-  /** No other transaction can have the key. */
-  readonly isNew?: boolean;
-  strength: "update" | "no-key-update";
 }
 
 /** sql-txn/statement-snapshot */
@@ -113,11 +64,7 @@ export class SqlStatement implements StatementWrites {
   readonly #context: StatementContext;
   /** A promise while the first call is in flight. */
   #snapshot: Snapshot | Promise<Snapshot> | undefined;
-  readonly #changes = new Map<string, Change>();
-  /** The bytes buffered by this statement. It fails before it exhausts the node's memory. */
-  #bytes = 0;
-  /** The part of `#bytes` that earlier calls of `finish` have charged. */
-  #heldBytes = 0;
+  #writes: WriteSet | undefined;
   /** The transaction's lock position before this statement locked its first row. */
   #lockPosition: number | undefined;
 
@@ -313,7 +260,7 @@ export class SqlStatement implements StatementWrites {
     return result.then(statesOf, wait === "nowait" ? throwNotObtained : undefined);
   }
 
-  /** The statement has written nothing, and will be retried as a new one (lock-order/spare-locks). */
+  /** The statement has left no writes, and will be retried as a new one (lock-order/spare-locks). */
   abandon(): void {
     if (this.#lockPosition !== undefined) this.#context.locks.abandonLocks(this.#lockPosition);
   }
@@ -404,57 +351,48 @@ export class SqlStatement implements StatementWrites {
     return (this.#snapshot = this.#context.isLatest ? { at, written, isLatest: true } : { at, written });
   }
 
-  #count(key: Uint8Array, value: Uint8Array | undefined): void {
-    this.#bytes += key.length + (value?.length ?? 0);
-    checkSize(this.#bytes, this.#changes.size, this.#context.sizeMax);
+  /** Reads the newest committed values and the transaction's own writes, whatever the snapshot is. */
+  async getNewest(keys: readonly Uint8Array[]): Promise<StoredValues> {
+    return valuesOf(await this.#context.run({ type: "read", keys, isLatest: !this.#context.isReadCommitted }));
+  }
+
+  /** The memory and the temporary files of a large statement. */
+  get large(): StreamContext {
+    return this.#context.large();
+  }
+
+  get writes(): WriteSet {
+    return (this.#writes ??= new WriteSet(this.#context, (key) => this.#takeSnapshot(key)));
+  }
+
+  async #takeSnapshot(key: Uint8Array): Promise<Snapshot> {
+    if (this.#snapshot === undefined) await this.get([key]);
+    assert(this.#snapshot !== undefined, "a read sets the snapshot");
+    return await this.#snapshot;
   }
 
   insert(key: Uint8Array, value: Uint8Array): boolean {
-    this.#count(key, value);
-    const change = this.#changes.get(keyName(key));
-    if (change === undefined) {
-      this.#changes.set(keyName(key), { key, value, isReplaced: false, locks: true, strength: "update" });
-      return true;
-    }
-    if (change.value !== undefined) return false;
-    change.value = value;
-    return true;
+    return this.writes.insert(key, value);
   }
 
   add(key: Uint8Array, value: Uint8Array): void {
-    this.#count(key, value);
-    const name = keyName(key);
-    const change = this.#changes.get(name);
-    assert(change?.value === undefined, "a key that no other row can have");
-    if (change !== undefined) change.value = value;
-    else this.#changes.set(name, { key, value, isReplaced: false, locks: false, strength: "update", isNew: true });
+    this.writes.add(key, value);
   }
 
   update(key: Uint8Array, value: Uint8Array, strength: "update" | "no-key-update" = "update", locks = false): boolean {
-    const change = this.#changes.get(keyName(key));
-    // UPDATE t SET id = 2: the first row has moved to the key of the second, which keeps its key
-    if (change?.isReplaced === false) return false;
-    this.#count(key, value);
-    this.#changes.set(keyName(key), { key, value, isReplaced: true, locks, strength });
-    return true;
+    return this.writes.update(key, value, strength, locks);
   }
 
   hasReplaced(key: Uint8Array): boolean {
-    return this.#changes.get(keyName(key))?.isReplaced === true;
+    return this.#writes?.hasReplaced(key) === true;
   }
 
   hasRemoved(key: Uint8Array): boolean {
-    const change = this.#changes.get(keyName(key));
-    return change !== undefined && change.value === undefined;
+    return this.#writes?.hasRemoved(key) === true;
   }
 
   remove(key: Uint8Array, locks = false): void {
-    this.#count(key, undefined);
-    const change = this.#changes.get(keyName(key));
-    if (change === undefined) {
-      this.#changes.set(keyName(key), { key, value: undefined, isReplaced: true, locks, strength: "update" });
-    } else if (change.isReplaced) Object.assign(change, { value: undefined, strength: "update" });
-    else change.isReplaced = true; // a row of this statement takes the key that another row vacates
+    this.writes.remove(key, locks);
   }
 
   /**
@@ -462,33 +400,8 @@ export class SqlStatement implements StatementWrites {
    * in which case the statement has failed. Waits for transactions that are inserting or removing the same entries.
    */
   finish(): MaybePromise<Uint8Array | undefined> {
-    const changes = [...this.#changes.values()];
-    this.#changes.clear();
     this.#lockPosition = undefined; // the writes rely on the locks
-    if (changes.length > 0) this.#context.hold(this.#bytes - this.#heldBytes + changes.length * WRITE_BYTES);
-    this.#heldBytes = this.#bytes;
-    if (changes.some(({ locks }) => locks)) return runCoroutine(this.#write(changes));
-    this.#context.apply(changes);
-    return undefined;
-  }
-
-  *#write(changes: readonly Change[]): Coroutine<Uint8Array | undefined> {
-    let entries = 0;
-    const writes = changes.map((change): WriteStatement => {
-      const { key, value, strength, isReplaced, locks, isNew } = change;
-      if (isNew === true) return change;
-      if (isReplaced) return { key, value, strength, locks };
-      const isLocked = locks && ++entries <= this.#context.lockedEntriesMax;
-      return { key, value, strength: INSERT_STRENGTH, ifAbsent: true, locks: isLocked };
-    });
-    for (const batch of batchesOf(writes, this.#context.batchSizes.keys)) {
-      // All responses may arrive in one event-loop iteration
-      if (writes.length > this.#context.batchSizes.keys) yield* awaited(this.#context.pause?.());
-      const result = yield* awaited(this.#context.run({ type: "write", writes: batch, waitMs: this.#context.lockMs }));
-      // The earlier batches are written, but a transaction with a failed statement never commits them.
-      if (result.type === "exists") return result.key;
-    }
-    return undefined;
+    return this.#writes?.finish();
   }
 }
 

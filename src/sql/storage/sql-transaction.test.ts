@@ -1,9 +1,12 @@
 /** Statements of SQL over tablets in memory: what they see, lock and write. */
+
 import { describe, expect, test, vi } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
+import { Budget } from "../budget/budget.ts";
+import { MemoryPool } from "../budget/memory-pool.ts";
 import { storageRange } from "./row-keys.ts";
 import type { SqlStatement } from "./sql-statement.ts";
 import { SqlTransaction } from "./sql-transaction.ts";
@@ -176,31 +179,7 @@ describe("SqlStatement.finish()", () => {
   });
 });
 
-test("of many new entries only some are locked, and the commit finds out about the others (sql-txn/unique-lock-limit)", async () => {
-  const { cluster, begin, put } = setUp();
-  const transaction = new SqlTransaction(cluster.gateway, {
-    level: "read-committed",
-    lockTimeoutMs: 0,
-    lockedEntriesMax: 2,
-  });
-  const statement = transaction.statement();
-  for (const name of ["a", "b", "c", "d"]) statement.insert(key(name), key("1"));
-  expect(await cluster.until(statement.finish())).toBeUndefined();
-  const looking = begin("read-committed", 1);
-  const locked = looking.statement();
-  await cluster.until(locked.get([key("a")]));
-  expect(await cluster.until(locked.lock(["a", "b", "c", "d"].map(key), "update", "skip"))).toEqual([
-    "busy",
-    "busy",
-    "locked",
-    "locked",
-  ]);
-  looking.rollBack();
-  await cluster.until(put({ d: "2" }));
-  expect(await cluster.failureOf(transaction.commit())).toMatchObject({ sqlState: "23505" });
-});
-
-test("an entry that only a lost lock lets two transactions add is no duplicate (sql-txn/unique-lock-limit)", async () => {
+test("an entry that only a lost lock lets two transactions add is no duplicate", async () => {
   const { cluster, begin, put } = setUp();
   const transaction = begin();
   const statement = transaction.statement();
@@ -330,17 +309,19 @@ describe("SqlTransaction", () => {
     );
   });
 
-  test("rejects more than a transaction may write, before it is buffered or sent", async () => {
-    const { begin } = setUp();
-    const transaction = begin();
-    const write = (count: number): SqlStatement => {
+  test("charges a bounded amount of memory for its writes, however many there are", async () => {
+    const { cluster } = setUp();
+    const pool = MemoryPool.unlimited();
+    const options = { level: "read-committed", lockTimeoutMs: 0, budget: new Budget({ pool }) } as const;
+    const transaction = new SqlTransaction(cluster.gateway, options);
+    for (let i = 0; i < 20; i++) {
       const statement = transaction.statement();
-      for (let i = 0; i < count; i++) statement.update(key(`k${i}`), new Uint8Array(1024 * 1024));
-      return statement;
-    };
-    expect(() => write(20)).toThrow("would write more than");
-    await write(10).finish();
-    expect(() => write(10).finish()).toThrow(expect.objectContaining({ sqlState: "54000" }));
+      statement.update(key(`k${i}`), new Uint8Array(1_000_000));
+      await cluster.until(statement.finish());
+    }
+    expect(pool.heldBytes).toBe(16 * 1024 * 1024);
+    await cluster.until(transaction.commit());
+    expect(pool.heldBytes).toBe(0);
   });
 
   test("a statement that reads outside its transaction has one snapshot, and later ones see what was written (sql-txn/local-read)", async () => {
@@ -369,17 +350,13 @@ describe("SqlTransaction", () => {
     const { cluster, begin, put } = setUp();
     cluster.link.readsNow = false; // so that the cursor's call carries the writes
     const rows = Object.fromEntries(Array.from({ length: 700 }, (_, i) => [`a${i}`, "1"]));
-    const mebibyte = new Uint8Array(1024 * 1024);
     const work = async (): Promise<void> => {
       await put(rows);
       const transaction = begin();
       const pages = transaction.statement().scan(all);
       await pages.next();
-      const inserting = transaction.statement();
-      for (let i = 0; i < 10; i++) inserting.insert(key(`n${i}`), mebibyte);
-      await inserting.finish();
       const updating = transaction.statement();
-      for (let i = 0; i < 7; i++) updating.update(key(`a${i}`), mebibyte);
+      updating.update(key("a".repeat(10_000)), utf8("1"));
       await updating.finish();
       await pages.next(); // requests the page after this one
       await transaction.commit();

@@ -1,5 +1,5 @@
 /**
- * A SQL transaction and its statements. Each statement has a snapshot and buffers its writes until it ends.
+ * A SQL transaction and its statements. Each statement has a snapshot, and does not see its own writes.
  * Owns    the writes of finished statements, which are piggybacked on the next call.
  * Leaves  locks, conflicts and the commit to `txn/`; each statement to `sql-statement.ts`; the meaning of rows to
  *         `query/` and `session/`.
@@ -11,9 +11,6 @@
  *     failed statement, the transaction ends or rolls back to a savepoint.
  * sql-txn/local-read. At READ COMMITTED, a statement that sees no writes of its own transaction reads outside the
  *     transaction, if this node can serve the read synchronously. The statement's later reads use the same timestamp.
- * sql-txn/unique-lock-limit. The first 5,000 new unique entries of a statement are locked. For the rest, the commit
- *     detects a concurrent insert and fails with 23505 (40001 above READ COMMITTED): a million locks would exhaust the
- *     tablet leader's memory.
  * sql-txn/raw-rows-first. A scan reads its first rows raw, so a short scan needs neither a pushed-down program nor a
  *     worker thread. If a program did not run, the scan reads twice as many raw rows before it tries again.
  */
@@ -38,8 +35,11 @@ import { type BatchSizes, defaultBatchSizes } from "./batch-sizes.ts";
 import type { HeldLease, LeaseHold } from "./lease-hold.ts";
 import { PrefetchReaders, ScanPrefetcher } from "./scan-prefetcher.ts";
 import { callWithDependents, lockWaitOf, type SessionWaits } from "./session-waits.ts";
-import { checkSize, type Size, type Snapshot, SqlStatement, type StepSuccess } from "./sql-statement.ts";
+import { SpillFiles, type TemporaryDirectory } from "./spill-files.ts";
+import { type Snapshot, SqlStatement } from "./sql-statement.ts";
 import { outcomeError, storageError } from "./storage-errors.ts";
+import type { StepSuccess } from "./write-set.ts";
+import type { StreamContext } from "./write-stream.ts";
 
 export interface SqlTransactionOptions {
   readonly level: IsolationLevel;
@@ -57,8 +57,10 @@ export interface SqlTransactionOptions {
   readonly waits?: SessionWaits | undefined;
   /** Charged for buffered writes until the transaction ends. */
   readonly budget?: Budget | undefined;
-  /** sql-txn/unique-lock-limit. For tests. */
-  readonly lockedEntriesMax?: number;
+  /** For the writes of large statements. If absent, they stay in memory. */
+  readonly temporaryFiles?: TemporaryDirectory | undefined;
+  /** For the checksums of segments. Default: a slower portable function. */
+  readonly kernels?: StreamContext["kernels"];
   /** sql-txn/raw-rows-first. For tests. */
   readonly plainRows?: number | undefined;
   readonly batchSizes?: BatchSizes | undefined;
@@ -72,8 +74,8 @@ const NO_LIMIT_MS = 7 * 24 * 3_600_000;
 const COMMIT_MS = 30_000;
 /** sql-txn/raw-rows-first: two pages. */
 const PLAIN_ROWS = 5 * defaultBatchSizes.firstPageRows;
-/** sql-txn/unique-lock-limit */
-const LOCKED_ENTRIES_MAX = 5_000;
+/** The gateway moves the writes of a larger transaction to the tablets, so they need no more memory than this. */
+const WRITES_HELD_MAX = 16 * 1024 * 1024;
 
 export class SqlTransaction {
   readonly #service: TransactionService;
@@ -86,20 +88,23 @@ export class SqlTransaction {
   readonly #lockTimeoutMs: SqlTransactionOptions["lockTimeoutMs"];
   readonly #check: (() => void) | undefined;
   readonly #pause: (() => Promise<void>) | undefined;
-  readonly #lockedEntriesMax: number;
   readonly #plainRows: number;
   readonly #batchSizes: BatchSizes;
   /** Writes of successful statements that have not been sent yet. */
   #writes: PlainWrite[] = [];
+  #writeBytes = 0;
   /** The last call that carried writes, and the error that lost them. No caller sees the failure of a cursor's call. */
   #carrier: Promise<void> | undefined;
   #lost: Error | undefined;
-  /** The amount written at each savepoint. A savepoint's number is its position, from 1. */
-  readonly #savepoints: { readonly size: Size; readonly heldBytes: number }[] = [];
+  /** The charged memory at each savepoint. A savepoint's number is its position, from 1. */
+  readonly #savepoints: { readonly heldBytes: number }[] = [];
   readonly #budget: Budget | undefined;
   #heldBytes = 0;
-  #size: Size = { bytes: 0, rows: 0 };
-  readonly #sizeMax: Size;
+  readonly #temporaryFiles: TemporaryDirectory | undefined;
+  readonly #kernels: StreamContext["kernels"];
+  #large: StreamContext | undefined;
+  /** Segments in flight. A statement that fails does not wait for them. */
+  #ingests = 0;
   /** True at READ COMMITTED, until a statement may no longer read outside the transaction (sql-txn/local-read). */
   #readsNow: boolean;
   #hasWritten = false;
@@ -111,8 +116,7 @@ export class SqlTransaction {
   #leaseHold: LeaseHold | undefined;
 
   constructor(service: TransactionService, options: SqlTransactionOptions) {
-    const { level, lockTimeoutMs, check, pause, lockedEntriesMax = LOCKED_ENTRIES_MAX } = options;
-    this.#lockedEntriesMax = lockedEntriesMax;
+    const { level, lockTimeoutMs, check, pause } = options;
     this.#plainRows = options.plainRows ?? PLAIN_ROWS;
     this.#batchSizes = options.batchSizes ?? defaultBatchSizes;
     this.#lockTimeoutMs = lockTimeoutMs;
@@ -122,12 +126,12 @@ export class SqlTransaction {
     this.#scanThreads = options.scanThreads ?? 1;
     this.#waits = options.waits;
     this.#budget = options.budget;
+    this.#temporaryFiles = options.temporaryFiles;
+    this.#kernels = options.kernels;
     this.#pause = pause;
     this.#level = level;
     this.#service = service;
     this.#readsNow = level === "read-committed" && service.readNow !== undefined;
-    const { transactionBytesMax, transactionRowsMax = Number.POSITIVE_INFINITY } = service.limits;
-    this.#sizeMax = { bytes: transactionBytesMax, rows: transactionRowsMax };
   }
 
   /** Fails with 57P01 when the node shuts down. */
@@ -169,18 +173,43 @@ export class SqlTransaction {
       readNow: (read, written) => this.#readNow(read, written),
       prefetcher: (range, program, snapshot) => this.#prefetcher(range, program, snapshot),
       apply: (writes) => this.#apply(writes),
-      hold: (bytes) => this.#setHeldBytes(this.#heldBytes + bytes),
+      holdWrites: (bytes) => this.hold(Math.max(0, Math.min(bytes, WRITES_HELD_MAX - this.#heldBytes))),
+      large: () => this.large,
       locks: this,
       leases: this,
-      sizeMax: this.#sizeMax,
       keyBytesMax: this.#service.limits.keyBytesMax,
       isLatest,
       isReadCommitted: this.#level === "read-committed",
       pause: this.#pause,
-      lockedEntriesMax: this.#lockedEntriesMax,
       plainRows: this.#plainRows,
       batchSizes: this.#batchSizes,
     });
+  }
+
+  /** The memory and the temporary files of large statements. */
+  get large(): StreamContext {
+    const [budget, hold] = [this.#budget, (bytes: number): void => this.hold(bytes)];
+    this.#large ??= {
+      limits: this.#service.limits,
+      kernels: this.#kernels,
+      batchSizes: this.#batchSizes,
+      files: new SpillFiles(this.#temporaryFiles, hold),
+      hold,
+      hasCapacity: (bytes) => this.#temporaryFiles === undefined || budget?.hasCapacity(bytes) !== false,
+      pause: async () => {
+        this.#check?.();
+        budget?.checkTimeout();
+        await (budget?.pause() ?? this.#pause?.());
+      },
+    };
+    if (this.#isDone) this.#large.files.close();
+    return this.#large;
+  }
+
+  #end(): void {
+    this.#isDone = true;
+    this.#setHeldBytes(0);
+    this.#large?.files.close();
   }
 
   /** Charges memory until the end or a rollback to an earlier savepoint. Negative: frees it. Fails with 53200. */
@@ -220,7 +249,7 @@ export class SqlTransaction {
 
   /** Returns the number of the new savepoint. Later savepoints have higher numbers. */
   async savepoint(): Promise<number> {
-    const number = this.#savepoints.push({ size: this.#size, heldBytes: this.#heldBytes });
+    const number = this.#savepoints.push({ heldBytes: this.#heldBytes });
     await this.#run({ type: "savepoint", number });
     return number;
   }
@@ -232,11 +261,11 @@ export class SqlTransaction {
 
   /** Undoes everything since the savepoint, including a failure. The savepoint remains. */
   async rollBackTo(number: number): Promise<void> {
-    this.#writes = []; // they are newer than the savepoint, whose call carried the earlier ones
+    this.#takeWrites(); // they are newer than the savepoint, whose call carried the earlier ones
+    if (this.#ingests > 0) this.#begun?.cancel?.(); // they may be waiting for a lock
     await this.#carrier;
     this.#lost = undefined;
     const savepoint = this.#savepoints[number - 1];
-    this.#size = savepoint?.size ?? this.#size;
     this.#setHeldBytes(Math.min(savepoint?.heldBytes ?? 0, this.#heldBytes));
     await this.#run({ type: "roll-back-to", number });
   }
@@ -244,8 +273,7 @@ export class SqlTransaction {
   /** Fails with 40001, 40P01, 40003, … */
   commit(): Promise<void> | undefined {
     if (this.#begun !== undefined || this.#hasWritten) return this.#commit();
-    this.#isDone = true; // sql-txn/local-read: it has made no call
-    this.#setHeldBytes(0);
+    this.#end(); // sql-txn/local-read: it has made no call
     return undefined;
   }
 
@@ -254,8 +282,7 @@ export class SqlTransaction {
     if (this.#lost !== undefined) throw this.#lost;
     const writes = this.#takeWrites();
     const plain = this.#plain;
-    this.#isDone = true;
-    this.#setHeldBytes(0);
+    this.#end();
     this.#isInDoubt = true;
     let outcome: TransactionOutcome;
     try {
@@ -271,8 +298,7 @@ export class SqlTransaction {
 
   /** Never fails, and does not wait. */
   rollBack(): void {
-    this.#isDone = true;
-    this.#setHeldBytes(0);
+    this.#end();
     this.#begun?.abort();
     this.#leaseHold?.end();
     this.#readers?.abort();
@@ -316,10 +342,14 @@ export class SqlTransaction {
   #run(step: TransactionStep): MaybePromise<StepSuccess> {
     this.#check?.();
     if (this.#lost !== undefined) throw this.#lost;
-    if (step.type === "write") this.#hasWritten = true;
+    if (step.type === "write" || step.type === "ingest") this.#hasWritten = true;
     if (step.type === "locked-read") this.#readsNow = false; // the next snapshot has to validate this read
     const writes = this.#takeWrites();
     const call = this.#call(writes, step);
+    if (step.type === "ingest" && call instanceof Promise) {
+      this.#ingests++;
+      call.finally(() => this.#ingests--).catch(() => undefined); // the caller sees the failure
+    }
     if (writes.length > 0 && call instanceof Promise) {
       this.#carrier = call.then(
         () => undefined,
@@ -349,19 +379,22 @@ export class SqlTransaction {
     return callWithDependents(plain, () => plain.run(writes, step), waits, key);
   }
 
-  #apply(writes: readonly PlainWrite[]): void {
-    let { bytes } = this.#size;
-    for (const { key, value } of writes) bytes += key.length + (value?.length ?? 0);
-    const rows = this.#size.rows + writes.length;
-    checkSize(bytes, rows, this.#sizeMax);
-    this.#size = { bytes, rows };
-    if (writes.length > 0) this.#hasWritten = true;
-    for (const write of writes) this.#writes.push(write);
+  /** Statements that make no call would buffer without a limit, so some of them have to make one. */
+  #apply(writes: readonly PlainWrite[]): MaybePromise<unknown> {
+    this.#hasWritten = true;
+    for (const write of writes) {
+      this.#writes.push(write);
+      this.#writeBytes += write.key.length + (write.value?.length ?? 0);
+    }
+    const { largeKeys, segmentBytes } = this.#batchSizes;
+    const isFull = this.#writes.length > largeKeys || this.#writeBytes > segmentBytes;
+    return isFull ? this.#run({ type: "write", writes: [] }) : undefined;
   }
 
   #takeWrites(): readonly PlainWrite[] {
     const writes = this.#writes;
     if (writes.length > 0) this.#writes = [];
+    this.#writeBytes = 0;
     return writes;
   }
 }

@@ -56,8 +56,8 @@ export interface StatementWrites extends StatementReads {
    */
   reserve(keys: readonly Uint8Array[]): Promise<StoredValues>;
 
-  // Writes are buffered until the statement ends, so their order does not matter: a row may take a key that another row
-  // of the statement vacates.
+  // The order of writes does not matter: a row may take a key that another row of the statement vacates. A large
+  // statement (`write-set.ts`) reports its duplicates later, and cannot look up its writes.
 
   /** Inserts an entry that must not exist. Returns false for a duplicate within this statement. */
   insert(key: Uint8Array, value: Uint8Array): boolean;

@@ -104,6 +104,11 @@ export class CopyParser {
     return this.#head.length + this.#rest.length;
   }
 
+  /** True if the next character begins the line of a row. */
+  get expectsRow(): boolean {
+    return this.#isHeaderRead && !this.#isEnded && this.pendingLength === 0;
+  }
+
   /** Returns the rows of the complete lines. `isLast`: this is the last chunk. */
   push(text: string, isLast: boolean): (readonly (string | null)[])[] {
     const rows: (readonly (string | null)[])[] = [];
@@ -238,7 +243,7 @@ function isEscaped(text: string, at: number): boolean {
 }
 
 /** Decodes `\t`, `\\`, and octal and hexadecimal byte escapes: `\303\251` is é. */
-function unescaped(field: string): string {
+export function unescaped(field: string): string {
   if (!field.includes("\\")) return field;
   return replaceEach(
     field,

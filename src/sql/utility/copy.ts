@@ -2,6 +2,7 @@
  * COPY … FROM STDIN and COPY … TO STDOUT.
  * Source  ProcessCopyOptions() in src/backend/commands/copy.c of PostgreSQL 15, for options and messages.
  */
+
 import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
 import { LONG_WORK } from "../budget/budget.ts";
 import { checkRowLength } from "../budget/size-limits.ts";
@@ -18,10 +19,13 @@ import { innerStatement, type ParsedStatement, parseStatements } from "../syntax
 import { FORMAT_WORK } from "../values/metered-types.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { type CopyFormat, CopyParser, formatLine } from "./copy-format.ts";
+import { CopyLines } from "./copy-lines.ts";
 import { Utf8Decoder } from "./utf8-decoder.ts";
 
 /** A few hundred lines. The node runs other work between chunks, however much the client sends in one message. */
 const CHUNK_BYTES = 16 * 1024;
+/** The same for `copy-lines.ts`, which is faster. */
+const LINES_BYTES = 64 * 1024;
 
 export async function copy(session: SessionContext, node: CopyStmt, statement: ParsedStatement): Promise<StatementRun> {
   if (node.is_program === true) throw notSupported("COPY with PROGRAM");
@@ -37,7 +41,6 @@ export async function copy(session: SessionContext, node: CopyStmt, statement: P
   return node.is_from === true ? await copyIn(session, node, format) : await copyOut(session, node, format, statement);
 }
 
-/** Rows beyond the transaction size limit need a table that no other transaction sees (`dml/table-loader.ts`). */
 async function copyIn(session: SessionContext, node: CopyStmt, format: CopyFormat): Promise<CopyInResult> {
   if (node.whereClause !== undefined) throw notSupported("COPY … WHERE");
   const loader = await openLoader(session, node.relation, namesOf(node.attlist));
@@ -81,15 +84,28 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
     await loader.add(rows);
     charge(2 * parser.pendingLength);
   };
+  const lines = CopyLines.supports(format, loader) ? new CopyLines(format, loader) : undefined;
+  const write = async (bytes: Uint8Array): Promise<void> => {
+    for (let at = 0; at < bytes.length; ) {
+      const from = at;
+      const isLarge = lines !== undefined && loader.isLarge;
+      if (isLarge && parser.expectsRow && decoder.isEmpty) {
+        at = lines.add(bytes, from, Math.min(bytes.length, from + LINES_BYTES), session.environment);
+        parser.line += lines.count;
+        await loader.pause();
+      }
+      if (at > from) continue;
+      const chunk = bytes.subarray(from, from + CHUNK_BYTES);
+      const lineLength = isLarge ? chunk.indexOf(0x0a) + 1 : 0;
+      at += lineLength > 0 ? lineLength : chunk.length;
+      await add(decoder.push(bytes.subarray(from, at)), false);
+    }
+  };
   return {
     type: "copy-in",
     isBinary: false,
     columnCount: columns.length,
-    write: async (bytes) =>
-      session.guarded(async () => {
-        for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
-          await add(decoder.push(bytes.subarray(at, at + CHUNK_BYTES)), false);
-      }),
+    write: async (bytes) => session.guarded(() => write(bytes)),
     finish: async () =>
       session.guarded(async () => {
         await add(decoder.push(undefined), true);
@@ -281,15 +297,12 @@ async function openLoader(
     if (table === undefined) throw missingRelation(range);
     if (table.kind !== "table") throw new SqlError("42809", `cannot copy to ${table.kind} "${table.name}"`);
     const execution = setup.execution(block, catalog, []);
-    const isPrivate = block.isPrivate(table.rows.storage);
-    if (!isPrivate) await execution.session.lockForWrites(table);
+    await execution.session.lockForWrites(table);
     return new TableLoader({
       table,
       names,
       context: setup.context(block, catalog, []),
       execution,
-      service: session.services.transactions,
-      isPrivate,
       finish: async () => await session.runner.finish(execution),
     });
   });

@@ -1,4 +1,5 @@
 /** EXPLAIN of queries and DML: its options, the plan, and the tablets of the tables. */
+
 import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
@@ -12,6 +13,7 @@ import type { Execution } from "../query/query-plan.ts";
 import type { Operator } from "../query/run/operator.ts";
 import { notSupported, readOnly, SqlError } from "../sql-error.ts";
 import { tableRange } from "../storage/row-keys.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import { as } from "../syntax/node-tag.ts";
 import { booleanOption, optionText } from "../syntax/option-value.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -27,12 +29,14 @@ export async function explainQuery(
   const block = session.begin();
   const { placement } = session.services;
   for (const attempts = new Attempts(); ; ) {
+    let statement: SqlStatement | undefined;
     try {
       const catalog = await setup.current(block);
       const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
       const context = { ...setup.context(block, catalog, given.parameterTypes), changes, hasParameters };
       const execution = setup.execution(block, catalog, given.parameters);
       if ("SelectStmt" in query) {
+        ({ statement } = execution);
         const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
         if (options.isAnalyzed && isWriting && block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
         const lines = await explain(
@@ -49,12 +53,9 @@ export async function explainQuery(
       const operator = changeOperator(plan.description.title, plan.description.source as Operator | undefined);
       const run = async (measured: Execution): Promise<void> => {
         const from = setup.now();
-        const { rows } = await session.runner.change(
-          { plan },
-          { ...execution, ...measured, session: execution.session },
-        );
+        const rows = await session.runner.change({ plan }, { ...execution, ...measured, session: execution.session });
         const milliseconds = Number(setup.now() - from) / 1_000;
-        measured.measures?.set(operator.info, { rows: rows.length, loops: 1, milliseconds });
+        measured.measures?.set(operator.info, { rows, loops: 1, milliseconds });
       };
       return await explain(
         { operator, run, placements: placementsOf(plan.reads, catalog, placement) },
@@ -64,6 +65,8 @@ export async function explainQuery(
     } catch (error) {
       if (!attempts.allowsAnother(error, setup.knownCatalog(block)) || !isRetryable(error, block, false))
         throw afterWrites(error);
+      statement?.writes.close();
+      await statement?.writes.undo(); // sql-session/safe-retry
     }
   }
 }

@@ -5,6 +5,11 @@ import { textOfBytes } from "../values/text-types.ts";
 export class Utf8Decoder {
   #rest: Uint8Array = EMPTY_BYTES;
 
+  /** False while a character is incomplete. */
+  get isEmpty(): boolean {
+    return this.#rest.length === 0;
+  }
+
   /** Pass undefined at the end of the input. Fails with 22021. */
   push(chunk: Uint8Array | undefined): string {
     const bytes =

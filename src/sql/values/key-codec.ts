@@ -25,6 +25,7 @@ import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import type { Numeric } from "./numeric.ts";
 import type { SqlType, SqlTypes } from "./sql-type.ts";
 import type { EnumValue, Interval, Jsonb, JsonNode, SqlArray, SqlRecord, SqlValue, TimeWithZone } from "./sql-value.ts";
+import { readInteger } from "./stored-value.ts";
 import { parseHex } from "./text-types.ts";
 
 export interface KeyColumn {
@@ -81,6 +82,53 @@ export function encodeKey(
   out.copyTo(bytes, 0);
   if (out.length > SCRATCH_BYTES_MAX) scratch = new ByteWriter(256);
   return bytes;
+}
+
+/**
+ * Writes what `writeKey` would for the stored value in `row[from, to)` (`stored-value.ts`), without decoding it.
+ * Returns the end of its output, or −1 if it leaves this value to `writeKey`.
+ */
+export function putStoredKey(
+  { type: { representation }, isDescending }: KeyColumn,
+  row: Uint8Array,
+  from: number,
+  to: number,
+  out: Uint8Array,
+  at: number,
+): number {
+  if (at + to - from + 2 > out.length) return -1;
+  let end = at + 1;
+  if (representation === "integer" || representation === "bigint") {
+    const value = to - from < 8 || representation === "integer" ? readInteger(row, from, to) : readSafe(row, from);
+    if (!Number.isSafeInteger(value)) return -1;
+    end = putInteger(value, out, at);
+  } else if (representation === "text" || representation === "padded-text" || representation === "uuid") {
+    let last = to;
+    if (representation === "padded-text") while (last > from && row[last - 1] === 0x20) last--;
+    out[at] = representation === "uuid" ? UUID : TEXT;
+    for (let i = from; i < last; i++) {
+      if ((out[end++] = row[i] as number) === 0 && representation !== "uuid") return -1; // i is within the row
+    }
+    if (representation !== "uuid") out[end++] = 0;
+  } else return -1;
+  if (isDescending) for (let i = at; i < end; i++) out[i] = 0xff - (out[i] as number); // just written
+  return end;
+}
+
+/** Reads a little-endian 64-bit integer. The result is exact if it is a safe integer. */
+const readSafe = (row: Uint8Array, at: number): number =>
+  readInteger(row, at + 4, at + 8) * 0x1_0000_0000 + (readInteger(row, at, at + 4) >>> 0);
+
+/** Like `writeInteger`. */
+function putInteger(value: number, out: Uint8Array, at: number): number {
+  const size = Math.abs(value);
+  const low = size >>> 0;
+  const high = size > 0xffff_ffff ? Math.floor(size / 0x1_0000_0000) : 0;
+  const count = high === 0 ? (39 - Math.clz32(low)) >> 3 : 4 + ((39 - Math.clz32(high)) >> 3);
+  const mask = value < 0 ? 0xff : 0;
+  out[at] = value < 0 ? INTEGER - count : INTEGER + count;
+  for (let i = 0; i < count; i++) out[at + count - i] = mask ^ (i < 4 ? low >>> (8 * i) : high >>> (8 * (i - 4)));
+  return at + 1 + count;
 }
 
 // The casts below are safe, because the type's representation determines the value's type.

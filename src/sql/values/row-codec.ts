@@ -85,6 +85,65 @@ function writeIds(
 const put = (out: ByteWriter, value: number, width: number): ByteWriter =>
   width === 0 ? out.u8(value) : width === 1 ? out.u16(value) : out.u32(value);
 
+/** Assembles rows in one reused buffer from values that are already encoded. The bytes are those of `encodeRow`. */
+export class RowBuilder {
+  readonly bytes: Uint8Array;
+  /** The end of each column's value in `bytes`, or −1 for NULL. The caller sets them between `begin` and `finish`. */
+  readonly ends: Int32Array;
+  readonly #ids: Int32Array;
+  readonly #idWidth: number;
+  /** The width of the ends in the previous row, which usually fits the next row too. */
+  #endWidth = 1;
+  #count = 0;
+
+  /** The values of a row must end at or before `capacity`, and have fewer than 65,536 bytes. */
+  constructor(columns: readonly StoredColumn[], capacity: number) {
+    this.bytes = new Uint8Array(capacity + columns.length);
+    this.ends = new Int32Array(columns.length);
+    this.#ids = Int32Array.from(columns, ({ id }) => id);
+    this.#idWidth = (columns.at(-1)?.id ?? 0) > 0xff ? 2 : 1;
+  }
+
+  /** Starts a row with `count` values that are not NULL. Returns the offset of the first. */
+  begin(count: number): number {
+    this.#count = count;
+    return HEADER + this.#ids.length * this.#idWidth + count * this.#endWidth;
+  }
+
+  /** `end`: the end of the last value. Returns the length of the row, which begins at offset 0. */
+  finish(end: number): number {
+    const { bytes, ends } = this;
+    const ids = this.#ids;
+    const idWidth = this.#idWidth;
+    const count = this.#count;
+    const start = this.begin(count);
+    const width = end - start <= 0xff ? 1 : 2;
+    let idAt = HEADER;
+    let nullAt = HEADER + count * idWidth;
+    let endAt = HEADER + ids.length * idWidth;
+    if (width !== this.#endWidth) bytes.copyWithin(endAt + count * width, start, end);
+    this.#endWidth = width;
+    bytes[0] = VERSION;
+    bytes[1] = (idWidth === 2 ? WIDE_IDS : 0) | ((width - 1) << END_WIDTH_SHIFT);
+    putShort(bytes, putShort(bytes, 2, count, 2), ids.length - count, 2);
+    for (let i = 0; i < ids.length; i++) {
+      const valueEnd = ends[i] as number; // both have one element per column
+      if (valueEnd < 0) nullAt = putShort(bytes, nullAt, ids[i] as number, idWidth);
+      else {
+        idAt = putShort(bytes, idAt, ids[i] as number, idWidth);
+        endAt = putShort(bytes, endAt, valueEnd - start, width);
+      }
+    }
+    return endAt + end - start;
+  }
+}
+
+function putShort(bytes: Uint8Array, at: number, value: number, width: number): number {
+  bytes[at] = value;
+  if (width === 2) bytes[at + 1] = value >>> 8;
+  return at + width;
+}
+
 /** Encodes a value for the catalog. Unlike the type's text format, this depends on no setting or enum label. */
 export const encodeConstant = (value: SqlValue, type: SqlType, types: SqlTypes): string =>
   toBase64(encodeRow([value], [{ id: 1, type, missing: null }], types));
@@ -94,6 +153,9 @@ export const decodeConstant = (text: string, type: SqlType, types: SqlTypes): Sq
 
 /** Decodes the rows of one table, one after another. `open` reads only the header, and `value(i)` one column. */
 export class RowReader {
+  /** The result of `locate`. */
+  from = 0;
+  to = 0;
   readonly #columns: readonly StoredColumn[];
   readonly #readers: readonly StoredReader[];
   /** The position of each column in the previous row, which usually applies to the next row too. */
@@ -139,6 +201,20 @@ export class RowReader {
     const to = this.#number(this.#endsAt, position, this.#endWidth);
     const read = this.#readers[index] as StoredReader; // one for each column
     return read(this.#bytes, this.#valuesAt + from, this.#valuesAt + to);
+  }
+
+  /** Sets `from` and `to` to the bytes of a column's value. False: it is null, or newer than the row. */
+  locate(index: number): boolean {
+    const { id } = this.#columns[index] as StoredColumn; // the caller knows the columns
+    let position = this.#positions[index] as number;
+    if (position >= this.#count || this.#number(HEADER, position, this.#idWidth) !== id) {
+      position = this.#find(id, 0, this.#count);
+      if (position < 0) return false;
+      this.#positions[index] = position;
+    }
+    this.from = this.#valuesAt + (position === 0 ? 0 : this.#number(this.#endsAt, position - 1, this.#endWidth));
+    this.to = this.#valuesAt + this.#number(this.#endsAt, position, this.#endWidth);
+    return true;
   }
 
   /** All columns. */

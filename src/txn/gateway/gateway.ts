@@ -15,8 +15,10 @@
  *     the next request of any transaction. So they share log entries, syncs and messages with foreground work.
  * gateway/bounded-scans. Synchronous scans are limited per event-loop iteration, so that they do not starve heartbeats.
  */
+
 import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
+import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage } from "../deadlock.ts";
 import type { SendEffect } from "../retried-request.ts";
@@ -33,6 +35,7 @@ import type {
   TransactionOutcome,
   TransactionService,
 } from "../transaction-service.ts";
+import { clearRange } from "./clear-range.ts";
 import { PrefetchedReads } from "./first-reads.ts";
 import { type GatewayContext, GatewayTransaction } from "./gateway-transaction.ts";
 import { watchKeys } from "./key-watch-call.ts";
@@ -229,6 +232,12 @@ export class Gateway implements TransactionService {
   async takeTimestamps(count: number): Promise<Timestamp> {
     if (this.#closing !== undefined) throw closed();
     return await this.#options.timestamps.take(count);
+  }
+
+  async clearRange(range: KeyRange, marker: Uint8Array): Promise<boolean> {
+    const { link, timestamps } = this.#options;
+    if (this.#closing !== undefined) return false;
+    return await clearRange(range, marker, { link, now: await timestamps.take(1), timeoutMs: this.#timeoutMs });
   }
 
   async watch(call: KeyWatchCall, signal?: AbortSignal): Promise<readonly Uint8Array[] | undefined> {

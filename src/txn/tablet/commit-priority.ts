@@ -39,7 +39,7 @@ export class CommitPriority {
   admits(request: TabletRequest, nowMs: number): boolean {
     const granted = this.#granted;
     if (granted === undefined || request.type === "watch" || request.type === "heartbeat") return true;
-    const isOwn = request.transaction === granted.transaction;
+    const isOwn = "transaction" in request && request.transaction === granted.transaction;
     if (isOwn || nowMs >= (granted.untilMs ??= nowMs + PRIORITY_MS)) {
       this.#granted = undefined;
       return true;

@@ -32,7 +32,7 @@ import { compareBytes } from "../../base/bytes.ts";
 import type { GroupId, Term } from "../../base/ids.ts";
 import { ROW_UNITS, runToEnd, type SliceMeter, type Steps, unlimited } from "../../base/slices.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import { containsKey, containsKeys } from "../../keyspace/key-range.ts";
+import { containsKey, containsKeys, containsRange } from "../../keyspace/key-range.ts";
 import type { MergeableTablet, TabletState } from "../../keyspace/tablet-state.ts";
 import { applyRunCommand } from "../runs/run-commands.ts";
 import { oldestRunOf, RUN_ATTEMPT } from "../runs/run-records.ts";
@@ -127,6 +127,8 @@ export class Participant {
       case "seal-run":
       case "resolve-run":
         return yield* applyRunCommand(command, { state: this.#state, kernels: this.#kernels, term, meter });
+      case "clear-range":
+        return this.#clearRange(command);
       case "collect":
         return this.#collect(command.horizon, command.forget);
       case "split":
@@ -249,6 +251,14 @@ export class Participant {
     const isOld = startOf(transaction) < state.horizon;
     if (!isOld && rejectedAttempt(state, transaction) < attempt) setRejectedAttempt(state, transaction, attempt);
     return { type: "forbidden" };
+  }
+
+  #clearRange({ range, horizon }: RequestOf<"clear-range">): TabletResult {
+    const state = this.#state;
+    if (!containsRange(state.range, range)) return this.#wrongTablet();
+    if (state.horizon < horizon) return { type: "rejected", why: "horizon" }; // clear-range/after-horizon
+    state.clearRange(range);
+    return DONE;
   }
 
   #collect(horizon: Timestamp, forget: Timestamp): TabletResult {

@@ -24,6 +24,10 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
     case "compute":
       if (isLong(request.range.from) || (request.range.to !== undefined && isLong(request.range.to))) return LONG_KEY;
       return isPositive(request.limit) ? undefined : LIMIT;
+    case "clear-range":
+      return isLong(request.range.from) || (request.range.to !== undefined && isLong(request.range.to))
+        ? LONG_KEY
+        : undefined;
     case "scan-ranges": {
       const { scans, rowsMax } = request;
       if (scans.some(({ range: { from, to } }) => isLong(from) || (to !== undefined && isLong(to)))) return LONG_KEY;

@@ -43,6 +43,7 @@ const commandTags = [
   "resolve",
   "forbid",
   "collect",
+  "clear-range",
   "split",
   "open-merge",
   "merge-part",
@@ -99,6 +100,10 @@ export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
     case "seal-run":
     case "resolve-run":
       putRunRequest(out, command);
+      break;
+    case "clear-range":
+      encodeRange(out, command.range);
+      out.u53(command.horizon);
       break;
     case "collect":
       out.u53(command.horizon).u53(command.forget);
@@ -176,6 +181,8 @@ function readCommand(input: ByteReader): TabletCommand {
     case "seal-run":
     case "resolve-run":
       return readSpanRequest(input, type);
+    case "clear-range":
+      return { type, range: decodeRange(input), horizon: readTimestamp(input) };
     case "collect":
       return { type, horizon: readTimestamp(input), forget: readTimestamp(input) };
     case "split":

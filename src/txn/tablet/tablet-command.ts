@@ -108,7 +108,7 @@ export type TabletCommand<W = StoredWrite> =
   | OnePhaseCommit<W>
   | Prepare<W>
   | RunCommand
-  | RequestOf<"decide" | "resolve" | "forbid">
+  | RequestOf<"decide" | "resolve" | "forbid" | "clear-range">
   /**
    * Garbage collection. `horizon`: no read below it is served any more, and no transaction that began before it can
    * prepare.

@@ -42,7 +42,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Term } from "../../base/ids.ts";
-import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
+import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import { containsKey, containsKeys, containsRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
@@ -62,6 +62,7 @@ import type {
   WatchedKey,
   Write,
 } from "../tablet-protocol.ts";
+import { transactionId } from "../transaction-id.ts";
 import type { TxnLimits } from "../txn-limits.ts";
 import { CommitPriority } from "./commit-priority.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
@@ -103,9 +104,12 @@ interface Pending {
   readonly sequence: number;
 }
 
+/** The owner of an entry that belongs to no transaction. Counters of real ids start at 1. */
+const NO_TRANSACTION = transactionId({ start: TIMESTAMP_ZERO, process: 0, counter: 0 });
 const NOTHING: readonly LeaderEffect[] = [];
 const NO_CHANGE: TabletResponse = { type: "changed", keys: [] };
 const BUSY: TabletResponse = { type: "unavailable", why: "too many requests wait in this tablet" };
+const STILL_READABLE: TabletResponse = { type: "unavailable", why: "older snapshots may still read the range" };
 const YIELDING: TabletResponse = { type: "unavailable", why: "a commit that was overtaken by reads has priority" };
 
 export class TabletLeader {
@@ -258,6 +262,11 @@ export class TabletLeader {
       case "seal-run":
       case "resolve-run":
         if (!containsRange(this.#state.range, request.range)) return this.#respond(id, this.#wrongTablet());
+        return this.#propose(id, request, request);
+      case "clear-range":
+        if (!containsRange(this.#state.range, request.range)) return this.#respond(id, this.#wrongTablet());
+        // clear-range/after-horizon
+        if (this.#state.horizon < request.horizon) return this.#respond(id, STILL_READABLE);
         return this.#propose(id, request, request);
       case "inquire":
         return this.#respond(id, this.#recordResponse(request.transaction, request.anchor, nowMs));
@@ -431,8 +440,7 @@ export class TabletLeader {
   // The log
 
   #propose(id: number, request: TabletRequest, command: TabletCommand<Write>): void {
-    assert("transaction" in command, "requests are of transactions");
-    const { transaction } = command;
+    const transaction = "transaction" in command ? command.transaction : NO_TRANSACTION;
     this.#pending.set(id, { transaction, request, sequence: ++this.#proposals });
     if (isEnd(request)) this.#endsInFlight.set(transaction, (this.#endsInFlight.get(transaction) ?? 0) + 1);
     this.#effects.push({ type: "propose", id, command: encodeCommand(command), isUrgent: !addsData(command) });
@@ -473,6 +481,7 @@ export class TabletLeader {
       case "flush":
       case "forbid":
       case "collect":
+      case "clear-range":
         return;
     }
     this.#wake(command.transaction);

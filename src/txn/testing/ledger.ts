@@ -154,6 +154,7 @@ export class Ledger {
       case "prepare":
       case "forbid":
       case "collect":
+      case "clear-range":
       case "split":
         return;
     }

@@ -187,6 +187,12 @@ export class MemoryLink implements TabletLink {
     return await work;
   }
 
+  /** Raises the GC horizon of each tablet to now, as far as its intents and runs allow. */
+  collectGarbage(): void {
+    const horizon = this.#next();
+    for (const tablet of this.#tablets.values()) tablet.collectGarbage(horizon);
+  }
+
   /** Each tablet gets a new leader, which knows no locks. Pending requests get `unknown`. */
   changeLeaders(): void {
     for (const tablet of this.#tablets.values()) tablet.changeLeader(this.#next());
@@ -240,6 +246,10 @@ class MemoryTablet {
 
   #newLeader(low: Timestamp): TabletLeader {
     return new TabletLeader({ state: this.state, term: TERM, low, limits: defaultTxnLimits, latin1: keyName });
+  }
+
+  collectGarbage(horizon: Timestamp): void {
+    this.#participant.apply({ type: "collect", horizon, forget: timestamp(0) }, TERM);
   }
 
   changeLeader(low: Timestamp): void {

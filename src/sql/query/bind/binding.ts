@@ -62,6 +62,8 @@ export class Binding {
   usesSession = false;
   /** The statement has a locking clause such as FOR UPDATE, or a data-modifying CTE. */
   locksRows = false;
+  /** The target of each UPDATE, DELETE and ON CONFLICT DO UPDATE in the statement. */
+  readonly updatedTables: Oid[] = [];
   /** False if a constant depends on settings or the current time, so the plan is valid for one execution only. */
   isReusable = true;
   readonly #types = new Map<string, SqlType>();

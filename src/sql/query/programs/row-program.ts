@@ -13,6 +13,7 @@
  *     in    (1, Oslo, 5) (2, Bern, 0) (3, Oslo, 2)
  *     out   (Oslo, 5, states: 7)
  */
+
 import { assert } from "../../../base/assert.ts";
 import { ByteReader, ByteWriter, equalBytes, fromUtf8 } from "../../../base/bytes.ts";
 import type { RowBatch } from "../../../keyspace/runs/row-batch.ts";
@@ -42,6 +43,7 @@ import { positionsOf } from "../run/operator.ts";
 import { RowLayout, Slots } from "../run/row-layout.ts";
 import { Runtime } from "../run/runtime.ts";
 import { deserialize } from "./expression-codec.ts";
+import { openPackingProgram, PACKING_PROGRAM } from "./packing-program.ts";
 import { encodeStates } from "./partial-states.ts";
 import { openSampleProgram } from "./sample-program.ts";
 import { openSizeProgram, SIZE_PROGRAM } from "./size-program.ts";
@@ -104,6 +106,7 @@ function decodeFilters(input: ByteReader): readonly KeyFilter[] {
 /** Throws if this node cannot run the program. `limit`: the size of a response, in stored rows. */
 export function openRowProgram(bytes: Uint8Array, kernels: Kernels, limit: number): ProgramRun {
   if (equalBytes(bytes, SIZE_PROGRAM)) return openSizeProgram();
+  if (equalBytes(bytes, PACKING_PROGRAM)) return openPackingProgram(limit);
   const sample = openSampleProgram(bytes, limit);
   if (sample !== undefined) return sample;
   const encoded = new ByteReader(bytes);

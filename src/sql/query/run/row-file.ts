@@ -108,10 +108,10 @@ export class RowFile {
     this.#format.write(this.#out, row);
     budget.spend((this.#out.length - before) * BYTE_WORK);
     this.count++;
-    return this.#out.length < chunkBytes ? this.#runtime.spend(1) : this.#flush();
+    return this.#out.length < chunkBytes ? this.#runtime.spend(1) : this.flush();
   }
 
-  async #flush(): Promise<void> {
+  async flush(): Promise<void> {
     if (this.#out.length === 0) return;
     const bytes = this.#out.finish();
     this.#out = new ByteWriter(chunkBytes);
@@ -120,7 +120,7 @@ export class RowFile {
 
   /** Reads all rows in order. May be called repeatedly, but no rows may be added afterwards. */
   async *rows(): AsyncGenerator<Batch, void> {
-    await this.#flush();
+    await this.flush();
     let rest: Uint8Array = new Uint8Array(0);
     for (let at = 0; ; ) {
       // A long row is read in one call, because appending chunk by chunk would copy it each time.

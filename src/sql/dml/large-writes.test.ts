@@ -1,0 +1,251 @@
+/**
+ * Statements that sort, stream and ingest their writes, against the same statements with their writes in memory: the
+ * same results, and the same stored bytes. `batch-boundaries.test.ts` has violations and conflicts at each position.
+ */
+import { describe, expect, test } from "vitest";
+import { hexOf, utf8 } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
+import { MemoryDisk } from "../../host/memory-disk.ts";
+import type { SqlServerOptions } from "../contract/sql-server-options.ts";
+import { eightTablets, MemoryServer, type TestSession, withBatchesOf } from "../session/testing/memory-server.ts";
+import { SqlError } from "../sql-error.ts";
+import { defaultBatchSizes } from "../storage/batch-sizes.ts";
+import { storagePrefix } from "../storage/row-keys.ts";
+import { SqlTransaction } from "../storage/sql-transaction.ts";
+
+const isLong = process.env["ALTHING_LONG"] === "1";
+
+async function open(options: Partial<SqlServerOptions> = {}) {
+  const server = new MemoryServer(eightTablets);
+  const transactions = server.cluster.newGateway({
+    transaction: { bufferRowsMax: options.batchSizes?.largeKeys ?? 1e4 },
+  });
+  const session = await server.connect(server.newServer(2, { transactions, ...options }));
+  const read = async (): Promise<readonly string[]> => {
+    const reads = new SqlTransaction(server.cluster.gateway, { level: "read-committed", lockTimeoutMs: 0 }).statement();
+    const entries: string[] = [];
+    for await (const page of reads.scan({ from: storagePrefix(1), to: storagePrefix(2 ** 31) }))
+      entries.push(...page.map(([key, value]) => `${hexOf(key)} ${hexOf(value)}`));
+    return entries;
+  };
+  return { server, session, stored: () => server.until(read()) };
+}
+
+/** The tag, or the error with its detail and context. */
+async function copy(server: MemoryServer, { session }: TestSession, sql: string, messages: readonly Uint8Array[]) {
+  const send = async (): Promise<string> => {
+    let tag = "";
+    try {
+      for await (const result of session.query(sql)) {
+        if (result.type !== "copy-in") continue;
+        for (const bytes of messages) await result.write(bytes);
+        tag = await result.finish();
+      }
+      return tag;
+    } catch (error) {
+      if (!(error instanceof SqlError)) throw error;
+      return [error.sqlState, error.message, error.fields.detail, error.fields.where].join("|");
+    }
+  };
+  return await server.until(send());
+}
+
+const SCHEMA = `
+  create table p (id int primary key, u int unique, k int, d int unique deferrable initially deferred, s text);
+  create index by_k on p (k desc, s);
+  create table c (id int primary key, p int references p on delete cascade on update cascade);
+  create table g (id int primary key, c int references c on delete set null, up int references g deferrable)`;
+
+function randomStatement(random: Prng): string {
+  const n = (bound: number): number => random.below(bound);
+  const pick = (...choices: readonly string[]): string => choices[n(choices.length)] ?? "";
+  const ids = `from generate_series(${n(30)}, ${20 + n(20)}, ${1 + n(3)}) i ${pick("", "order by i desc", "order by i % 4, i")}`;
+  const where = pick("true", `id % 3 = ${n(3)}`, `k > ${n(4)}`, `u < ${n(40)}`, `id in (select p from c)`);
+  const set = pick("k = k + 1", "id = id + 1", "id = 40 - id", "u = u - 1, d = d + 1", "u = k", "d = k", "u = null");
+  const row = `select i, ${pick("i", "i + 1", "null")}, i % 5, ${pick("i", "null")}, 'é' || i`;
+  const returning = pick("", "returning *");
+  return pick(
+    `insert into p ${row} ${ids} ${returning}`,
+    `insert into p ${row} ${ids} on conflict do nothing ${returning}`,
+    `insert into p ${row} ${ids} on conflict do nothing`,
+    `insert into p (id) select i % ${10 + n(40)} ${ids} on conflict (id) do update set k = p.k + 1 where p.k > 0`,
+    `insert into p (id, k) select id + 50, (select count(*) from p x where x.id > p.id) from p where ${where}`,
+    `insert into c select id + ${n(3)}, id from p where ${where} on conflict do nothing`,
+    `insert into g select id, id, ${pick("null", "id", "id + 1")} from c where id not in (select id from g)`,
+    `update p set ${set} where ${where} ${returning}`,
+    `update p set ${set} where ${where}`,
+    `update p set k = x.i from (select i ${ids}) x where id = x.i ${returning}`,
+    `delete from p where ${where} and id % 2 = ${n(2)} ${returning}`,
+    `with gone as (delete from p where ${where} returning *) insert into p select id + 1, u, k, d, s from gone`,
+    `with a as (update p set k = 1 where id % 2 = 0) update p set u = null where ${where} ${returning}`,
+    pick(`create ${pick("", "unique")} index x on p (${pick("u, s", "k", "(id + k)")})`, "drop index x"),
+    pick(
+      "alter table p alter k type int using k + 1",
+      "alter table g drop constraint g_pkey cascade, add primary key (id)",
+    ),
+    pick("savepoint s", "rollback to s"),
+  );
+}
+
+const seeds = Array.from({ length: isLong ? 200 : 6 }, (_, i) => i + 1);
+
+test.each(seeds)("write-stream/order-independent: random transactions, seed %i", async (seed) => {
+  const random = new Prng(seed);
+  const [small, large] = [await open(), await open(withBatchesOf([1, 3, 40][seed % 3] ?? 1))];
+  // Which of several violations is reported depends on the order of the checks.
+  const outcome = async ({ session }: typeof small, sql: string): Promise<string> =>
+    (await session.run(sql))
+      .map((text) =>
+        text
+          .replace(/^2[13]\d{3} .*/s, "violation")
+          .split("\n")
+          .sort(),
+      )
+      .join();
+  const both = async (sql: string): Promise<string> => {
+    const expected = await outcome(small, sql);
+    expect(await outcome(large, sql), sql).toBe(expected);
+    return expected;
+  };
+  await both(SCHEMA);
+  for (let round = 0; round < 8; round++) {
+    await both(
+      `begin isolation level ${["read committed", "repeatable read", "serializable"][round % 3]}; savepoint s`,
+    );
+    for (let i = 0; i < 6; i++) {
+      await both("savepoint a");
+      if (/^(violation|\d\w{4} )/.test(await both(randomStatement(random)))) await both("rollback to a");
+    }
+    await both("commit");
+    expect(await large.stored()).toEqual(await small.stored());
+  }
+});
+
+describe("copy-lines/same-rows", () => {
+  const TABLE = `create table t (id int8 primary key, s varchar(5) not null, n numeric(6, 2), j jsonb, c char(300), x int);
+    create unique index on t (n desc, c); create index on t (j, s); create table h (id int references t, s text)`;
+  const [TEXT, CSV] = ["copy t (id, s, n, j, c) from stdin", "copy t (s, id, n, j, c) from stdin (format csv, header)"];
+  const first = new Map([
+    [TEXT, "-1\ta\t-1\t1\t\\N\n-2\tb\t\\N\t\\N\t\n"],
+    [CSV, "s,id,n,j,c\na,-1,-1,1,\nb,-2,,,x\n"],
+  ]);
+  const split = (bytes: Uint8Array, size: number): readonly Uint8Array[] =>
+    Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) => bytes.subarray(i * size, (i + 1) * size));
+  const lines: readonly (readonly [sql: string, data: string | Uint8Array])[] = [
+    ...[
+      '1\té\\t\t1.005\t{"a": [1]}\tß\n 2 \t\\\\N\t\\N\t\\N\t\\N\r\n5000000000\ta\\\nb\t\\N\t\\N\t\\N\n3\t\t2\t2\t',
+      "1\ta\t1\t1\t\n\\.\n2\ta\t2\t2\t\n",
+      "1\ta\\.\t1\t1\t\n",
+      "1\t\\N\t1\t1\t\n",
+      "1\ttoo long\t1\t1\t\n",
+      "1\ta\t1\t{\t\n",
+      "1\ta\t1\t1\n",
+      "1\ta\t1\t1\t\t\n",
+      "1\ta\0\t1\t1\t\n",
+      "1\ta\rb\t1\t1\t\n",
+      "7\ta\t1\t1\t\n3\ta\t2\t1\t\n7\tb\t3\t1\t\n",
+      "1\ta\t1\t1\ty\n2\ta\t1\t1\ty\n",
+      "1\ta\t1\t1\t\n1\ta\t2\t1\t\n",
+      "1\ta\t1\t1\t\n-1\ta\t2\t1\t\n",
+    ].map((data) => [TEXT, data] as const),
+    [TEXT, Uint8Array.of(0x31, 9, 0xc3, 9, 0x31, 9, 0x31, 9, 10)],
+    ...['"a,b",1,"1",1,""\n"a""",2,,,"\n"\r\na"b"c,3,,,\\\n"é",4,,,"x"y\n', '"a,1,1,1,\n', ",1,1,1,\n"].map(
+      (data) => [CSV, data] as const,
+    ),
+  ];
+
+  test.each([5, 1e6])("in messages of %i bytes", async (size) => {
+    const [small, large] = [await open(), await open(withBatchesOf(1))];
+    const results: string[][] = [];
+    for (const { server, session, stored } of [small, large]) {
+      await session.run(TABLE);
+      const found: string[] = [];
+      for (const [sql, data] of lines) {
+        // The statement has to be large before it converts lines directly
+        const messages = [utf8(first.get(sql) ?? ""), ...split(typeof data === "string" ? utf8(data) : data, size)];
+        found.push(await copy(server, session, sql, messages), ...(await stored()));
+        await session.run("delete from t");
+      }
+      await session.run("insert into t values (1, 'a'), (2, 'b')");
+      for (const data of ["1\ta\n2\tb\n\\N\tc\n1\td\n", "1\ta\n2\tb\n1\tc\n3\td\n"])
+        found.push(
+          await copy(server, session, "copy h from stdin", split(utf8(data), 8)),
+          ...(await session.run("table h")),
+        );
+      results.push(found);
+    }
+    expect(results[1]).toEqual(results[0]);
+  });
+});
+
+describe("target-stream/recheck", () => {
+  async function setUp() {
+    const { server, session: a } = await open(withBatchesOf(2));
+    const b = await server.connect();
+    await b.run(`create table t (id int primary key, n int, k int unique); create sequence calls;
+      insert into t select i, 0, i from generate_series(1, 12) i; create table o as select id, 100 as m from t`);
+    return { server, a, b };
+  }
+
+  test.each([
+    "update t set n = n + 1 + 0 * nextval('calls'), k = -k where n < 9",
+    "update t set n = n + m - 99 + 0 * nextval('calls'), k = -k from o where o.id = t.id and n < 9",
+    "with x as (select 1 as m) update t set n = n + m + 0 * nextval('calls'), k = -k from x where n < 9 returning (table x)",
+  ])("only changed rows are evaluated again: %s", async (sql) => {
+    const { server, a, b } = await setUp();
+    await b.run(`begin; update t set n = 5, k = 50 where id = 7; update t set n = 9 where id = 8;
+      delete from t where id = 9; update o set m = 0`);
+    const result = a.start(sql);
+    await server.cluster.pass(30);
+    await b.run("commit");
+    expect((await server.until(result)).join()).toMatch(/^(UPDATE 10|1(\n1){9})$/);
+    expect(await b.run("select id, n, k from t where id between 6 and 10")).toEqual([
+      "6|1|-6\n7|6|-50\n8|9|8\n10|1|-10",
+    ]);
+    expect(
+      await b.run("select string_agg(id::text, ',' order by id) from t where k in (7, -7, 8, -8, -9, 50, -50)"),
+    ).toEqual(["7,8"]);
+    expect(await b.run("insert into t values (20, 0, -7), (21, 0, -8), (22, 0, -9), (23, 0, 50)")).toEqual([
+      "INSERT 0 4",
+    ]);
+    expect(await a.run("select currval('calls')")).toEqual(["13"]);
+  });
+
+  test("sql-session/safe-retry: a statement that has written early is undone before its retry", async () => {
+    const { server, a, b } = await setUp();
+    await b.run("create table u (id int primary key, n int)");
+    await b.run("begin; update t set n = 5 where id = 12");
+    const upsert = "insert into u select id, n + 1 from t order by id for update on conflict (id) do update set n = -1";
+    const result = a.start(`begin; ${upsert}; commit`);
+    await server.cluster.pass(30);
+    await b.run("commit");
+    expect(await server.until(result)).toEqual(["BEGIN", "INSERT 0 12", "COMMIT"]);
+    expect(await b.run("select count(*), sum(n) from u")).toEqual(["12|17"]);
+  });
+});
+
+test("spill-files/removed: writes, checks and RETURNING spill, and no file outlives its statement", async () => {
+  const disk = new MemoryDisk();
+  let files = 0;
+  const create = disk.open.bind(disk);
+  disk.open = (...args) => {
+    files++;
+    return create(...args);
+  };
+  const batchSizes = { ...defaultBatchSizes, largeKeys: 50, segmentBytes: 4_000, sortBytes: 8_000, checks: 100 };
+  const { session } = await open({ disk, batchSizes });
+  await session.run("create table t (id int primary key, up int references t, s text unique); set work_mem = '64kB'");
+  const fill = (up: string): string =>
+    `insert into t select i * 7919 % 1000, ${up}, repeat('s', 99) || i from generate_series(1, 1000) i`;
+  for (const [sql, expected] of [
+    [`${fill("1001 - i")} returning s`, /^23503/],
+    [`begin; ${fill("0")}; rollback`, /^ROLLBACK/],
+    [`${fill("1000 - i")} returning s`, /^(s+\d+\n){999}s+1000$/],
+    ["update t set s = 's' || id % 999", /^23505/],
+  ] as const) {
+    files = 0;
+    expect((await session.run(sql)).at(-1), sql).toMatch(expected);
+    expect(files, sql).toBeGreaterThan(1);
+    await expect.poll(() => disk.list("sql-temporary"), { interval: 1, timeout: 20_000 }).toEqual([]);
+  }
+});

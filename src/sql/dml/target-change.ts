@@ -1,0 +1,50 @@
+/** What UPDATE or DELETE does with one of its target rows. */
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import type { TargetRows } from "../query/query-plan.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { ChangeExecution } from "./change-execution.ts";
+import type { TableWriter } from "./table-writer.ts";
+
+export interface TargetChange {
+  readonly targets: TargetRows;
+  readonly writer: TableWriter;
+  /** Returns the row after SET. undefined for DELETE. */
+  readonly assign: ((before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow>) | undefined;
+}
+
+export interface RowChange {
+  /** As `TargetRows` describes it. Only its key is needed without RETURNING. */
+  readonly row: SqlRow;
+  readonly before: SqlRow;
+  /** undefined: the row is deleted. */
+  readonly after: SqlRow | undefined;
+}
+
+export const keyOfTarget = (row: SqlRow): Uint8Array => row[0] as Uint8Array; // the first column of target rows
+
+export function changeOf(
+  { targets, assign }: TargetChange,
+  row: SqlRow,
+  execution: ChangeExecution,
+): MaybePromise<RowChange> {
+  const before = row.slice(2, 2 + targets.table.columns.length);
+  const after = assign?.(before, row.slice(targets.assignedAt), execution);
+  return after instanceof Promise ? after.then((values) => ({ row, before, after: values })) : { row, before, after };
+}
+
+/** Makes the writes of a change, and returns its row of RETURNING. `isWritten`: the stored row is already replaced. */
+export function applyChange(
+  { targets: { returning }, writer }: TargetChange,
+  { row, before, after }: RowChange,
+  execution: ChangeExecution,
+  isWritten: boolean,
+): MaybePromise<SqlRow | undefined> {
+  const key = keyOfTarget(row);
+  const written =
+    after === undefined
+      ? writer.remove(key, before, execution, isWritten)
+      : writer.update(key, before, after, execution, isWritten);
+  if (returning === undefined) return written instanceof Promise ? written.then(() => undefined) : undefined;
+  const input = after === undefined ? row : [key, row[1] ?? null, ...after, ...row.slice(2 + before.length)];
+  return andThen(written, () => returning.evaluate(input, execution));
+}

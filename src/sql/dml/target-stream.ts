@@ -1,0 +1,214 @@
+/**
+ * The target rows of a large UPDATE or DELETE. They are written in batches, and each write is also the row's lock.
+ * Source  PostgreSQL 15, EvalPlanQual() in src/backend/executor/execMain.c, for the treatment of changed rows.
+ *
+ * target-stream/written-first. A row's index entries, checks and RETURNING follow only after its tablet has accepted
+ *     the row, so they never derive from a version that another transaction has replaced.
+ * target-stream/recheck. At READ COMMITTED, a row that has changed since the snapshot is evaluated again in its newest
+ *     version, under its lock. Everything else that the statement reads stays at the snapshot.
+ *
+ *     T1 runs `UPDATE t SET n = n + 1 WHERE n < 9`, and reads row 7 with n = 5. T2 sets n = 8 in row 7, and commits.
+ *     T1 sends n = 6. The tablet locks row 7 and reports it as changed. T1 reads n = 8, and writes n = 9.
+ *
+ * Rows that arrive out of key order are sorted first. Otherwise each batch would overlap all earlier ones.
+ */
+
+import { ByteWriter, compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import { IngestWriter, rowRule } from "../../txn/ingest-writer.ts";
+import { keyName } from "../../txn/key-name.ts";
+import type { QueryRows, TargetRows } from "../query/query-plan.ts";
+import { RowFormat } from "../query/run/row-file.ts";
+import { bytesOf } from "../query/run/runtime.ts";
+import { ExternalSort } from "../storage/external-sort.ts";
+import { SortBuffer } from "../storage/sort-buffer.ts";
+import type { StoredRow } from "../storage/statement-reads.ts";
+import { checkWrite } from "../storage/write-stream.ts";
+import { encodeRow } from "../values/row-codec.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { ChangeExecution } from "./change-execution.ts";
+import { spillWrites } from "./large-writes.ts";
+import type { ChangeRun } from "./planned-change.ts";
+import { applyChange, changeOf, keyOfTarget, type RowChange, type TargetChange } from "./target-change.ts";
+
+const RULES = {
+  update: rowRule({ strength: "update", isUnchanged: true }),
+  "no-key-update": rowRule({ strength: "no-key-update", isUnchanged: true }),
+} as const;
+/** The memory of a batch, as a multiple of the size of a segment. */
+const MEMORY_FACTOR = 4;
+/** About a millisecond of work. */
+const PAUSE_ROWS = 512;
+
+/** Keeps the rows that need more work once they are written: packed, unless RETURNING needs all their values. */
+class Batch {
+  readonly segment: IngestWriter;
+  readonly changes: RowChange[] = [];
+  /** The stored row before each change, and for UPDATE after it. */
+  readonly before = new SortBuffer();
+  readonly after = new SortBuffer();
+  keptBytes = 0;
+  lastKey: Uint8Array = EMPTY_BYTES;
+
+  constructor(segment: IngestWriter) {
+    this.segment = segment;
+  }
+}
+
+export class TargetStream {
+  readonly #plan: TargetChange;
+  readonly #execution: ChangeExecution;
+  readonly #emit: Parameters<ChangeRun>[1];
+  /** DELETE has nothing more to do for a row than to delete it. */
+  readonly #isRowAlone: boolean;
+  #batch: Batch | undefined;
+  /** The batch in flight. The next one is computed meanwhile. */
+  #sent: { readonly batch: Batch; readonly changed: Promise<readonly Uint8Array[]> } | undefined;
+  #recheck: ReturnType<TargetRows["planRecheck"]> | undefined;
+  #count = 0;
+  #work = 0;
+
+  constructor(plan: TargetChange, execution: ChangeExecution, emit: Parameters<ChangeRun>[1]) {
+    const { table } = plan.targets;
+    this.#plan = plan;
+    this.#execution = execution;
+    this.#emit = emit;
+    const hasEntries = table.indexes.some(({ storage }) => storage !== table.rows.storage);
+    this.#isRowAlone = !hasEntries && table.changeLog === undefined && !execution.work.isReferenced(table);
+  }
+
+  /** Changes the rows of `first` and the rest of `source`. Returns their number. */
+  async run(first: readonly SqlRow[], source: QueryRows): Promise<number> {
+    const { statement, environment, session } = this.#execution;
+    const { table, types } = this.#plan.targets;
+    const [format, out] = [new RowFormat(types, environment.types), new ByteWriter()];
+    const scattered = new ExternalSort(statement.large);
+    await session.lockForWrites(table);
+    try {
+      let last: Uint8Array | undefined = EMPTY_BYTES;
+      for (let rows: readonly SqlRow[] | undefined = first; rows !== undefined; rows = await source.next()) {
+        for (const row of rows) {
+          const key = keyOfTarget(row);
+          last = last !== undefined && compareBytes(last, key) < 0 ? key : undefined;
+          if (last === undefined) {
+            format.write(out.clear(), row);
+            scattered.buffer.add(0, key, 0, key.length, out.finish(), 0, out.length);
+          }
+          const added = last === undefined ? (scattered.spillIfFull() ?? this.#pause()) : this.#add(row);
+          if (added !== undefined) await added;
+        }
+      }
+      await this.#send();
+      for (const records = await scattered.sorted(); await records.next(); ) {
+        for (const row of format.readRows(records.value, 1).rows) await this.#add(row);
+      }
+      await this.#send();
+      await this.#send(); // completes the last batch
+      return this.#count;
+    } finally {
+      scattered.close();
+    }
+  }
+
+  #add(row: SqlRow): Promise<void> | undefined {
+    const change = changeOf(this.#plan, row, this.#execution);
+    return change instanceof Promise ? change.then((it) => this.#push(it)) : this.#push(change);
+  }
+
+  #push(change: RowChange): Promise<void> | undefined {
+    const { row, before, after } = change;
+    const { writer, targets } = this.#plan;
+    const { statement, environment } = this.#execution;
+    const { kernels, limits, batchSizes } = statement.large;
+    const batch = (this.#batch ??= new Batch(new IngestWriter(kernels)));
+    const key = keyOfTarget(row);
+    const value = after === undefined ? EMPTY_BYTES : encodeRow(after, writer.storedColumns, environment.types);
+    const strength = after && writer.strengthOf(key, before, after);
+    checkWrite(key.length, value.length, limits);
+    if (strength === undefined) batch.segment.delete(key, 0, key.length, RULES.update);
+    else batch.segment.put(key, 0, key.length, value, 0, value.length, RULES[strength]);
+    batch.lastKey = key;
+    if (targets.returning !== undefined) {
+      batch.changes.push(change);
+      batch.keptBytes += bytesOf(row) + value.length;
+    } else if (!(after === undefined ? this.#isRowAlone : writer.changesOnlyRow(before, after))) {
+      const stored = row[1] as Uint8Array; // the second column of target rows
+      batch.before.add(0, key, 0, key.length, stored, 0, stored.length);
+      if (after !== undefined) batch.after.add(0, key, 0, 0, value, 0, value.length);
+      batch.keptBytes = batch.before.length + batch.after.length;
+    }
+    const isFull = Math.max(batch.segment.bytes, batch.keptBytes / MEMORY_FACTOR) >= batchSizes.segmentBytes;
+    return isFull ? this.#send() : this.#pause();
+  }
+
+  #pause(): Promise<void> | undefined {
+    const execution = this.#execution;
+    if (++this.#work < PAUSE_ROWS && !execution.environment.budget.isDue) return undefined;
+    this.#work = 0;
+    execution.check?.();
+    return execution.pause?.();
+  }
+
+  /** Sends the current batch, if there is one, and completes the previous one. */
+  async #send(): Promise<void> {
+    const [batch, previous] = [this.#batch, this.#sent];
+    const { statement, environment, session } = this.#execution;
+    [this.#batch, this.#sent] = [undefined, undefined];
+    const changed = await previous?.changed;
+    if (batch !== undefined) {
+      environment.budget.checkCapacity(2 * (batch.segment.bytes + batch.keptBytes));
+      this.#count += batch.segment.rows;
+      this.#sent = { batch, changed: statement.writes.writeUnchanged(batch.segment.finish(), batch.lastKey) };
+      this.#sent.changed.catch(() => undefined); // the next call sees the failure, unless the statement has failed
+    }
+    if (previous === undefined || changed === undefined) return;
+    await this.#apply(this.#writtenIn(previous.batch, new Set(changed.map(keyName))), true);
+    this.#count -= changed.length;
+    const { keys } = session.batchSizes;
+    for (let at = 0; at < changed.length; at += keys) await this.#evaluateAgain(changed.slice(at, at + keys));
+  }
+
+  /** target-stream/written-first. `changed`: the names of the keys that were not written. */
+  *#writtenIn({ changes, before, after }: Batch, changed: ReadonlySet<string>): Generator<RowChange> {
+    const isWritten = (key: Uint8Array): boolean => changed.size === 0 || !changed.has(keyName(key));
+    for (const change of changes) if (isWritten(keyOfTarget(change.row))) yield change;
+    const reader = this.#plan.writer.reader();
+    for (let i = 0; i < before.count; i++) {
+      const key = before.keyAt(i);
+      if (!isWritten(key)) continue;
+      const values = after.count === 0 ? undefined : reader.open(after.valueAt(i)).values();
+      yield { row: [key], before: reader.open(before.valueAt(i)).values(), after: values };
+    }
+  }
+
+  /** target-stream/recheck */
+  async #evaluateAgain(keys: readonly Uint8Array[]): Promise<void> {
+    const execution = this.#execution;
+    const values = await execution.statement.getNewest(keys);
+    const newest = keys.flatMap((key, i): StoredRow[] => (values[i] === undefined ? [] : [[key, values[i]]]));
+    if (newest.length === 0) return;
+    const source = (this.#recheck ??= this.#plan.targets.planRecheck(execution.environment))(newest, execution);
+    try {
+      for (let rows = await source.next(); rows !== undefined; rows = await source.next()) {
+        for (const row of rows) await this.#apply([await changeOf(this.#plan, row, execution)], false);
+        this.#count += rows.length;
+      }
+    } finally {
+      await source.close();
+    }
+  }
+
+  async #apply(changes: Iterable<RowChange>, isWritten: boolean): Promise<void> {
+    const execution = this.#execution;
+    const results: SqlRow[] = [];
+    for (const change of changes) {
+      const applied = applyChange(this.#plan, change, execution, isWritten);
+      const result = applied instanceof Promise ? await applied : applied;
+      if (result !== undefined) results.push(result);
+      const pause = spillWrites(this.#plan.writer, execution) ?? this.#pause();
+      if (pause === undefined) continue;
+      await pause;
+      if (results.length > 0) await this.#emit(results.splice(0));
+    }
+    if (results.length > 0) await this.#emit(results);
+  }
+}

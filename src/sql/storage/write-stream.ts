@@ -1,0 +1,272 @@
+/**
+ * The writes of a large statement. They are packed and sorted per storage, and ingested as segments (ADR 99).
+ *
+ * write-stream/order-independent. The result is that of a small statement, whatever the order of the writes: a row may
+ *     take a key that another row vacates. So all writes of a key are combined before any is sent. Only a statement
+ *     that removes nothing may send early, and does so while the keys of a storage ascend.
+ * write-stream/unique. Two values for one key are a duplicate. So is an insert of a key that has a value, unless the
+ *     statement also removes it.
+ *
+ * `UPDATE t SET id = id + 1` removes 1 and inserts 2, then removes 2 and inserts 3. The insert of 2 alone would be a
+ * duplicate. Combined with the removal, it replaces the row.
+ */
+
+import { assert } from "../../base/assert.ts";
+import { compareBytes, equalBytes } from "../../base/bytes.ts";
+import type { Kernels } from "../../ports/kernels.ts";
+import { IngestWriter, rowRule } from "../../txn/ingest-writer.ts";
+import type { IngestBatch, TransactionService } from "../../txn/transaction-service.ts";
+import { SqlError } from "../sql-error.ts";
+import type { BatchSizes } from "./batch-sizes.ts";
+import { ExternalSort, type SortContext, SortedRecords } from "./external-sort.ts";
+import { storageOfKey } from "./row-keys.ts";
+import { compareSlices, SortBuffer } from "./sort-buffer.ts";
+
+/** `put` and `weakPut` need no existence check. `weakPut` has the strength `no-key-update`. */
+export const WriteKind = { insert: 0, put: 1, weakPut: 2, remove: 3 } as const;
+export type WriteKind = (typeof WriteKind)[keyof typeof WriteKind];
+
+const STRONG = rowRule({ strength: "update" });
+/** By `WriteKind`. An insert does not wait for foreign keys that refer to an existing row. */
+const RULES = [rowRule({ strength: "no-key-update", isAbsent: true }), STRONG, rowRule({ strength: "no-key-update" })];
+/** The next segment is encoded while these are in flight. */
+const PENDING_MAX = 2;
+/** About a millisecond of merging and encoding. */
+const PAUSE_BYTES = 128 * 1024;
+/** The cost of a record in addition to its bytes. */
+const RECORD_BYTES = 16;
+
+export interface StreamContext extends SortContext {
+  readonly limits: TransactionService["limits"];
+  readonly kernels: Pick<Kernels, "crc32"> | undefined;
+  readonly batchSizes: BatchSizes;
+  /** Charges memory, or frees it. Fails with 53200. */
+  hold(bytes: number): void;
+  hasCapacity(bytes: number): boolean;
+}
+
+/** The writes of one storage. */
+interface Lane {
+  readonly sort: ExternalSort;
+  /** The last key that was sent early. */
+  last: Uint8Array | undefined;
+  /** A key has been out of order, so nothing more is sent early. */
+  isScattered: boolean;
+}
+
+/** Methods that send return the key of a duplicate, after which the statement has failed. */
+export class WriteStream {
+  /** write-stream/order-independent: set if the statement only inserts. */
+  sendsEarly = false;
+  readonly #context: StreamContext;
+  readonly #ingest: (batch: IngestBatch) => Promise<Uint8Array | undefined>;
+  readonly #lanes = new Map<number, Lane>();
+  readonly #pending: Promise<Uint8Array | undefined>[] = [];
+  /** Added since the last `spill`. */
+  #newBytes = 0;
+  #heldBytes = 0;
+
+  /** `ingest` returns the key of a row that should have been absent. */
+  constructor(context: StreamContext, ingest: (batch: IngestBatch) => Promise<Uint8Array | undefined>) {
+    this.#context = context;
+    this.#ingest = ingest;
+  }
+
+  /** True if the caller should call `spill`. */
+  get isDue(): boolean {
+    return 4 * this.#newBytes >= this.#context.batchSizes.segmentBytes;
+  }
+
+  /** Copies `key[0, keyEnd)` and `value[0, valueEnd)`. Fails with 54000. */
+  add(kind: WriteKind, key: Uint8Array, keyEnd: number, value: Uint8Array, valueEnd: number): void {
+    checkWrite(keyEnd, valueEnd, this.#context.limits);
+    const storage = storageOfKey(key);
+    let lane = this.#lanes.get(storage);
+    if (lane === undefined) {
+      lane = { sort: new ExternalSort(this.#context), last: undefined, isScattered: false };
+      this.#lanes.set(storage, lane);
+    }
+    lane.sort.buffer.add(kind, key, 0, keyEnd, value, 0, valueEnd);
+    this.#newBytes += keyEnd + valueEnd;
+  }
+
+  /** Bounds the memory: sends what can be sent early, and moves other writes to temporary files. */
+  async spill(): Promise<Uint8Array | undefined> {
+    const context = this.#context;
+    const { segmentBytes, sortBytes } = context.batchSizes;
+    this.#newBytes = 0;
+    for (const lane of this.sendsEarly ? this.#lanes.values() : []) {
+      const { buffer } = lane.sort;
+      if (lane.isScattered || buffer.length < segmentBytes) continue;
+      lane.isScattered =
+        !buffer.isAscending || (lane.last !== undefined && compareBytes(lane.last, buffer.keyAt(0)) >= 0);
+      if (lane.isScattered) continue;
+      lane.last = buffer.keyAt(buffer.count - 1).slice();
+      const duplicate = await this.#send(new SortedRecords([], buffer), 2 * segmentBytes);
+      if (duplicate !== undefined) return duplicate;
+      lane.sort.buffer = new SortBuffer(Math.min(buffer.bytes.length, 2 * segmentBytes));
+    }
+    const sorts = [...this.#lanes.values()].map(({ sort }) => sort).sort((a, b) => b.buffer.length - a.buffer.length);
+    let bytes = sorts.reduce((sum, { buffer }) => sum + buffer.length, 0);
+    for (const sort of sorts) {
+      // A buffer may be half empty
+      if (bytes < sortBytes && context.hasCapacity(2 * bytes - this.#heldBytes)) break;
+      bytes -= sort.buffer.length;
+      await sort.spill();
+    }
+    this.#setHeldBytes(2 * bytes);
+    return undefined;
+  }
+
+  /** Sends all writes, and waits for their results. */
+  async finish(): Promise<Uint8Array | undefined> {
+    for (const { sort } of this.#lanes.values()) {
+      const duplicate = await this.#send(await sort.sorted(), this.#context.batchSizes.segmentBytes);
+      if (duplicate !== undefined) return duplicate;
+    }
+    return await this.#drain(0);
+  }
+
+  /** After a duplicate: the last value for this key that has not been sent early, if any. */
+  async find(key: Uint8Array): Promise<Uint8Array | undefined> {
+    const records = await this.#lanes.get(storageOfKey(key))?.sort.sorted();
+    let found: Uint8Array | undefined;
+    for (let count = 1; records !== undefined && (await records.next()); count++) {
+      if (compareBytes(records.key, key) > 0) break;
+      if (records.tag !== WriteKind.remove && equalBytes(records.key, key)) found = records.value;
+      if (count % 4_096 === 0) await this.#context.pause();
+    }
+    return found;
+  }
+
+  close(): void {
+    for (const { sort } of this.#lanes.values()) sort.close();
+    this.#lanes.clear();
+    this.#setHeldBytes(0);
+  }
+
+  #setHeldBytes(bytes: number): void {
+    this.#context.hold(bytes - this.#heldBytes);
+    this.#heldBytes = bytes;
+  }
+
+  async #send(records: SortedRecords, segmentBytes: number): Promise<Uint8Array | undefined> {
+    const { kernels, batchSizes } = this.#context;
+    const capacity = Math.ceil(1.25 * batchSizes.segmentBytes);
+    const encoder = new SegmentEncoder(records, () => new IngestWriter(kernels, capacity));
+    for (;;) {
+      const state = encoder.encode(Math.min(PAUSE_BYTES, segmentBytes));
+      if (state instanceof Promise) await state;
+      else if (state instanceof Uint8Array) return (await this.#drain(0)) ?? state;
+      else if (state === "paused" && encoder.bytes < segmentBytes) await this.#context.pause();
+      else {
+        const batch = encoder.take();
+        const duplicate = await this.#drain(PENDING_MAX - 1);
+        if (duplicate !== undefined) return duplicate;
+        if (batch !== undefined) this.#track(this.#ingest(batch));
+        if (state === "done") return undefined;
+      }
+    }
+  }
+
+  #track(result: Promise<Uint8Array | undefined>): void {
+    result.catch(() => undefined); // `#drain` sees the failure, unless the statement has failed already
+    this.#pending.push(result);
+  }
+
+  async #drain(count: number): Promise<Uint8Array | undefined> {
+    while (this.#pending.length > count) {
+      const duplicate = await this.#pending.shift();
+      if (duplicate !== undefined) return duplicate;
+    }
+    return undefined;
+  }
+}
+
+/** Combines the writes of each key (write-stream/order-independent), and encodes them. */
+class SegmentEncoder {
+  readonly #records: SortedRecords;
+  readonly #newWriter: () => IngestWriter;
+  #writer: IngestWriter | undefined;
+  /** The result of `records.next()`, if the encoder had to wait for it. */
+  #hasNext: boolean | undefined;
+  /** The combined write of the current key. */
+  #bytes: Uint8Array | undefined;
+  #kind = 0;
+  #keyStart = 0;
+  #keyEnd = 0;
+  #valueEnd = 0;
+  #hasRemoval = false;
+
+  constructor(records: SortedRecords, newWriter: () => IngestWriter) {
+    this.#records = records;
+    this.#newWriter = newWriter;
+  }
+
+  get bytes(): number {
+    return this.#writer?.bytes ?? 0;
+  }
+
+  take(): IngestBatch | undefined {
+    const batch = this.#writer?.finish();
+    this.#writer = undefined;
+    return batch;
+  }
+
+  /** Encodes about `limit` bytes. Returns a promise if it has to wait for records, or the key of a duplicate. */
+  encode(limit: number): "done" | "paused" | Promise<void> | Uint8Array {
+    const records = this.#records;
+    for (let work = 0; work < limit; ) {
+      const hasNext = this.#hasNext ?? records.next();
+      if (typeof hasNext !== "boolean") return this.#waitFor(hasNext);
+      this.#hasNext = undefined;
+      const { bytes, tag, keyStart, keyEnd, valueEnd } = records;
+      const last = this.#bytes;
+      if (hasNext && last !== undefined && this.#isCurrentKey(last, bytes, keyStart, keyEnd)) {
+        if (tag !== WriteKind.remove && this.#kind !== WriteKind.remove) return records.key; // write-stream/unique
+        this.#hasRemoval = true;
+        if (tag === WriteKind.remove) continue;
+      } else {
+        if (last !== undefined) this.#write(last);
+        if (!hasNext) return "done";
+        this.#hasRemoval = false;
+      }
+      this.#bytes = bytes;
+      this.#kind = tag;
+      this.#keyStart = keyStart;
+      this.#keyEnd = keyEnd;
+      this.#valueEnd = valueEnd;
+      work += RECORD_BYTES + valueEnd - keyStart;
+    }
+    return "paused";
+  }
+
+  async #waitFor(next: Promise<boolean>): Promise<void> {
+    this.#hasNext = await next;
+  }
+
+  /** Adjacent keys usually differ in their length or their last byte. */
+  #isCurrentKey(last: Uint8Array, bytes: Uint8Array, from: number, to: number): boolean {
+    const end = this.#keyEnd;
+    if (end - this.#keyStart !== to - from || last[end - 1] !== bytes[to - 1]) return false;
+    return compareSlices(last, this.#keyStart, end, bytes, from, to) === 0;
+  }
+
+  #write(bytes: Uint8Array): void {
+    const writer = (this.#writer ??= this.#newWriter());
+    if (this.#kind === WriteKind.remove) return writer.delete(bytes, this.#keyStart, this.#keyEnd, STRONG);
+    const rule = this.#hasRemoval ? STRONG : RULES[this.#kind];
+    assert(rule !== undefined, "a record has the kind of a write");
+    writer.put(bytes, this.#keyStart, this.#keyEnd, bytes, this.#keyEnd, this.#valueEnd, rule);
+  }
+}
+
+/** Fails with 54000. */
+export function checkWrite(keyBytes: number, valueBytes: number, limits: TransactionService["limits"]): void {
+  if (keyBytes <= limits.keyBytesMax && valueBytes <= limits.valueBytesMax) return;
+  const why =
+    keyBytes > limits.keyBytesMax
+      ? `a key is longer than ${limits.keyBytesMax} bytes`
+      : `a value is longer than ${limits.valueBytesMax} bytes`;
+  throw new SqlError("54000", `the statement is too large: ${why}`);
+}

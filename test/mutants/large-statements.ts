@@ -1,0 +1,70 @@
+/** Bugs of statements that sort and ingest their writes, and of the removal of dropped storages. */
+import type { Mutant } from "./mutant.ts";
+
+const largeWrites = "src/sql/dml/large-writes.test.ts";
+const boundaries = "src/sql/dml/batch-boundaries.test.ts";
+
+export const largeStatementMutants: readonly Mutant[] = [
+  {
+    name: "vacated-key-checked-for-absence",
+    engine: "unit",
+    invariant: "write-stream/order-independent",
+    test: largeWrites,
+    edits: [{ file: "src/sql/storage/write-stream.ts", find: "this.#hasRemoval = true;", replace: "" }],
+    why: "a large statement fails with 23505 if one row takes the key that another vacates",
+  },
+  {
+    name: "duplicate-in-sorted-writes-kept",
+    engine: "unit",
+    invariant: "write-stream/unique",
+    test: boundaries,
+    edits: [
+      {
+        file: "src/sql/storage/write-stream.ts",
+        find: "this.#kind !== WriteKind.remove) return records.key;",
+        replace: "this.#kind !== WriteKind.remove) continue;",
+      },
+    ],
+    why: "a large statement loses one of two rows with the same key instead of failing",
+  },
+  {
+    name: "entries-of-changed-row-written",
+    engine: "unit",
+    invariant: "target-stream/written-first",
+    test: largeWrites,
+    edits: [{ file: "src/sql/dml/target-stream.ts", find: "if (!isWritten(key)) continue;", replace: "" }],
+    why: "a large UPDATE writes index entries for a version of a row that another transaction has replaced",
+  },
+  {
+    name: "early-writes-not-undone",
+    engine: "unit",
+    invariant: "sql-session/safe-retry",
+    test: largeWrites,
+    edits: [{ file: "src/sql/storage/write-set.ts", find: "this.#start = written;", replace: "" }],
+    why: "a retried statement finds the rows of its first attempt",
+  },
+  {
+    name: "spilled-checks-skipped",
+    engine: "unit",
+    invariant: "foreign-key/parent-exists",
+    test: boundaries,
+    edits: [
+      {
+        file: "src/sql/dml/constraint-check.ts",
+        find: "for (const chunk of check.more.chunks)",
+        replace: "for (const chunk of check.more.chunks.slice(1))",
+      },
+    ],
+    why: "a large statement checks only the foreign keys that stayed in memory",
+  },
+  {
+    name: "range-cleared-before-horizon",
+    engine: "unit",
+    invariant: "clear-range/after-horizon",
+    test: "src/sql/catalog/dropped-storages.test.ts",
+    edits: [
+      { file: "src/txn/gateway/clear-range.ts", find: "part.range, horizon }", replace: "part.range, horizon: 0 }" },
+    ],
+    why: "a snapshot from before DROP TABLE reads an empty table",
+  },
+];
