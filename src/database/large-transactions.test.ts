@@ -96,6 +96,23 @@ describe.each(["embedded", "remote"] as const)("a large transaction, %s", (kind)
     await cluster.until(cluster.db.put(keyOf(1), 1));
   });
 
+  it("flush/locks-handed-over: is retried if it has lost a lock before its first flush", async () => {
+    const { cluster, db } = open();
+    const work = db.transaction(
+      async (tx) => {
+        const count = (await tx.get<number>("count", { lock: "update" })) ?? 0;
+        if (tx.attempt === 1) {
+          cluster.link.changeLeaders();
+          await cluster.db.put("count", 10);
+        }
+        for (const key of ["count", ...keys]) tx.put(key, count + 1);
+      },
+      { isolation: "read committed" },
+    );
+    await cluster.until(work);
+    expect(await cluster.until(db.get("count"))).toBe(11);
+  });
+
   it("leaves nothing behind if its function throws, or a disk fills up while it does not await its writes", async () => {
     const { cluster, db, count } = open();
     const failing = db.transaction(async (tx) => {

@@ -2,7 +2,7 @@
 import type { Edit, Mutant } from "./mutant.ts";
 
 const runsTest = "src/txn/runs/runs.test.ts";
-const storiesTest = "test/sim/txn/large-stories.test.ts";
+const databaseTest = "src/database/large-transactions.test.ts";
 const edit = (file: string, find: string, replace: string): readonly Edit[] => [
   { file: `src/txn/${file}`, find, replace },
 ];
@@ -88,7 +88,7 @@ export const largeTransactionMutants: readonly Mutant[] = [
   {
     name: "flushed-locks-not-validated",
     engine: "unit",
-    test: storiesTest,
+    test: databaseTest,
     invariant: "flush/locks-handed-over",
     edits: edit(
       "runs/flush-run.ts",
@@ -100,7 +100,7 @@ export const largeTransactionMutants: readonly Mutant[] = [
   {
     name: "commit-timestamp-before-the-seals",
     engine: "unit",
-    test: "src/database/large-transactions.test.ts",
+    test: databaseTest,
     invariant: "run-commit/timestamp-after-seals",
     edits: edit("gateway/gateway-transaction.ts", "if (machine.isLarge) this.#commitAt = undefined;", ""),
     why: "a transaction whose only call is its commit is placed below a read that did not see it",

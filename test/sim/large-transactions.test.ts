@@ -4,9 +4,10 @@
  * seed again: `ALTHING_KEYSPACE_SEED=7 npx vitest run test/sim/large-transactions.test.ts`.
  */
 import { expect, test } from "vitest";
+import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
-import { keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 
 const firstSeed = Number(process.env["ALTHING_KEYSPACE_SEED"] ?? 4);
 const seeds = Number(process.env["ALTHING_KEYSPACE_SEEDS"] ?? (isLong ? 100 : 3));
@@ -25,3 +26,22 @@ test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
     expect(scenario.tally.flushedBytes).toBeGreaterThan(0);
   },
 );
+
+test("an operator sees an open large transaction in the transaction list and in the metrics", async () => {
+  const seen: unknown[] = [];
+  const operations = async (client: SimClient<KeyspaceNode>): Promise<void> => {
+    await client.sleep(500);
+    const watch = async ({ keyspace, database }: KeyspaceNode): Promise<void> => {
+      await database.transaction(async (tx) => {
+        for (let i = 0; i < 10; i++) tx.put(["large", i], i);
+        await tx.flush();
+        const { transactions, runs } = keyspace.runCounts;
+        seen.push([(await keyspace.admin.transactions()).map(({ state }) => state), transactions, runs]);
+      });
+    };
+    await client.call(1, watch);
+  };
+  const shape = { consensus: "raft", nodes: 1, loads: ["counter"], clients: 1, durationMs: 2_000 } as const;
+  await runSimulation(keyspaceScenario(1, { ...shape, operations, writeBufferRowsMax: 5 }));
+  expect(seen).toEqual([[expect.arrayContaining(["flushed"]), 1, 1]]);
+});
