@@ -16,6 +16,7 @@ import {
   catalogLeaseMetrics,
   readMetrics,
   requestMetrics,
+  runMetrics,
   sqlMetrics,
   taskMetrics,
   transactionMetrics,
@@ -62,6 +63,7 @@ describe("undocumentedMetrics()", () => {
   for (const { name, type } of [
     ...requestMetrics(new Traffic()),
     ...counted,
+    ...runMetrics({ transactions: 0, flushedBytes: 0, runs: 0 }),
     ...readMetrics({
       fresh: { served: 0, declined: 0 },
       follower: { local: 0, missed: 0 },
