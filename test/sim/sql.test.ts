@@ -121,7 +121,7 @@ function queryThreads({ clock, random, kernels }: Ports): QueryThreadOptions {
     queue.push(callback);
     clock.timer(random.unit() * 3, () => queue.shift()?.());
   };
-  const fault = () => (random.below(200) === 0 ? "out-of-memory" : undefined);
+  const fault = () => (random.below(50) === 0 ? "out-of-memory" : undefined);
   const start = localThreads({ clock, random, kernels, timeZones: simTimeZones, later, fault });
   return { start, threadsMax: 2, heavySlices: 0, chunkBytes: 1 + random.below(60) };
 }
