@@ -33,6 +33,9 @@ import { hiddenVariable, isOrderOf, type Planned, type Planning, type RequiredPr
 import { pushDown } from "./push-down.ts";
 import { startCost } from "./scan-plans.ts";
 
+/** Over large scans a hash join on typed batches is much faster than a merge join, unless it has to spill. */
+const TYPED_JOIN_ROWS_MIN = 10_000;
+const TYPED_JOIN_ROWS_MAX = 1_000_000;
 const TRIED_LEVELS_MAX = 2;
 
 type Join = QueryNode & { readonly type: "join" };
@@ -97,7 +100,9 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
   }
   const paired = new Set(pairs.map((pair) => pair.condition));
   const rest = conjunction(conditions.filter((e) => !paired.has(e)));
-  if (keepsOrder && pairs.length > 0 && isTable(node.left) && isTable(node.right)) {
+  const isLarge = (left.operator.typed?.scannedRows ?? 0) + (right.typed?.scannedRows ?? 0) >= TYPED_JOIN_ROWS_MIN;
+  const prefersHash = isLarge && rowGoal === undefined && right.info.rows <= TYPED_JOIN_ROWS_MAX;
+  if (keepsOrder && pairs.length > 0 && !prefersHash && isTable(node.left) && isTable(node.right)) {
     const order = orderOf(pairs, "left");
     const hasRequiredOrder = isOrderOf(order, required.order);
     const lefts = inOrder(planner, node.left, left.operator, { needed, frame: required.frame, order });
