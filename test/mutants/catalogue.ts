@@ -12,6 +12,7 @@ import { largeStatementMutants } from "./large-statements.ts";
 import { largeTransactionMutants } from "./large-transactions.ts";
 import { livenessMutants } from "./liveness.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
+import { loopMutants } from "./loops.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node.ts";
@@ -67,4 +68,5 @@ export const mutants: readonly Mutant[] = [
   ...s3Mutants,
   ...sqlMutants,
   ...catalogLeaseMutants,
+  ...loopMutants,
 ];

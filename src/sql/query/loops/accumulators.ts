@@ -7,13 +7,16 @@
  *     bigint, and values are combined in row order. A floating-point sum stays in its accumulator instead, because
  *     merging would change its rounding.
  */
+import { utf8 } from "../../../base/bytes.ts";
+import { trimTrailing } from "../../values/text-order.ts";
+import { STRING_BYTES_MAX } from "./loop-constants.ts";
 import { Average } from "../../functions/aggregates.ts";
 import type { ResolvedAggregate } from "../../functions/resolved-call.ts";
 import { Numeric } from "../../values/numeric.ts";
-import type { AggregateCall } from "../bound/bound-tree.ts";
+import type { AggregateCall, Expression } from "../bound/bound-tree.ts";
 import type { ExpressionCode } from "./expression-code.ts";
-import { type Kind, kindOf, type LoopSource, type Operand, scalar } from "./loop-source.ts";
-import { aligned, exact, nameOf, numericSum } from "./operator-code.ts";
+import { type Kind, kindOf, type LoopSource, type Operand, partsOf, scalar } from "./loop-source.ts";
+import { aligned, exact, nameOf, numericSum, withoutPadding } from "./operator-code.ts";
 
 export type Call = Pick<AggregateCall, "aggregate" | "args" | "filter">;
 
@@ -48,14 +51,37 @@ export function accumulatorOf({ name, argumentTypes: [type] }: ResolvedAggregate
 export const isFloatSum = ({ operation, kind }: Accumulator): boolean =>
   kind === "float" && (operation === "sum" || operation === "avg");
 
+/**
+ * `min` or `max` of strings. Generated code only compares a value with the stored bytes of the best one so far, and
+ * leaves a better one to the closures.
+ */
+export const isStringExtreme = ({ name, argumentTypes: [type] }: ResolvedAggregate): boolean =>
+  (name === "min" || name === "max") && type !== undefined && kindOf(type) === "bytes";
+
+function bailIfBetter(source: LoopSource, code: ExpressionCode, { aggregate }: Call, argument: Expression, number: number): void {
+  const isPadded = argument.dataType.representation === "padded-text";
+  const value = isPadded ? withoutPadding(source, code.value(argument)) : code.value(argument);
+  const best = source.local(`extremes[at / ${SLOTS} + ${number}]`);
+  const isBetter = `compare(${partsOf(value)}, ${best}, 0, ${best}.length) ${aggregate.name === "min" ? "<" : ">"} 0`;
+  source.bailIf(`!${value.isNull} && (${best} === undefined || ${isBetter})`);
+}
+
+/** The bytes that `bailIfBetter` compares with. Undefined: every value goes to the closures. */
+export function extremeOf(state: unknown, { argumentTypes: [type] }: ResolvedAggregate): Uint8Array | undefined {
+  if (typeof state !== "string" || state.length > STRING_BYTES_MAX) return undefined;
+  return utf8(type?.representation === "padded-text" ? trimTrailing(state, " ") : state);
+}
+
 /** Adds the current row to the accumulators from `sums[at]` on. All are written after the last bail-out. */
 export function accumulate(source: LoopSource, code: ExpressionCode, calls: readonly Call[]): void {
-  const updates = calls.map(({ aggregate, args: [argument], filter }, number) => {
+  const updates = calls.map((call, number) => {
+    const { aggregate, args: [argument], filter } = call;
     const accumulator = accumulatorOf(aggregate);
     const slot = (offset: number): string => `sums[at + ${SLOTS * number + offset}]`;
     const next = source.declare(accumulator?.kind ?? "integer");
     const compute = (): void => {
-      if (accumulator === undefined) source.bail("integer");
+      if (argument !== undefined && isStringExtreme(aggregate)) bailIfBetter(source, code, call, argument, number);
+      else if (accumulator === undefined) source.bail("integer");
       else if (argument === undefined) source.line(`${next.isNull} = false;`);
       else if (accumulator.operation === "count") source.line(`${next.isNull} = ${code.isNull(argument)};`);
       else {

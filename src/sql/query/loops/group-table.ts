@@ -20,7 +20,9 @@ import {
   accumulate,
   accumulatorOf,
   type Call,
+  extremeOf,
   isFloatSum,
+  isStringExtreme,
   putFloatState,
   SLOTS,
   takeState,
@@ -45,6 +47,7 @@ export class GroupLoop {
   readonly calls: readonly CompiledCall[];
   readonly loop: RowLoop;
   readonly statesAt: number;
+  readonly hasStringExtremes: boolean;
 
   /**
    * The aggregates can merge states, and have at most one argument. `states`: the column with the partial states from a
@@ -53,6 +56,7 @@ export class GroupLoop {
   constructor(keys: readonly Expression[], calls: readonly Call[], input: LoopInput, states?: Variable) {
     const statesAt = input.variables.findIndex(({ id }) => id === states?.id);
     this.statesAt = statesAt;
+    this.hasStringExtremes = calls.some(({ aggregate }) => isStringExtreme(aggregate));
     this.layout = new KeyLayout(keys, input);
     this.calls = calls.map(({ aggregate, args: [argument], filter }) => ({
       aggregate,
@@ -63,7 +67,7 @@ export class GroupLoop {
     const expressions = calls.flatMap(({ args, filter }) => (filter === undefined ? args : [...args, filter]));
     if (states !== undefined) expressions.push(variableOf(states));
     this.loop = new RowLoop(input, expressions, (source, code) => {
-      source.before("const { groups, sums } = target;");
+      source.before("const { groups, sums, extremes } = target;");
       if (statesAt >= 0) source.bailIf(`!${source.span(statesAt).isNull}`);
       source.line(`const at = ${keys.length === 0 ? 0 : `groups[i] * ${SLOTS * calls.length}`};`);
       if (calls.length > CALLS_MAX) source.bail("integer");
@@ -88,7 +92,7 @@ export class GroupTable {
   readonly #run: LoopRun;
   readonly #index = new KeyIndex(0);
   /** `groups`: the group of each row of the current batch. */
-  readonly #target = { work: 0, groups: NO_INTEGERS, sums: new Float64Array(0) };
+  readonly #target = { work: 0, groups: NO_INTEGERS, sums: new Float64Array(0), extremes: [] as (Uint8Array | undefined)[] };
   /** Only for groups of which closures have added a row. */
   readonly #states: (unknown[] | undefined)[] = [];
   #hashes = NO_INTEGERS;
@@ -209,9 +213,7 @@ export class GroupTable {
     const all = this.#states;
     while (all.length <= group) all.push(undefined);
     const states = this.takeStates(group);
-    const sizeOfStates = (): number =>
-      calls.reduce((sum, { aggregate }, i) => sum + STATE_BYTES + (aggregate.bytesOf?.(states[i]) ?? 0), 0);
-    if (all[group] !== undefined) this.statesBytes -= sizeOfStates();
+    if (all[group] !== undefined) this.statesBytes -= bytesOfStates(calls, states);
     all[group] = states;
     const partial = statesAt < 0 ? null : row[statesAt];
     if (partial instanceof Uint8Array)
@@ -232,7 +234,25 @@ export class GroupTable {
         states[i] = aggregate.start();
       }
     }
-    this.statesBytes += sizeOfStates();
+    this.statesBytes += bytesOfStates(calls, states);
+    if (this.#spec.hasStringExtremes) this.#setExtremes(group, states);
     return true;
   }
+
+  #setExtremes(group: number, states: readonly unknown[]): void {
+    const { calls } = this.#spec;
+    const { extremes } = this.#target;
+    while (extremes.length < (group + 1) * calls.length) extremes.push(undefined);
+    for (const [i, { aggregate }] of calls.entries()) extremes[group * calls.length + i] = extremeOf(states[i], aggregate);
+  }
+}
+
+/** The best string is also kept as bytes. */
+function bytesOfStates(calls: readonly CompiledCall[], states: readonly unknown[]): number {
+  let bytes = 0;
+  for (let i = 0; i < calls.length; i++) {
+    const copies = typeof states[i] === "string" ? 3 : 1;
+    bytes += copies * (STATE_BYTES + ((calls[i] as CompiledCall).aggregate.bytesOf?.(states[i]) ?? 0)); // in bounds
+  }
+  return bytes;
 }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { NodeDisk } from "../../../host/node-disk.ts";
 import { loadParser } from "../../syntax/parse-statement.ts";
+import { loopOptions } from "../loops/loop-options.ts";
 import { MemoryTables } from "../testing/memory-tables.ts";
 import { type QueryResult, runQuery } from "../testing/run-query.ts";
 import { RowFormat } from "./row-file.ts";
@@ -108,7 +109,7 @@ describe("with 50 kB of memory", () => {
       const all = rows.map((row) => row.join("|"));
       return /ORDER BY [^)]*$/.test(sql) ? all : all.sort();
     };
-    const wanted = lines(await runQuery(tables, sql));
+    const wanted = lines(await runQuery(tables, sql, undefined, { loops: loopOptions.off }));
     const create = vi.spyOn(files, "create").mockClear();
     const got = lines(await runQuery(tables, sql, undefined, { memoryBytesMax: 50_000, temporaryFiles: files }));
     expect(create).toHaveBeenCalled();
