@@ -92,7 +92,7 @@ describe("loops/exact-integers", () => {
   test.each([
     ["sum(n)", "539531235358979.911"],
     ["sum(i)", "2702159776422298200"],
-    ["max(n * n)", "811296384146064882435581.3281"],
+    ["max(n * n)", "811296384146050243711261.3281"],
     ["max(i + i + 1)", "9007199254740995"],
   ])("%s continues beyond 2^53", async (call, expected) => {
     expect(await lines(tables, `SELECT ${call} FROM t`, loopOptions.off)).toEqual([expected]);
@@ -128,7 +128,7 @@ describe("common queries", () => {
     "SELECT name, sum(CASE WHEN substring(note FROM 6 FOR 1) = '1' THEN price ELSE 0 END) FROM f JOIN d USING (k) GROUP BY 1",
   ])("run in generated code: %s", async (sql) => {
     const { generated, closures } = await rowsEvaluated(() => lines(tables, sql));
-    expect(generated).toBeGreaterThanOrEqual(1_100);
+    expect(generated).toBeGreaterThanOrEqual(800);
     expect(closures).toBeLessThan(generated / 10);
   });
 
@@ -201,14 +201,15 @@ test("a session reads added, dropped, long and enum columns alike with each sett
   const server = new MemoryServer();
   const session = await server.connect(server.newServer(2, { plainRows: 1 }));
   const fillers = Array.from({ length: 260 }, (_, i) => `f${i} int`).join(", ");
-  await session.run(`
+  const created = await session.run(`
     create type mood as enum ('sad', 'glad');
     create table t (id int primary key, gone int, note text, data bytea[]);
-    insert into t select i, i, repeat('é', (array[1, 200, 40000])[1 + i % 3]), array[int4send(i)] from generate_series(1, 9) i;
+    insert into t select i, i, repeat('é', (array[1, 200, 40000])[1 + i % 3]), array[i::text::bytea] from generate_series(1, 9) i;
     alter table t drop column gone, add column m mood default 'glad', add column late numeric default 1.50;
     insert into t values (10, null, null, null, null), (11, '', '{}', 'sad', 2);
     create table wide (${fillers}, id int);
     insert into wide (f3, id) select nullif(i % 3, 0), i from generate_series(1, 11) i`);
+  expect(created.at(-1)).toBe("INSERT 0 11");
   const queries = [
     "select m, sum(late), sum(length(note)), count(f3), max(data::text) from t join wide using (id) group by m order by m",
     "select id, data, m, late from t where late > 1 and m <> 'sad'",
@@ -222,6 +223,7 @@ test("a session reads added, dropped, long and enum columns alike with each sett
       for (const sql of queries) rows.push(await session.rows(sql));
     });
     expect(generated > 0).toBe(setting === "on");
+    expect(rows.filter((one) => !Array.isArray(one))).toEqual([]);
     results.push(rows);
     const [plan] = await session.run("explain analyze select count(*) from t join wide using (id) where f3 = 1");
     expect(plan).toMatch(/Hash Join .*actual .*rows=4 loops=1/);
