@@ -118,6 +118,8 @@ export class StoredRowBuffer {
     const spans = this.#spans;
     const ids = this.#ids;
     const positions = this.#positions;
+    const width = ids.length;
+    const lastId = ids.reduce((a, b) => Math.max(a, b));
     const stride = 2 * this.count;
     for (let out = 0; out < stride; out += 2) {
       const row = starts[out >> 1] as number; // in bounds, here and below
@@ -127,7 +129,16 @@ export class StoredRowBuffer {
       const idsAt = row + HEADER;
       const endsAt = idsAt + count + ((bytes[row + 4] as number) | ((bytes[row + 5] as number) << 8));
       const valuesAt = endsAt + count;
-      for (let j = 0, at = out; j < ids.length; j++, at += stride) {
+      // Ids ascend from 1, so if the last column in use is at its own position, all before it are.
+      if (flags === 0 && lastId <= count && bytes[idsAt + lastId - 1] === lastId) {
+        for (let j = 0, at = out; j < width; j++, at += stride) {
+          const id = ids[j] as number;
+          spans[at] = id === 1 ? valuesAt : valuesAt + (bytes[endsAt + id - 2] as number);
+          spans[at + 1] = valuesAt + (bytes[endsAt + id - 1] as number);
+        }
+        continue;
+      }
+      for (let j = 0, at = out; j < width; j++, at += stride) {
         const position = positions[j] as number;
         if (flags === 0 && position < count && bytes[idsAt + position] === ids[j]) {
           spans[at] = position === 0 ? valuesAt : valuesAt + (bytes[endsAt + position - 1] as number);

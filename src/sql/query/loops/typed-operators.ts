@@ -1,23 +1,35 @@
 /** Filters and projections pass typed batches on, if their consumer reads those. */
 
 import type { Expression } from "../bound/bound-tree.ts";
-import { isVolatile } from "../bound/expression.ts";
+import { hasSideEffects, isVolatile } from "../bound/expression.ts";
 import { isAsync } from "../run/compile-expression.ts";
-import type { Operator, TypedBatches } from "../run/operator.ts";
+import { batchesOf, type Operator, operatorOver, type TypedBatches } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { FilterLoop, FilterRun } from "./filter-loop.ts";
 import { passedDown } from "./key-filter.ts";
 import { ProjectionLoop } from "./projection-loop.ts";
 import type { KeyFilter } from "./typed-batch.ts";
-import { lazily, projected, typedBatchesOf } from "./typed-source.ts";
+import { decoded, encoded, lazily, projected, typedBatchesOf } from "./typed-source.ts";
 
 /** It does not matter how often, or for which rows, the expression is evaluated. */
 export const isPure = (e: Expression | undefined): boolean => e === undefined || (!isAsync(e) && !isVolatile(e));
 
-/** `filter`: the row operator that applies `condition` to `input`. */
-export function typedFilter(filter: Operator, input: Operator, condition: Expression, layout: RowLayout): Operator {
-  if (input.typed === undefined || !isPure(condition)) return filter;
+/** `overRows` creates the row operator that applies `condition` to an input. */
+export function typedFilter(overRows: (input: Operator) => Operator, input: Operator, condition: Expression, layout: RowLayout): Operator {
+  const filter = overRows(input);
+  if (input.typed === undefined || isVolatile(condition) || hasSideEffects(condition)) return filter;
+  const { scannedRows } = input.typed;
+  if (isAsync(condition)) {
+    // Only the row operator evaluates subqueries, but the key filters reduce its input.
+    const { variables } = input;
+    const open = (runtime: Runtime, filters: readonly KeyFilter[]): TypedBatches => {
+      const all = [...variables.keys()];
+      const rows = operatorOver(input, decoded(typedBatchesOf(input, all, filters, runtime), variables, all, runtime));
+      return encoded(batchesOf({ ...overRows(rows), info: { ...filter.info } }, runtime), variables, all, runtime);
+    };
+    return { ...filter, typed: { scannedRows, open } };
+  }
   const loop = lazily(() => new FilterLoop(condition, { variables: input.variables, layout }));
   async function* open(runtime: Runtime, filters: readonly KeyFilter[]): TypedBatches {
     const run = new FilterRun(loop(), runtime);
@@ -27,7 +39,7 @@ export function typedFilter(filter: Operator, input: Operator, condition: Expres
       run.run.throwIfFailed();
     }
   }
-  return { ...filter, typed: { scannedRows: input.typed.scannedRows, open } };
+  return { ...filter, typed: { scannedRows, open } };
 }
 
 /** `projection`: the row operator that computes `outputs` from `input`. */

@@ -2,6 +2,8 @@
 
 /** Finding one key or the start of one range, as part of a batch. */
 export const LOOKUP_COST = 0.01;
+/** A range has its own cursor, page and execution of a plan. Added only where a scan gets its discount too. */
+export const RANGE_EXTRA_COST = 0.03;
 /** A row that is read and decoded individually: after a lookup, or at the start of a scan. */
 export const ROW_COST = 0.002;
 /** sql-txn/raw-rows-first */

@@ -27,7 +27,7 @@ import { Frame } from "../run/row-layout.ts";
 import { project } from "../run/row-operators.ts";
 import { fillerOf } from "../run/subquery.ts";
 import { widened } from "./cross-type.ts";
-import { hashJoinCost, LOOKUP_COST, PAIR_COST, ROW_COST, scanCost } from "./join-costs.ts";
+import { hashJoinCost, LOOKUP_COST, PAIR_COST, RANGE_EXTRA_COST, ROW_COST, scanCost } from "./join-costs.ts";
 import { entriesOf } from "./key-spans.ts";
 import { hiddenVariable, isOrderOf, type Planned, type Planning, type RequiredProperties } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
@@ -36,6 +36,8 @@ import { startCost } from "./scan-plans.ts";
 /** Over large scans a hash join on typed batches is much faster than a merge join, unless it has to spill. */
 const TYPED_JOIN_ROWS_MIN = 10_000;
 const TYPED_JOIN_ROWS_MAX = 1_000_000;
+/** Fewer lookups take no longer than starting a large scan. */
+const MANY_RANGES = 500;
 const TRIED_LEVELS_MAX = 2;
 
 type Join = QueryNode & { readonly type: "join" };
@@ -318,7 +320,8 @@ function planLookupJoin(
   const hashCost = readCost + hashJoinCost(Math.min(...sizes), Math.max(...sizes), isReliable);
   const isEquiJoin = conditions.some((e) => e.type === "call" && e.call.name === "=");
   // lookups are batched for many left rows
-  const cost = trial.info.cost - startCost + LOOKUP_COST;
+  const extraCost = isReliable && trial.keyed === undefined && lefts >= MANY_RANGES ? RANGE_EXTRA_COST : 0;
+  const cost = trial.info.cost - startCost + LOOKUP_COST + extraCost;
   // without a usable index the right side is read once, even if one left row is expected: that is only an estimate
   if (trial.keyed === undefined && trial.info.cost >= fullScan.info.cost) return undefined;
   if (lefts * cost >= (isEquiJoin ? hashCost : readCost + lefts * fullScan.info.rows * PAIR_COST)) return undefined;

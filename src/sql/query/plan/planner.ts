@@ -164,7 +164,7 @@ export class Planner implements Planning {
     const rows = input.info.rows * this.selectivityOf(condition);
     const info = this.describe("Filter", [input], rows, input.info.rows * 0.01, [["Filter", [condition]]]);
     const traits = { isAsync: isAsync(condition), hasSideEffects: hasSideEffects(condition) };
-    return typedFilter(filter(input, compute, traits, info), input, condition, layout);
+    return typedFilter((rows) => filter(rows, compute, traits, info), input, condition, layout);
   }
 
   unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator {

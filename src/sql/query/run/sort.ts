@@ -253,6 +253,8 @@ export async function* sortedRows(
   const runs = new SortedRuns(keys, compare, runtime);
   let format: RowFormat | undefined;
   let items: Sortable<SqlRow>[] = [];
+  /** The keys of the last row that the caller would take so far. A row that does not precede it is dropped. */
+  let cutoff: readonly SqlValue[] | undefined;
   let reserved = 0;
   const account = async (bytes: number): Promise<void> => {
     if (runtime.tryReserve(bytes, reserved)) reserved += bytes;
@@ -270,7 +272,12 @@ export async function* sortedRows(
       for (const row of batch) {
         if (budget.isDue) await runtime.spend(0);
         const before = budget.createdBytes;
-        items.push({ item: row, values: keys.map(({ compute }) => compute(row, runtime)) });
+        const values = keys.map(({ compute }) => compute(row, runtime));
+        if (cutoff !== undefined) {
+          for (const value of values) budget.spend(workOf(value));
+          if (compare(values, cutoff) >= 0) continue;
+        }
+        items.push({ item: row, values });
         bytes += bytesOf(row) + 32 + 8 * keys.length + budget.createdBytes - before; // includes the computed keys
         if (bytes < BATCH_BYTES) continue;
         await account(bytes);
@@ -280,6 +287,7 @@ export async function* sortedRows(
       if (items.length < 2 * maxRows + runRows) continue;
       const before = items.length;
       items = (await sortItems(items, compare, runtime)).slice(0, maxRows);
+      cutoff = items.at(-1)?.values;
       const freed = Math.floor(reserved * (1 - items.length / before));
       reserved -= freed;
       runtime.release(freed);

@@ -128,6 +128,7 @@ export class EdgeQueries {
     const parts = [key()];
     if (this.#chance(30)) parts.push(key());
     if (this.#chance(40)) parts.push(`${random.pick(both)}.id % 3 = 0`);
+    if (this.#chance(10)) parts.push(`${random.pick(both)}.c_int4 NOT IN (SELECT id FROM u WHERE id > 2)`);
     if (this.#chance(25)) parts.push("t.id <> u.id");
     else if (mayFail && this.#chance(40)) parts.push(`CASE WHEN t.id <> u.id THEN ${this.#condition(both, 1)} END`);
     return parts.join(" AND ");
