@@ -3,4 +3,7 @@ import { serveReader } from "../host/lmdb/lmdb-reader-thread.ts";
 import { openRowProgram } from "../sql/query/programs/row-program.ts";
 import { rowProgramWorks } from "../txn/tablet/row-programs.ts";
 
-await serveReader(rowProgramWorks(openRowProgram));
+/** A forced collection discards the optimized code of scans, and compiling it again costs more than most queries. */
+const COLLECT_AFTER_IDLE_MS = 30_000;
+
+await serveReader(rowProgramWorks(openRowProgram), COLLECT_AFTER_IDLE_MS);

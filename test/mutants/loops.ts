@@ -4,7 +4,13 @@ import type { Mutant } from "./mutant.ts";
 const limits = "src/sql/query/loops/loops.test.ts";
 const differential = "src/sql/query/loops/loops-differential.test.ts";
 
-const mutant = (name: string, invariant: string, test: string, [file, find, replace]: readonly [string, string, string], why: string): Mutant => ({
+const mutant = (
+  name: string,
+  invariant: string,
+  test: string,
+  [file, find, replace]: readonly [string, string, string],
+  why: string,
+): Mutant => ({
   name,
   engine: "unit",
   invariant,
@@ -18,7 +24,11 @@ export const loopMutants: readonly Mutant[] = [
     "loop-has-constant",
     "loops/no-data-in-code",
     limits,
-    ["expression-code.ts", 'kind === "numeric" ? field("scale") : "0"', 'kind === "numeric" && e.type === "constant" ? String(Object(e.value).scale) : field("scale")'],
+    [
+      "expression-code.ts",
+      'kind === "numeric" ? field("scale") : "0"',
+      'kind === "numeric" && e.type === "constant" ? String(Object(e.value).scale) : field("scale")',
+    ],
     "a part of a constant enters the source text",
   ),
   mutant(
@@ -46,7 +56,11 @@ export const loopMutants: readonly Mutant[] = [
     "key-filter-in-outer-join",
     "key-filter/only-unmatched",
     differential,
-    ["typed-join.ts", 'kind === "semi" || kind === "right")', 'kind === "semi" || kind === "right" || kind === "full")'],
+    [
+      "typed-join.ts",
+      'kind === "semi" || kind === "right")',
+      'kind === "semi" || kind === "right" || kind === "full")',
+    ],
     "a full join loses the left rows that have no match",
   ),
   mutant(

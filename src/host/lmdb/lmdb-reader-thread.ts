@@ -22,7 +22,8 @@ const SLICE_UNITS = 4 * 1024 * 1024;
 const GROWN_BYTES_MAX = 48 * 1024 * 1024;
 const IDLE_MS = 100;
 
-export async function serveReader(works: ReaderWorks): Promise<void> {
+/** `idleMs`: how long the thread is idle before it collects garbage. */
+export async function serveReader(works: ReaderWorks, idleMs: number = IDLE_MS): Promise<void> {
   const port = parentPort;
   assert(port !== null && typeof workerData === "string", "a reader thread is started with its directory");
   const directory: string = workerData;
@@ -48,7 +49,7 @@ export async function serveReader(works: ReaderWorks): Promise<void> {
       uncollected = 0;
     });
   };
-  const idle = setTimeout(() => uncollected > 1 && collectNow(), IDLE_MS).unref();
+  const idle = setTimeout(() => uncollected > 1 && collectNow(), idleMs).unref();
   const inputs = new Map<number, readonly Uint8Array[]>();
   port.on("message", (request: ReaderRequest) => {
     if (request.type === "begin") inputs.set(request.run, request.input);

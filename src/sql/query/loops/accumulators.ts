@@ -8,13 +8,13 @@
  *     merging would change its rounding.
  */
 import { utf8 } from "../../../base/bytes.ts";
-import { trimTrailing } from "../../values/text-order.ts";
-import { STRING_BYTES_MAX } from "./loop-constants.ts";
 import { Average } from "../../functions/aggregates.ts";
 import type { ResolvedAggregate } from "../../functions/resolved-call.ts";
 import { Numeric } from "../../values/numeric.ts";
+import { trimTrailing } from "../../values/text-order.ts";
 import type { AggregateCall, Expression } from "../bound/bound-tree.ts";
 import type { ExpressionCode } from "./expression-code.ts";
+import { STRING_BYTES_MAX } from "./loop-constants.ts";
 import { type Kind, kindOf, type LoopSource, type Operand, partsOf, scalar } from "./loop-source.ts";
 import { aligned, exact, nameOf, numericSum, withoutPadding } from "./operator-code.ts";
 
@@ -58,7 +58,13 @@ export const isFloatSum = ({ operation, kind }: Accumulator): boolean =>
 export const isStringExtreme = ({ name, argumentTypes: [type] }: ResolvedAggregate): boolean =>
   (name === "min" || name === "max") && type !== undefined && kindOf(type) === "bytes";
 
-function bailIfBetter(source: LoopSource, code: ExpressionCode, { aggregate }: Call, argument: Expression, number: number): void {
+function bailIfBetter(
+  source: LoopSource,
+  code: ExpressionCode,
+  { aggregate }: Call,
+  argument: Expression,
+  number: number,
+): void {
   const isPadded = argument.dataType.representation === "padded-text";
   const value = isPadded ? withoutPadding(source, code.value(argument)) : code.value(argument);
   const best = source.local(`extremes[at / ${SLOTS} + ${number}]`);
@@ -75,7 +81,11 @@ export function extremeOf(state: unknown, { argumentTypes: [type] }: ResolvedAgg
 /** Adds the current row to the accumulators from `sums[at]` on. All are written after the last bail-out. */
 export function accumulate(source: LoopSource, code: ExpressionCode, calls: readonly Call[]): void {
   const updates = calls.map((call, number) => {
-    const { aggregate, args: [argument], filter } = call;
+    const {
+      aggregate,
+      args: [argument],
+      filter,
+    } = call;
     const accumulator = accumulatorOf(aggregate);
     const slot = (offset: number): string => `sums[at + ${SLOTS * number + offset}]`;
     const next = source.declare(accumulator?.kind ?? "integer");

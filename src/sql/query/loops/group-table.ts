@@ -92,7 +92,12 @@ export class GroupTable {
   readonly #run: LoopRun;
   readonly #index = new KeyIndex(0);
   /** `groups`: the group of each row of the current batch. */
-  readonly #target = { work: 0, groups: NO_INTEGERS, sums: new Float64Array(0), extremes: [] as (Uint8Array | undefined)[] };
+  readonly #target = {
+    work: 0,
+    groups: NO_INTEGERS,
+    sums: new Float64Array(0),
+    extremes: [] as (Uint8Array | undefined)[],
+  };
   /** Only for groups of which closures have added a row. */
   readonly #states: (unknown[] | undefined)[] = [];
   #hashes = NO_INTEGERS;
@@ -243,7 +248,8 @@ export class GroupTable {
     const { calls } = this.#spec;
     const { extremes } = this.#target;
     while (extremes.length < (group + 1) * calls.length) extremes.push(undefined);
-    for (const [i, { aggregate }] of calls.entries()) extremes[group * calls.length + i] = extremeOf(states[i], aggregate);
+    for (const [i, { aggregate }] of calls.entries())
+      extremes[group * calls.length + i] = extremeOf(states[i], aggregate);
   }
 }
 

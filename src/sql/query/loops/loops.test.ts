@@ -56,7 +56,14 @@ describe("loops/no-data-in-code", () => {
     for (const [i, text] of hostile.entries()) {
       const [name, literal] = [`"${text.replaceAll('"', '""')}"`, `'${text.replaceAll("'", "''")}'`];
       const rows = Array.from({ length: 400 }, (_, n) => [n % 2 === 0 ? text : "other", "1000.5"]);
-      const tables = tablesOf({ name: text, columns: [[text, "text"], ["n", "numeric"]], rows });
+      const tables = tablesOf({
+        name: text,
+        columns: [
+          [text, "text"],
+          ["n", "numeric"],
+        ],
+        rows,
+      });
       const sql = `SELECT count(*), sum(CASE WHEN ${name} LIKE ${literal} THEN n * ${i + 1}.${"0".repeat(i + 1)} END) AS ${name}
         FROM ${name} WHERE ${name} = ${literal} AND ${name} IN (${literal}, 'x') AND n > ${777 + i}`;
       loopCache.clear();
@@ -87,7 +94,9 @@ test("LoopCache evicts the least recently used function", () => {
 });
 
 describe("loops/exact-integers", () => {
-  const tables = tablesOf(table("t", "n numeric, i int8", 600, (i) => [i === 500 ? "0.001" : "900719925474.09", 2 ** 52 + 1]));
+  const tables = tablesOf(
+    table("t", "n numeric, i int8", 600, (i) => [i === 500 ? "0.001" : "900719925474.09", 2 ** 52 + 1]),
+  );
 
   test.each([
     ["sum(n)", "539531235358979.911"],
@@ -108,15 +117,20 @@ describe("loops/exact-integers", () => {
 
 describe("common queries", () => {
   const tables = tablesOf(
-    table("f", "id int4, k int8, price numeric(9,2), day date, at timestamp, mode bpchar(6), note varchar(20)", 1_200, (i) => [
-      i,
-      i % 100,
-      i / 4,
-      `${1990 + (i % 9)}-03-01`,
-      `${1990 + (i % 9)}-03-01 10:00`,
-      ["AIR", "RAIL"][i % 2],
-      `nöte ${(i * 7_919) % 1_200}`,
-    ]),
+    table(
+      "f",
+      "id int4, k int8, price numeric(9,2), day date, at timestamp, mode bpchar(6), note varchar(20)",
+      1_200,
+      (i) => [
+        i,
+        i % 100,
+        i / 4,
+        `${1990 + (i % 9)}-03-01`,
+        `${1990 + (i % 9)}-03-01 10:00`,
+        ["AIR", "RAIL"][i % 2],
+        `nöte ${(i * 7_919) % 1_200}`,
+      ],
+    ),
     table("d", "k int4, name text", 100, (i) => [i, `name ${i}`]),
   );
 
@@ -166,7 +180,8 @@ describe("common queries", () => {
     await pause();
     expect(generated).toBeGreaterThan(100_000);
     expect(most).toBeLessThan(20_000);
-    const total = (calls: readonly (readonly (number | undefined)[])[]): number => calls.reduce((sum, [bytes = 0]) => sum + bytes, 0);
+    const total = (calls: readonly (readonly (number | undefined)[])[]): number =>
+      calls.reduce((sum, [bytes = 0]) => sum + bytes, 0);
     expect(total(hold.mock.calls)).toBeGreaterThan(2_000);
     expect(total(release.mock.calls)).toBe(total(hold.mock.calls));
   });
@@ -174,7 +189,9 @@ describe("common queries", () => {
   test.each(["SELECT count(*) FROM f a JOIN f b USING (note)", "SELECT note, sum(price) FROM f GROUP BY 1"])(
     "executor/memory-limit: %s",
     async (sql) => {
-      await expect(runQuery(tables, sql, undefined, { memoryBytesMax: 20_000 })).rejects.toMatchObject({ sqlState: "53200" });
+      await expect(runQuery(tables, sql, undefined, { memoryBytesMax: 20_000 })).rejects.toMatchObject({
+        sqlState: "53200",
+      });
     },
   );
 });

@@ -16,7 +16,12 @@ import { decoded, encoded, lazily, projected, typedBatchesOf } from "./typed-sou
 export const isPure = (e: Expression | undefined): boolean => e === undefined || (!isAsync(e) && !isVolatile(e));
 
 /** `overRows` creates the row operator that applies `condition` to an input. */
-export function typedFilter(overRows: (input: Operator) => Operator, input: Operator, condition: Expression, layout: RowLayout): Operator {
+export function typedFilter(
+  overRows: (input: Operator) => Operator,
+  input: Operator,
+  condition: Expression,
+  layout: RowLayout,
+): Operator {
   const filter = overRows(input);
   if (input.typed === undefined || isVolatile(condition) || hasSideEffects(condition)) return filter;
   const { scannedRows } = input.typed;
