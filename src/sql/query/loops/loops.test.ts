@@ -228,7 +228,7 @@ test("a session reads added, dropped, long and enum columns alike with each sett
     insert into wide (f3, id) select nullif(i % 3, 0), i from generate_series(1, 11) i`);
   expect(created.at(-1)).toBe("INSERT 0 11");
   const queries = [
-    "select m, sum(late), sum(length(note)), count(f3), max(data::text) from t join wide using (id) group by m order by m",
+    "select m, sum(late), sum(length(note)), count(f3), max(data::text) from t join wide on t.id + 0 = wide.id group by m order by m",
     "select id, data, m, late from t where late > 1 and m <> 'sad'",
     "select sum(f3), sum(id) from wide where f259 is null",
   ];
@@ -242,7 +242,9 @@ test("a session reads added, dropped, long and enum columns alike with each sett
     expect(generated > 0).toBe(setting === "on");
     expect(rows.filter((one) => !Array.isArray(one))).toEqual([]);
     results.push(rows);
-    const [plan] = await session.run("explain analyze select count(*) from t join wide using (id) where f3 = 1");
+    const [plan] = await session.run(
+      "explain analyze select count(*) from t join wide on t.id + 0 = wide.id where f3 = 1",
+    );
     expect(plan).toMatch(/Hash Join .*actual .*rows=4 loops=1/);
   }
   expect(results[1]).toEqual(results[0]);

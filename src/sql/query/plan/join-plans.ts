@@ -103,7 +103,8 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
   const paired = new Set(pairs.map((pair) => pair.condition));
   const rest = conjunction(conditions.filter((e) => !paired.has(e)));
   const isLarge = (left.operator.typed?.scannedRows ?? 0) + (right.typed?.scannedRows ?? 0) >= TYPED_JOIN_ROWS_MIN;
-  const prefersHash = isLarge && rowGoal === undefined && right.info.rows <= TYPED_JOIN_ROWS_MAX;
+  const prefersHash =
+    isLarge && rowGoal === undefined && right.info.rows <= TYPED_JOIN_ROWS_MAX && planner.cardinality.isReliable(node);
   if (keepsOrder && pairs.length > 0 && !prefersHash && isTable(node.left) && isTable(node.right)) {
     const order = orderOf(pairs, "left");
     const hasRequiredOrder = isOrderOf(order, required.order);
