@@ -2,9 +2,14 @@
  * The equivalent of an async generator that is synchronous unless it has to wait. A short range scan would otherwise
  * create several promises per page in each layer that passes the page on.
  */
+import { assert } from "../base/assert.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "./maybe-promise.ts";
 
-/** Yields its items, and waits with `yield* awaited(x)`. An item is never a promise. */
+/**
+ * Yields its items, and waits with `yield* awaited(x)`. An item is never a promise. It must not delegate to another
+ * producer with `yield*`: if that one waits in a `finally` block, JavaScript resumes the outer one and does not
+ * close it.
+ */
 export type Producer<T extends object> = Generator<T | Promise<unknown>, void, unknown>;
 
 export interface Cursor<T> {
@@ -76,6 +81,7 @@ function* advance<T extends object>(
     }
     step = producer.next(value);
   }
+  assert(!isClosing || step.done === true, "a producer that is closed yields no item");
   return step.done === true ? undefined : (step.value as T); // it is no promise
 }
 
@@ -87,14 +93,4 @@ export function cursorOf<T>(items: AsyncIterable<T>): Cursor<T> {
     next: () => iterator.next().then((step) => (step.done === true ? undefined : step.value)),
     close: () => iterator.return?.().then(() => undefined),
   };
-}
-
-/** `yield* itemsOf(x)` in a producer is `yield* x` in an async generator. */
-export function* itemsOf<T extends object>(items: AsyncIterable<T>): Producer<T> {
-  const cursor = cursorOf(items);
-  try {
-    for (let item = yield* awaited(cursor.next()); item !== undefined; item = yield* awaited(cursor.next())) yield item;
-  } finally {
-    yield* awaited(cursor.close());
-  }
 }

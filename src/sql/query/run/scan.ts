@@ -4,7 +4,7 @@ import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
 import { rowOfEntry } from "../../catalog/table-entries.ts";
 import { andThen, awaited, type MaybePromise } from "../../maybe-promise.ts";
-import { cursorOf, itemsOf, type Producer } from "../../producer.ts";
+import { cursorOf, type Producer } from "../../producer.ts";
 import type { StatementReads, StoredRow } from "../../storage/statement-reads.ts";
 import { RowReader, type StoredColumn } from "../../values/row-codec.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
@@ -165,7 +165,12 @@ export function scan({
         try {
           for (let page = yield* awaited(pages.next()); page !== undefined; page = yield* awaited(pages.next())) {
             if (unpacker !== undefined && page.some(isPacked)) {
-              yield* itemsOf(unpacker.rowsOf(page, runtime));
+              const unpacked = cursorOf(unpacker.rowsOf(page, runtime));
+              try {
+                for (let rows: Batch | undefined; (rows = yield* awaited(unpacked.next())) !== undefined; ) yield rows;
+              } finally {
+                yield* awaited(unpacked.close());
+              }
               continue;
             }
             const pause = runtime.spend(page.length);
