@@ -9,6 +9,9 @@ import { SqlError } from "../../sql/sql-error.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
 import { formatOf } from "./server-messages.ts";
 
+/** Bounds one step of `appendCopyData`, because messages may be empty. */
+const APPENDED_MESSAGES_MAX = 2_000;
+
 export type ClientMessage =
   | { readonly type: "query"; readonly text: string }
   | { readonly type: "parse"; readonly name: string; readonly text: string; readonly parameterTypes: readonly number[] }
@@ -124,7 +127,7 @@ export class MessageReader {
     const end = this.#from + this.#length;
     let from = this.#from;
     let length = at;
-    while (from + 5 <= end && all[from] === COPY_DATA) {
+    for (let left = APPENDED_MESSAGES_MAX; left > 0 && from + 5 <= end && all[from] === COPY_DATA; left--) {
       const next = from + 1 + all.readUInt32BE(from + 1);
       if (next < from + 5 || next > end || length + next - from - 5 > out.length) break;
       for (from += 5; from < next; ) out[length++] = all[from++] as number; // below `end`
