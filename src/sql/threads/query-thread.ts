@@ -23,7 +23,7 @@ export class QueryThread implements PooledThread {
   readonly #ready = new Deferred<void>();
   #catalog: Catalog | undefined;
 
-  /** `onLost`: the thread has exited by itself. */
+  /** `onLost`: the thread has exited unexpectedly. */
   constructor(start: QueryThreadOptions["start"], onLost: (thread: QueryThread, cause: unknown) => void) {
     this.#handle = start({
       message: (received) => {

@@ -18,7 +18,7 @@ import type { QueryThread, ThreadUser } from "./query-thread.ts";
 import type { ResultFormat } from "./result-rows.ts";
 import { StorageRelay } from "./storage-relay.ts";
 
-/** A thread that stops by itself keeps its compiled code. It pauses every few milliseconds, except in a long call. */
+/** A thread that stops on request keeps its compiled code. It pauses every few milliseconds, except in a long call. */
 const ABORT_MS = 200;
 
 export type RunEnd =
