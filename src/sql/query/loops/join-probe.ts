@@ -204,7 +204,8 @@ export class JoinProbe {
 }
 
 function mark(matched: Uint8Array, { right, count }: Pairs): void {
-  for (let i = 0; i < count; i++) if ((right[i] as number) < matched.length) matched[right[i] as number] = 1; // in bounds
+  // `right` has `count` elements.
+  for (let i = 0; i < count; i++) if ((right[i] as number) < matched.length) matched[right[i] as number] = 1;
 }
 
 /**

@@ -3,8 +3,8 @@
  *
  * typed-keys/canonical. Two keys are equal exactly if their bytes are, apart from the padding of `char(n)`. Types with
  *     several encodings of one value, such as 1.0 and 1.00, are converted to a canonical one first.
- * typed-keys/bounded-probes. No lookup visits more than `PROBES_MAX` slots. An index rejects a key that would need more,
- *     so keys that were chosen to collide only cause a fallback to the row operators.
+ * typed-keys/bounded-probes. No lookup visits more than `PROBES_MAX` slots. An index rejects a key that would need
+ *     more, so keys that were chosen to collide only cause a fallback to the row operators.
  */
 import { resolveFunction } from "../../functions/function-resolution.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";

@@ -57,8 +57,8 @@ export class StoredRowBuffer {
   }
 
   /**
-   * Adds rows from `from` to before `to`, until the buffer is full, and returns the next row. Row `i` is in `bytes` from
-   * `starts[i] + skipped` to `ends[i]`. The rows ascend in `bytes`.
+   * Adds rows from `from` to before `to`, until the buffer is full, and returns the next row. Row `i` is in `bytes`
+   * from `starts[i] + skipped` to `ends[i]`. The rows ascend in `bytes`.
    */
   addRows(bytes: Uint8Array, starts: Int32Array, ends: Int32Array, skipped: number, from: number, to: number): number {
     const first = starts[from] as number; // in bounds, here and below

@@ -1,7 +1,7 @@
 /**
  * Hash joins over typed batches. The input that is expected to be smaller is read first, and its keys filter the scans
- * of the other one (`key-filter.ts`). The hash table is always built on the right input. If that does not fit in memory,
- * the row operator takes over and spills.
+ * of the other one (`key-filter.ts`). The hash table is always built on the right input. If that does not fit in
+ * memory, the row operator takes over and spills.
  */
 
 import type { Expression, Variable } from "../bound/bound-tree.ts";
