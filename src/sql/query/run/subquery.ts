@@ -46,8 +46,10 @@ interface Cached<T> {
 
 export function compileSubquery(e: Expression & SubqueryExpression, layout: RowLayout, compile: Compile): AsyncCompute {
   const frame = new Frame(layout);
+  // The binder has removed the select list of an EXISTS where PostgreSQL does. Any other one is evaluated.
+  const hasNoSelectList = e.kind === "exists" && ["scan", "filter", "join"].includes(e.query.type);
   const operator = layout.planInner(
-    e.kind === "exists" ? { type: "project", input: e.query, outputs: [] } : e.query,
+    hasNoSelectList ? { type: "project", input: e.query, outputs: [] } : e.query,
     frame,
   );
   const isTested = e.kind === "any" || e.kind === "all" || e.kind === "compare";
