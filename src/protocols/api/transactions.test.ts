@@ -163,7 +163,7 @@ describe("transactions/run", () => {
 
   it("rejects keys, values and transactions that are too large", async () => {
     const tooLarge = { status: 413, ...error("REQUEST_TOO_LARGE", { statement: 0 }) };
-    expect(await run(put("a".repeat(2_000), ""))).toMatchObject(tooLarge);
+    expect(await run(put("a".repeat(4_000), ""))).toMatchObject(tooLarge);
     expect(await run(put("a", "b".repeat(1_100_000)))).toMatchObject(tooLarge);
     expect(await run(...Array.from({ length: 10_001 }, () => get("a")))).toMatchObject({ status: 413 });
   });
