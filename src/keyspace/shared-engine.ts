@@ -56,6 +56,8 @@ export interface RangeTombstone {
 
 export class SharedEngine implements EngineReader {
   readonly segments: SegmentStore;
+  /** True while the disk is nearly full (compaction/spares-low-disk). */
+  readonly isSpaceLow: () => boolean;
   readonly #engine: Engine;
   /** Called once, for the first corruption (DATA_CORRUPT) that a read or a write encounters. */
   readonly #damaged: (error: AlthingError) => void;
@@ -77,7 +79,9 @@ export class SharedEngine implements EngineReader {
     engine: Engine,
     damaged: (error: AlthingError) => void = () => undefined,
     hasSpaceForDeleted: (bytes: number) => boolean = () => true,
+    isSpaceLow: () => boolean = () => false,
   ) {
+    this.isSpaceLow = isSpaceLow;
     this.#hasSpaceForDeleted = hasSpaceForDeleted;
     this.#engine = engine;
     this.#damaged = damaged;

@@ -34,9 +34,13 @@ const isSmall = (bytes: number, { segmentBytes }: CompactionLimits): boolean => 
 const inputsOf = (parts: readonly SegmentPart[]): Set<Segment> => new Set(parts.map(({ segment }) => segment));
 
 /** Work that does not wait for a pass over the tablet: cleared ranges, and runs that are becoming slow to read. */
-export function urgentJob({ cleared, runs }: Manifest, limits: CompactionLimits): CompactionJob | undefined {
+export function urgentJob(
+  { cleared, runs }: Manifest,
+  limits: CompactionLimits,
+  isSpaceLow: boolean,
+): CompactionJob | undefined {
   if (cleared[0] !== undefined) return { type: "fold", range: cleared[0] };
-  for (const run of runs) {
+  for (const run of isSpaceLow ? [] : runs) {
     const job = overlappingSegments(run, limits) ?? smallSegments(run, limits);
     if (job !== undefined) return job;
   }

@@ -27,6 +27,7 @@ class Node {
   readonly engine = new MapEngine(kernels);
   readonly damage: AlthingError[] = [];
   hasSpace = true;
+  isSpaceLow = false;
   shared!: SharedEngine;
   store!: TabletStore;
   #sequence = 0;
@@ -40,6 +41,7 @@ class Node {
       this.engine,
       (error) => this.damage.push(error),
       () => this.hasSpace,
+      () => this.isSpaceLow,
     );
     this.store = this.open(1);
   }
@@ -212,6 +214,19 @@ describe("compaction", () => {
     expect(node.rows()).toEqual([]);
     await node.clean();
     expect([node.entries, node.shared.segments.count, node.manifest.cleared, node.rows()]).toEqual([0, 0, [], []]);
+  });
+
+  test("removes only garbage while disk space is low (compaction/spares-low-disk)", async () => {
+    const node = new Node();
+    node.isSpaceLow = true;
+    for (const name of names(200)) node.put(`a ${name}`, 5, "v");
+    node.commit(names(200), 6, "old");
+    node.commit(names(200), 7, "new");
+    await node.clean(10);
+    expect([node.entries, node.manifest.committed.layers.length]).toEqual([200, 1]);
+    node.isSpaceLow = false;
+    await node.clean(11);
+    expect([node.entries, node.rows().length]).toEqual([0, 400]);
   });
 
   test("keeps what commands read again after a crash (compaction/durable-input)", async () => {

@@ -8,11 +8,13 @@
  *     would otherwise remove the versions that the checkpoint has added.
  * compaction/same-generation. A step is abandoned if the tablet was split, cleared or replaced since the checkpoint
  *     that it read. After a split, the child's manifest would lack the folded entries.
+ * compaction/spares-low-disk. While disk space is low, a step writes a segment only if it removes garbage. The engine's
+ *     tree does not shrink, so folding its entries would use the space that deletions need.
  */
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { EMPTY_READER, type EngineWrite } from "../../storage/engine/engine.ts";
-import { compareEnds, intersectRanges, type KeyRange, successor } from "../key-range.ts";
+import { compareEnds, intersectRanges, type KeyRange, rangesOverlap, successor } from "../key-range.ts";
 import type { SharedEngine } from "../shared-engine.ts";
 import { headKey } from "../stored-keys.ts";
 import { timestampOf } from "../stored-version.ts";
@@ -68,6 +70,15 @@ interface Pass extends FoldContext {
   readonly coldUpTo: number | undefined;
 }
 
+/** compaction/spares-low-disk */
+function freesSpace(job: CompactionJob, { committed, cleared }: Manifest, { range, bytes }: StepOutput): boolean {
+  if (job.type !== "fold") return false;
+  const replaced = committed.clipped(range).bytes;
+  return (
+    cleared.some((each) => rangesOverlap(each, range)) || (bytes?.length ?? 0) < replaced - replaced / CHANGED_ONE_IN
+  );
+}
+
 export class TabletCompaction {
   /** Undefined: the tablet has no checkpoint. */
   saved: SavedState | undefined;
@@ -90,7 +101,7 @@ export class TabletCompaction {
   step(): Promise<boolean> | undefined {
     const saved = this.#current();
     if (saved === undefined) return undefined;
-    const job = this.#job ?? urgentJob(saved.manifest, this.#port.limits);
+    const job = this.#job ?? urgentJob(saved.manifest, this.#port.limits, this.#port.engine.isSpaceLow());
     if (job !== undefined) return this.#continue(job, saved);
     this.#pass ??= this.#beginPass(saved);
     return this.#pass && this.#inspect(this.#pass, saved);
@@ -135,7 +146,7 @@ export class TabletCompaction {
     const coldUpTo = Math.max(horizon, newest - COLD_AFTER);
     const hasColder = coldUpTo >= passed.coldUpTo + COLD_AFTER || horizon > passed.horizon;
     const hasEntries = sizeBytes >= limits.foldBytesMin || committed.parts.length > 0;
-    const inspectsEntries = hasColder && hasEntries && newest > passed.coldUpTo;
+    const inspectsEntries = hasColder && hasEntries && !this.#port.engine.isSpaceLow() && newest > passed.coldUpTo;
     const inspectsSegments = committed.parts.length > 0 && (committed !== passed.committed || horizon > passed.horizon);
     if (!inspectsEntries && !inspectsSegments) return undefined;
     this.#passed = { committed, horizon, coldUpTo: inspectsEntries ? coldUpTo : passed.coldUpTo };
@@ -178,7 +189,7 @@ export class TabletCompaction {
     return { range: { from: range.from, to }, isWorthFolding: isEnough && 2 * cold.bytes >= bytes };
   }
 
-  /** Returns the range that the step has covered; undefined: the job is obsolete. */
+  /** Returns the range that the step has covered; undefined: the job is obsolete or postponed. */
   async #execute(job: CompactionJob): Promise<KeyRange | "no-space" | undefined> {
     const { engine, turns, manifests, kernels } = this.#port;
     const release = engine.segments.hold();
@@ -193,6 +204,7 @@ export class TabletCompaction {
       const result = await this.#encode(job, saved, hasEntries);
       if (result === undefined) return undefined;
       if (result.bytes !== undefined) {
+        if (engine.isSpaceLow() && !freesSpace(job, saved.manifest, result)) return undefined;
         if (!engine.hasSpaceFor(result.bytes.length)) return "no-space";
         output = engine.segments.create(result.bytes, kernels);
         await engine.segments.savePinned(output);

@@ -42,12 +42,17 @@ export class RowDiskSpace {
     this.#options = options;
   }
 
+  get isLow(): boolean {
+    const { wal, reserveBytes } = this.#options;
+    return !wal.hasSpaceFor(LOW_SPACE_RESERVES * reserveBytes, 0);
+  }
+
   /** Neither the disk nor the tablets' file has space for new rows, or a checkpoint found no space. */
   get isFull(): boolean {
-    const { wal, reserveBytes, reusableBytes } = this.#options;
+    const { wal, reusableBytes } = this.#options;
     if (!wal.hasSpace && !wal.hasSpaceFor(0, reusableBytes())) return true;
     if (this.#some(({ store }) => store.isDiskFull)) return true;
-    if (wal.hasSpaceFor(LOW_SPACE_RESERVES * reserveBytes, 0)) return false; // checking all groups takes time
+    if (!this.isLow) return false; // checking all groups takes time
     return this.#some(({ group }) => group.status().diskFull);
   }
 

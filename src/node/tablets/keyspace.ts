@@ -159,6 +159,7 @@ export class Keyspace {
       hasLostLog: runtime.hasLostLog,
       isAlone: () => this.#holdsOnlyCopy(),
       hasSpaceForDeleted: (bytes) => this.#space.hasSpaceForDeleted(bytes),
+      isSpaceLow: () => this.#space.isLow,
       onSegmentWork: () => this.#gcWorker.wake(),
       fail,
     });

@@ -31,6 +31,7 @@ export interface TabletEngineOptions {
   /** This node has the only replica of some tablet. */
   readonly isAlone: () => boolean;
   readonly hasSpaceForDeleted: (bytes: number) => boolean;
+  readonly isSpaceLow: () => boolean;
   /** Called when there may be segments to compact or to delete. */
   readonly onSegmentWork: () => void;
   /** Stops the node. */
@@ -90,7 +91,7 @@ export class TabletEngine implements DamageSource {
 
   async #open(): Promise<SharedEngine> {
     const { disk, observer } = this.#ports;
-    const { engines, hasLostLog, isAlone, fail } = this.#options;
+    const { engines, hasLostLog, isAlone, hasSpaceForDeleted, isSpaceLow, fail } = this.#options;
     await disk.makeDirectory(DIRECTORY);
     await disk.syncDirectory("");
     const discard = async (damage: AlthingError, wasAlone: boolean): Promise<void> => {
@@ -108,7 +109,7 @@ export class TabletEngine implements DamageSource {
       let engine: Engine | undefined;
       try {
         engine = await engines.open(TABLET_ENGINE_DIRECTORY);
-        const shared = new SharedEngine(engine, (error) => this.#damaged(error), this.#options.hasSpaceForDeleted);
+        const shared = new SharedEngine(engine, (error) => this.#damaged(error), hasSpaceForDeleted, isSpaceLow);
         shared.segments.onWork = this.#options.onSegmentWork;
         this.#engine = engine;
         this.opened = shared;
