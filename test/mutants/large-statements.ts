@@ -67,4 +67,12 @@ export const largeStatementMutants: readonly Mutant[] = [
     ],
     why: "a snapshot from before DROP TABLE reads an empty table",
   },
+  {
+    name: "moved-row-skipped",
+    engine: "unit",
+    invariant: "target-stream/moved-row",
+    test: largeWrites,
+    edits: [{ file: "src/sql/dml/table-writer.ts", find: "writes.remove(moveMarkerOf(key), true);", replace: "" }],
+    why: "a large UPDATE misses a row whose primary key another transaction has changed",
+  },
 ];

@@ -211,6 +211,26 @@ describe("target-stream/recheck", () => {
     expect(await a.run("select currval('calls')")).toEqual(["13"]);
   });
 
+  describe.each([
+    "update t set id = 70 where id = 7",
+    "update t set id = -7 where id = 7",
+    "update t set id = id + 1 where id >= 7",
+    "insert into t values (7) on conflict (id) do update set id = 70",
+  ])("target-stream/moved-row: %s", (move) => {
+    test.each([
+      ["update t set n = n + 1, k = -k", "UPDATE 12", "12|12|-78"],
+      ["delete from t where n = 0", "DELETE 12", "0|0|0"],
+    ])("%s", async (sql, tag, totals) => {
+      const { server, a, b } = await setUp();
+      await b.run(`begin; ${move}`);
+      const result = a.start(`begin; ${sql}; commit`);
+      await server.cluster.pass(30);
+      await b.run("commit");
+      expect(await server.until(result)).toEqual(["BEGIN", tag, "COMMIT"]);
+      expect(await b.run("select count(*), coalesce(sum(n), 0), coalesce(sum(k), 0) from t")).toEqual([totals]);
+    });
+  });
+
   test("sql-session/safe-retry: a statement that has written early is undone before its retry", async () => {
     const { server, a, b } = await setUp();
     await b.run("create table u (id int primary key, n int)");

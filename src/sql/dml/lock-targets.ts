@@ -14,7 +14,7 @@ import { TargetStream } from "./target-stream.ts";
 /**
  * The run fails with RowChanged if a row has changed since the statement read it, and the session retries. It locks the
  * remaining rows first, so that none of them can cause another retry. A statement with many rows leaves the rest of
- * them to `target-stream.ts`, and is not retried for those.
+ * them to `target-stream.ts`, and is retried for those only if one has moved.
  * A row that another part of the statement has changed is skipped: `WITH u AS (UPDATE t …) UPDATE t …` changes each row
  * once.
  */

@@ -18,6 +18,7 @@ import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../may
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
+import { moveMarkerOf } from "../storage/row-keys.ts";
 import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
@@ -250,6 +251,7 @@ export class TableWriter {
     if (isMoved) {
       this.#recordUnique(newKey, this.#primary, after, execution);
       if (!isWritten) writes.remove(key, true);
+      writes.remove(moveMarkerOf(key), true);
       if (!writes.insert(newKey, encodeRow(after, this.storedColumns, this.#types))) throw work.duplicateOf(newKey);
     } else if (!isWritten) {
       // The row's lock is too weak if a generated column has changed a key.

@@ -6,6 +6,9 @@
  *     the row, so they never derive from a version that another transaction has replaced.
  * target-stream/recheck. At READ COMMITTED, a row that has changed since the snapshot is evaluated again in its newest
  *     version, under its lock. Everything else that the statement reads stays at the snapshot.
+ * target-stream/moved-row. If another transaction has changed the primary key of a target row, the statement locks its
+ *     remaining rows and restarts. A deleted row is only skipped. To tell them apart, a change of a primary key also
+ *     deletes a marker key. That key never has a value, so garbage collection removes the marker.
  *
  *     T1 runs `UPDATE t SET n = n + 1 WHERE n < 9`, and reads row 7 with n = 5. T2 sets n = 8 in row 7, and commits.
  *     T1 sends n = 6. The tablet locks row 7 and reports it as changed. T1 reads n = 8, and writes n = 9.
@@ -16,10 +19,11 @@
 import { ByteWriter, compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { IngestWriter, rowRule } from "../../txn/ingest-writer.ts";
 import { keyName } from "../../txn/key-name.ts";
-import type { QueryRows, TargetRows } from "../query/query-plan.ts";
+import { type QueryRows, rowChanged, type TargetRows } from "../query/query-plan.ts";
 import { RowFormat } from "../query/run/row-file.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { ExternalSort } from "../storage/external-sort.ts";
+import { moveMarkerOf } from "../storage/row-keys.ts";
 import { SortBuffer } from "../storage/sort-buffer.ts";
 import type { StoredRow } from "../storage/statement-reads.ts";
 import { checkWrite } from "../storage/write-stream.ts";
@@ -33,6 +37,7 @@ import { applyChange, changeOf, keyOfTarget, type RowChange, type TargetChange }
 const RULES = {
   update: rowRule({ strength: "update", isUnchanged: true }),
   "no-key-update": rowRule({ strength: "no-key-update", isUnchanged: true }),
+  lock: rowRule({ strength: "no-key-update" }),
 } as const;
 /** The memory of a batch, as a multiple of the size of a segment. */
 const MEMORY_FACTOR = 4;
@@ -64,6 +69,8 @@ export class TargetStream {
   /** The batch in flight. The next one is computed meanwhile. */
   #sent: { readonly batch: Batch; readonly changed: Promise<readonly Uint8Array[]> } | undefined;
   #recheck: ReturnType<TargetRows["planRecheck"]> | undefined;
+  /** target-stream/moved-row */
+  #mustRestart = false;
   #count = 0;
   #work = 0;
 
@@ -76,7 +83,7 @@ export class TargetStream {
     this.#isRowAlone = !hasEntries && table.changeLog === undefined && !execution.work.isReferenced(table);
   }
 
-  /** Changes the rows of `first` and the rest of `source`. Returns their number. */
+  /** Changes the rows of `first` and the rest of `source`. Returns their number. Fails with RowChanged. */
   async run(first: readonly SqlRow[], source: QueryRows): Promise<number> {
     const { statement, environment, session } = this.#execution;
     const { table, types } = this.#plan.targets;
@@ -103,6 +110,7 @@ export class TargetStream {
       }
       await this.#send();
       await this.#send(); // completes the last batch
+      if (this.#mustRestart) throw rowChanged;
       return this.#count;
     } finally {
       scattered.close();
@@ -110,8 +118,18 @@ export class TargetStream {
   }
 
   #add(row: SqlRow): Promise<void> | undefined {
+    if (this.#mustRestart) return this.#lock(keyOfTarget(row));
     const change = changeOf(this.#plan, row, this.#execution);
     return change instanceof Promise ? change.then((it) => this.#push(it)) : this.#push(change);
+  }
+
+  /** The row cannot move while the statement runs again. */
+  #lock(key: Uint8Array): Promise<void> | undefined {
+    const { kernels, batchSizes } = this.#execution.statement.large;
+    const batch = (this.#batch ??= new Batch(new IngestWriter(kernels)));
+    batch.segment.lock(key, 0, key.length, RULES.lock);
+    batch.lastKey = key;
+    return batch.segment.bytes >= batchSizes.segmentBytes ? this.#send() : this.#pause();
   }
 
   #push(change: RowChange): Promise<void> | undefined {
@@ -161,10 +179,19 @@ export class TargetStream {
       this.#sent.changed.catch(() => undefined); // the next call sees the failure, unless the statement has failed
     }
     if (previous === undefined || changed === undefined) return;
+    this.#mustRestart ||= await this.#hasMoved(changed);
+    if (this.#mustRestart) return;
     await this.#apply(this.#writtenIn(previous.batch, new Set(changed.map(keyName))), true);
     this.#count -= changed.length;
     const { keys } = session.batchSizes;
     for (let at = 0; at < changed.length; at += keys) await this.#evaluateAgain(changed.slice(at, at + keys));
+  }
+
+  /** target-stream/moved-row. The rows are locked, so a marker can only be from a transaction that has committed. */
+  async #hasMoved(keys: readonly Uint8Array[]): Promise<boolean> {
+    if (this.#plan.targets.table.rows.key.length === 0) return false;
+    const states = await this.#execution.statement.lock(keys.map(moveMarkerOf), "key-share", "wait");
+    return states.includes("changed");
   }
 
   /** target-stream/written-first. `changed`: the names of the keys that were not written. */

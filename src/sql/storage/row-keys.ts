@@ -3,6 +3,7 @@
  *
  *     60  00 00 00 00  …     the catalog, its sequences, and other per-database data (`catalog/`)
  *     60  00 00 00 2a  …     the entries of the index with storage id 42, ordered by its columns
+ *     60  80 00 00 2a  …     no values: deletions that record which rows of storage 42 have moved to another key
  *
  * The rows of a table are the entries of its primary key, or of a hidden row number. No other layer uses keys that
  * begin with 60: the keys of the application database end at 58 (`database/database-key.ts`).
@@ -15,6 +16,8 @@ export const PREFIX_BYTES = 5;
 
 /** No index has this storage id. */
 export const CATALOG_STORAGE = 0;
+/** Above all storage ids. */
+const MOVE_MARKERS = 2 ** 31;
 
 /** Returns the five-byte key prefix of a storage id. */
 export function storagePrefix(storage: number): Uint8Array {
@@ -48,6 +51,13 @@ export function entryKey(prefix: Uint8Array, columns: Uint8Array): Uint8Array {
   key.set(prefix);
   key.set(columns, prefix.length);
   return key;
+}
+
+/** The key that is deleted when the row with this key gets another primary key (target-stream/moved-row). */
+export function moveMarkerOf(key: Uint8Array): Uint8Array {
+  const marker = new Uint8Array(key);
+  putPrefix(marker, MOVE_MARKERS + storageOfKey(key));
+  return marker;
 }
 
 /** The encoded columns of an entry, as a view of its key. */
