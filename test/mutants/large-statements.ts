@@ -75,4 +75,12 @@ export const largeStatementMutants: readonly Mutant[] = [
     edits: [{ file: "src/sql/dml/table-writer.ts", find: "writes.remove(moveMarkerOf(key), true);", replace: "" }],
     why: "a large UPDATE misses a row whose primary key another transaction has changed",
   },
+  {
+    name: "partly-null-child-not-validated",
+    engine: "unit",
+    invariant: "orphan-rows/complete",
+    test: largeWrites,
+    edits: [{ file: "src/sql/schema-change/orphan-rows.ts", find: '? " OR " :', replace: '? " AND " :' }],
+    why: "ADD FOREIGN KEY with MATCH FULL accepts a mix of nulls and values in a large table",
+  },
 ];

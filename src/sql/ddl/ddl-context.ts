@@ -32,7 +32,7 @@ export interface RowChanges {
   hasMoreRows(table: Table, count: number): Promise<boolean>;
   /** Adds an entry for each row. 23505 if two rows have the same key of a unique index. */
   fillIndex(table: Table, index: Index): Promise<void>;
-  /** Fails with 23502, 23514 or 23503 for the first violating row. */
+  /** Fails with 23502, 23514 or 23503 for a violating row. */
   checkRows(table: Table, checks: RowChecks): Promise<void>;
   /**
    * Copies the rows into the storages of `to`, filling its indexes and validating the rows along the way. Columns keep

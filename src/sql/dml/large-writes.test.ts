@@ -178,6 +178,39 @@ describe("copy-lines/same-rows", () => {
   });
 });
 
+test("orphan-rows/complete: a join validates a foreign key as lookups do", async () => {
+  const [small, large] = [await open(), await open(withBatchesOf(1))];
+  const cases = [
+    ["int8", "int4", "(1, 1), (2, 2)", "(1, 1), (2, 2), (null, 9)", "(5000000000, 1)"],
+    ["int2", "numeric", "(1.0, 1), (2.5, 2)", "(1, 1), (1, 1), (null, null)", "(2, 2)"],
+    ["text", "char(3)", "('é', 1), ('ab', 2)", "('é  ', 1), ('ab', 2)", "('a', 2)"],
+    ["char(3)", "text", "('é', 1), ('ab ', 2)", "('é ', 1), ('é', 1)", "('ab ', 2)"],
+    ["int4", "float4", "(16777216, 1)", "(16777217, 1), (16777216, 1)", "(1, 1)"],
+    ["date", "timestamptz", "('2020-01-01', 1)", "('2020-01-01', 1), (null, null)", "('2020-01-02', 1)"],
+    ["int[]", "int[]", "('{1,null}', 1)", "('{1,null}', 1), (null, null)", "('{1}', 1)"],
+  ];
+  for (const [i, [childType, parentType, parents, children, orphan]] of cases.entries()) {
+    const add = `alter table "C ${i}" add foreign key (c, "é") references "P ${i}" (p, b)`;
+    const steps = [
+      `create table "P ${i}" (p ${parentType}, b int, ${i % 2 === 0 ? "primary key" : "unique"} (b, p));
+        create table "C ${i}" (c ${childType}, "é" int);
+        insert into "P ${i}" values ${parents}; insert into "C ${i}" values ${children}`,
+      `${add} match full`,
+      `begin; insert into "C ${i}" values (null, null); ${add} on delete cascade; rollback`,
+      `alter table "C ${i}" drop constraint if exists "C ${i}_c_é_fkey"; insert into "C ${i}" values ${orphan}`,
+      add,
+      `${add} not valid; alter table "C ${i}" validate constraint "C ${i}_c_é_fkey"`,
+    ];
+    const outcomes: (string | undefined)[] = [];
+    for (const sql of steps) {
+      const expected = await small.session.run(sql);
+      expect(await large.session.run(sql), sql).toEqual(expected);
+      outcomes.push(expected.at(-1)?.slice(0, 5));
+    }
+    expect(outcomes, add).toEqual(["INSER", i === 0 ? "23503" : "ALTER", "ROLLB", "INSER", "23503", "23503"]);
+  }
+});
+
 describe("target-stream/recheck", () => {
   async function setUp() {
     const { server, session: a } = await open(withBatchesOf(2));

@@ -221,7 +221,7 @@ function parentKey(
   return indexEntry(index, ordered, rowKey(parent.rows, [], types), types).key;
 }
 
-function nameOf(table: Table, { catalog }: ReferenceContext): string {
+export function qualifiedName(table: Table, catalog: Catalog): string {
   const schema = catalog.objectOf(table.schema);
   return `${quotedName(schema?.name ?? "public")}.${quotedName(table.name)}`;
 }
@@ -248,7 +248,7 @@ function whereChild(
 
 async function hasChild({ table, reference, values }: ChildCheck, context: ReferenceContext): Promise<boolean> {
   const types = columnTypes(context, table, reference.columns).map(({ oid }) => oid);
-  const sql = `SELECT 1 FROM ${nameOf(table, context)} WHERE ${whereChild(table, reference, types, values)} LIMIT 1`;
+  const sql = `SELECT 1 FROM ${qualifiedName(table, context.catalog)} WHERE ${whereChild(table, reference, types, values)} LIMIT 1`;
   return (await context.session.run(sql, values, types)).length > 0;
 }
 
@@ -273,7 +273,7 @@ async function checkParents(batch: readonly ParentCheck[], context: ReferenceCon
     return;
   }
   const { session } = context;
-  const name = `${nameOf(child, context)} c`;
+  const name = `${qualifiedName(child, context.catalog)} c`;
   const where = whereChild(
     child,
     reference,
@@ -307,7 +307,7 @@ async function checkParents(batch: readonly ParentCheck[], context: ReferenceCon
 async function checkParent(check: ParentCheck, context: ReferenceContext): Promise<void> {
   const { table, child, reference, from, to } = check;
   const action = actionOf(check);
-  const name = nameOf(child, context);
+  const name = qualifiedName(child, context.catalog);
   const types = columnTypes(context, table, reference.parentColumns).map(({ oid }) => oid);
   const where = whereChild(child, reference, types);
   const names = namesOfColumns(child, reference.columns).map(quotedName);
@@ -350,7 +350,7 @@ async function checkNoNewerChild(
 }
 
 const firstChild = (child: Table, where: string, context: ReferenceContext): string =>
-  `SELECT 1 FROM ${nameOf(child, context)} WHERE ${where} LIMIT 1 FOR KEY SHARE`;
+  `SELECT 1 FROM ${qualifiedName(child, context.catalog)} WHERE ${where} LIMIT 1 FOR KEY SHARE`;
 
 /** Fails with 23503 if a child has the old key. `isLatest`: even a child newer than the transaction's snapshot. */
 async function checkNoChildren(
@@ -365,7 +365,7 @@ async function checkNoChildren(
   // Another row may have taken the key meanwhile.
   if (actionOf(check) !== "restrict") {
     const same = parents.map((column, i) => `${quotedName(column)} = $${i + 1}`).join(" AND ");
-    const sql = `SELECT 1 FROM ${nameOf(table, context)} WHERE ${same} LIMIT 1`;
+    const sql = `SELECT 1 FROM ${qualifiedName(table, context.catalog)} WHERE ${same} LIMIT 1`;
     if ((await context.session.run(sql, from, types)).length > 0) return;
   }
   const { session } = context;

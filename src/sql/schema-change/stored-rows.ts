@@ -1,7 +1,7 @@
 /** The operations of DDL on existing rows: backfilling an index, validating constraints, rewriting a table. */
 
 import { encodeCatalogValue, garbageKey } from "../catalog/catalog-store.ts";
-import type { Index, Table } from "../catalog/relation.ts";
+import type { Constraint, Index, Table } from "../catalog/relation.ts";
 import type { RowChanges, RowChecks } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { columnValues, couldNotCreate, isReferring, tableFields } from "../dml/change-work.ts";
@@ -19,6 +19,7 @@ import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { CatchUpTarget, RoundReads } from "./catch-up.ts";
 import { NewEntries } from "./new-entries.ts";
+import { orphanRows } from "./orphan-rows.ts";
 import { hasDerivedKeys, TableCopy } from "./table-copy.ts";
 
 export interface StoredRowsOptions {
@@ -47,6 +48,8 @@ type EntryChanges = (
   rows: readonly StoredRow[],
   reads: RoundReads,
 ) => Promise<{ readonly removed: readonly Uint8Array[]; readonly added: readonly TableEntry[] }>;
+
+const isReference = (constraint: Constraint): constraint is Reference => constraint.type === "foreign-key";
 
 export class StoredRows implements RowChanges {
   readonly #options: StoredRowsOptions;
@@ -139,7 +142,34 @@ export class StoredRows implements RowChanges {
 
   async checkRows(table: Table, checks: RowChecks): Promise<void> {
     const reads = this.#reads();
-    const check = this.#checksOf(table, checks, checks.usesOneSnapshot === true ? reads : undefined);
+    const parents = checks.usesOneSnapshot === true ? reads : undefined;
+    const references = checks.constraints.filter(isReference);
+    // For a few children, lookups are cheaper than reading all parents.
+    const joins =
+      parents !== undefined && references.length > 0 && (await this.hasMoreRows(table, this.#sizes.largeKeys));
+    const constraints = joins ? checks.constraints.filter((it) => !isReference(it)) : checks.constraints;
+    if (constraints.length + checks.notNull.length > 0)
+      await this.#checkEachRow(table, { ...checks, constraints }, reads, parents);
+    for (const reference of joins ? references : []) await this.#checkByJoin(table, reference, reads);
+  }
+
+  async #checkByJoin(table: Table, reference: Reference, reads: StatementReads): Promise<void> {
+    const { execution } = this.#options;
+    const context = this.#options.context();
+    const { writes, session } = execution;
+    const orphans = orphanRows(table, reference, context, { ...execution, reads });
+    try {
+      for (let rows = await orphans.next(); rows !== undefined; rows = await orphans.next()) {
+        const checks = rows.map((values) => ({ type: "child" as const, table, reference, values }));
+        await checkChildren(checks, { ...context, session, writes }, { parents: reads });
+      }
+    } finally {
+      await orphans.close();
+    }
+  }
+
+  async #checkEachRow(table: Table, checks: RowChecks, reads: StatementReads, parents?: StatementReads): Promise<void> {
+    const check = this.#checksOf(table, checks, parents);
     const reader = new TableWriter(this.#options.context(), table).reader();
     const add = (page: readonly StoredRow[]): Promise<void> =>
       check(page.map(([, stored]) => reader.open(stored).values()));
@@ -157,7 +187,7 @@ export class StoredRows implements RowChanges {
     const context = this.#options.context();
     const positions = notNull.map((number) => table.columns.findIndex((column) => column.number === number));
     const expressions = planChecks(context, table, constraints);
-    const references = constraints.filter((constraint): constraint is Reference => constraint.type === "foreign-key");
+    const references = constraints.filter(isReference);
     return async (rows) => {
       for (const row of rows) {
         for (const position of positions) {

@@ -1,0 +1,50 @@
+/**
+ * Finds the rows that violate a foreign key with one anti join, instead of a lookup for each row.
+ * Source  PostgreSQL 15, RI_Initial_Check() in src/backend/utils/adt/ri_triggers.c.
+ *
+ * orphan-rows/complete. Every row that needs a parent and has none is returned. The caller checks the returned rows
+ *     like any other child, and reports the error.
+ */
+import { assert } from "../../base/assert.ts";
+import type { Table } from "../catalog/relation.ts";
+import { integers } from "../ddl/wider-types.ts";
+import type { Reference } from "../dml/constraint-check.ts";
+import { qualifiedName } from "../dml/references.ts";
+import { quotedName } from "../functions/quote.ts";
+import { planQuery } from "../query/plan-query.ts";
+import type { Execution, PlanContext, QueryRows } from "../query/query-plan.ts";
+import { as } from "../syntax/node-tag.ts";
+import { parseStatements } from "../syntax/parse-statement.ts";
+import { requireType } from "../values/sql-type.ts";
+
+/** The rows have the values of the foreign key. `execution.reads` is the snapshot of both tables. */
+export function orphanRows(child: Table, reference: Reference, context: PlanContext, execution: Execution): QueryRows {
+  const text = orphanQuery(child, reference, context);
+  const select = as(parseStatements(text)[0]?.node, "SelectStmt");
+  assert(select !== undefined, "the text is a query");
+  return planQuery(select, text, context).run(execution);
+}
+
+function orphanQuery(child: Table, reference: Reference, context: PlanContext): string {
+  const { catalog, statistics } = context;
+  const parent = catalog.tableOf(reference.parent);
+  assert(parent !== undefined, "a foreign key has a parent table", { reference: reference.name });
+  const pairs = reference.columns.map((number, i) => {
+    const own = child.columns.find((column) => column.number === number);
+    const other = parent.columns.find((column) => column.number === reference.parentColumns[i]);
+    assert(own !== undefined && other !== undefined, "a foreign key has its columns", { reference: reference.name });
+    // As in a lookup, the parent's type decides what is equal.
+    const needsCast = own.type !== other.type && !(integers.includes(own.type) && integers.includes(other.type));
+    const cast = needsCast ? `::pg_catalog.${quotedName(requireType(catalog.types, other.type).name)}` : "";
+    return { value: `c.${quotedName(own.name)}`, key: quotedName(other.name), cast };
+  });
+  const needsParent = pairs
+    .map(({ value }) => `${value} IS NOT NULL`)
+    .join(reference.match === "full" ? " OR " : " AND ");
+  // Without statistics a table that was just loaded counts as small. OFFSET keeps the planner from choosing lookups.
+  const fence = statistics?.tables.has(child.rows.storage) === true ? "" : " OFFSET 0";
+  const parents = `SELECT ${pairs.map(({ key }) => key).join(", ")} FROM ${qualifiedName(parent, catalog)}${fence}`;
+  const matches = pairs.map(({ value, key, cast }) => `p.${key} = ${value}${cast}`).join(" AND ");
+  return `SELECT ${pairs.map(({ value }) => value).join(", ")} FROM ${qualifiedName(child, catalog)} c
+    WHERE (${needsParent}) AND NOT EXISTS (SELECT FROM (${parents}) p WHERE ${matches})`;
+}
