@@ -16,6 +16,7 @@ import { bulkPart, diskPart, initPart, scanPart } from "./lib/sql-bulk.ts";
 import { growthPart } from "./lib/sql-growth.ts";
 import { largeTablePage, measureLargeTable } from "./lib/sql-large-table.ts";
 import { type PartContext, type PartOptions, rowCountOf, SqlReport } from "./lib/sql-report.ts";
+import { restorePart } from "./lib/sql-restore.ts";
 import { althingName, startAlthing, startPostgres } from "./lib/sql-servers.ts";
 import { orderEntryPart, pgbenchPart, sysbenchPart } from "./lib/sql-short.ts";
 import { startPage } from "./lib/sql-start.ts";
@@ -27,7 +28,7 @@ type Part = (context: PartContext) => Promise<void> | void;
 /** The parts that run without `--only`. */
 const DEFAULT_PARTS = "init,bulk,scan,tpch,pgbench,order-entry,sysbench,application,disk";
 const TIMEOUT_SECONDS = 240;
-const GROWTH_TIMEOUT_SECONDS = 3_600;
+const LONG_TIMEOUT_SECONDS = 3_600;
 
 function partsOf(directory: string, flags: { readonly scale: string; readonly times: string }): Map<string, Part> {
   return new Map<string, Part>([
@@ -41,6 +42,7 @@ function partsOf(directory: string, flags: { readonly scale: string; readonly ti
     ["application", applicationPart],
     ["disk", diskPart],
     ["growth", growthPart],
+    ["restore", restorePart],
     [
       "large",
       async (context) => {
@@ -126,7 +128,8 @@ export async function benchSql(args: readonly string[]): Promise<void> {
     directory,
   };
   for (const { name, part } of selected) {
-    const timeoutSeconds = values.timeout ?? (name === "growth" ? GROWTH_TIMEOUT_SECONDS : TIMEOUT_SECONDS);
+    const timeoutSeconds =
+      values.timeout ?? (name === "growth" || name === "restore" ? LONG_TIMEOUT_SECONDS : TIMEOUT_SECONDS);
     await runPart(name, part, run, Number(timeoutSeconds));
   }
   const page = headOf(run, args) + run.report.toMarkdown();
