@@ -437,34 +437,6 @@ export const sqlMutants: readonly Mutant[] = [
     why: "a null is written while SET NOT NULL checks the other rows",
   },
   {
-    name: "living-key-withdrawn",
-    engine: "unit",
-    invariant: "online-ddl/index-withdrawn",
-    test: alterOnline,
-    edits: [
-      {
-        file: "src/sql/catalog/announced-checks.ts",
-        find: 'hasState(error, "55P03")) return false',
-        replace: 'hasState(error, "55P03")) return true',
-      },
-    ],
-    why: "the index of a running ADD UNIQUE is taken away",
-  },
-  {
-    name: "abandoned-key-stays",
-    engine: "unit",
-    invariant: "online-ddl/index-withdrawn",
-    test: alterOnline,
-    edits: [
-      {
-        file: "src/sql/catalog/announced-checks.ts",
-        find: " + claimedIndexes(catalog).length === 0",
-        replace: " === 0",
-      },
-    ],
-    why: "a key whose statement has died rejects rows permanently",
-  },
-  {
     name: "moved-row-logged-once",
     engine: "unit",
     invariant: "change-log/complete",

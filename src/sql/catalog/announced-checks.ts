@@ -7,10 +7,6 @@
  *
  * Withdrawing needs no table lock. A writer with the older catalog only checks more than it has to.
  *
- * online-ddl/index-withdrawn. The index of an ADD UNIQUE is withdrawn if its statement ends without publishing it. The
- *     backfill spans many transactions, which cannot hold the catalog lock. So the statement holds its own lock, the
- *     claim, from before the announcement. If the claim is free, the statement has ended.
- *
  * online-ddl/log-withdrawn. A change log (ADR 49) is withdrawn if no statement uses it. A statement that uses it holds
  *     the catalog lock, as in online-ddl/check-resolved. The log's storage is discarded only under the table lock, or a
  *     writer could add an entry after the cleanup. The wait for that lock is short, because new writers queue behind
@@ -23,7 +19,7 @@ import { hasState, SqlError } from "../sql-error.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { CatalogChange } from "./catalog-change.ts";
-import { type CatalogStore, garbageKey } from "./catalog-store.ts";
+import { type CatalogStore } from "./catalog-store.ts";
 import type { CatalogVersion } from "./catalog-version.ts";
 import type { Oid, Table } from "./relation.ts";
 
@@ -72,39 +68,6 @@ async function withdrawLog(transaction: SqlTransaction, change: CatalogChange, t
   change.put(withoutLog(change, table));
 }
 
-/** online-ddl/index-withdrawn: the indexes that have a claim. */
-function claimedIndexes(catalog: CatalogVersion): readonly { table: Oid; index: Oid; claim: number }[] {
-  return catalog
-    .tables()
-    .flatMap((it) =>
-      it.indexes.flatMap(({ oid, claim }) => (claim === undefined ? [] : { table: it.oid, index: oid, claim })),
-    );
-}
-
-/** online-ddl/index-withdrawn: `holder` keeps the claim until it ends. A claim is a storage id, never reused. */
-export async function acquireClaim(holder: SqlTransaction, store: CatalogStore): Promise<number> {
-  const claim = await store.allocateStorageId();
-  await holder.statement().getLocked([garbageKey(claim)], "update");
-  return claim;
-}
-
-/** Starts a transaction with a short lock timeout. */
-export const shortWaitTransaction = (service: TransactionService): SqlTransaction =>
-  new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: LOCK_MS });
-
-async function isFree(service: TransactionService, claim: number): Promise<boolean> {
-  const transaction = shortWaitTransaction(service);
-  try {
-    await transaction.statement().getLocked([garbageKey(claim)], "share");
-    return true;
-  } catch (error) {
-    if (hasState(error, "55P03")) return false;
-    throw error;
-  } finally {
-    transaction.rollBack();
-  }
-}
-
 /** Drops an index whose backfill failed. The table lock waits for writers that are still adding entries. */
 export async function withdrawIndex(change: CatalogChange, of: { table: Oid; index: Oid }): Promise<void> {
   const table = change.catalog.tableOf(of.table);
@@ -117,16 +80,12 @@ export async function withdrawIndex(change: CatalogChange, of: { table: Oid; ind
 
 /** Withdraws in a separate transaction. If the catalog is locked or unavailable, `withdrawAbandoned` retries. */
 export async function tryWithdrawing(service: TransactionService, store: CatalogStore, database: Oid): Promise<void> {
-  const transaction = shortWaitTransaction(service);
+  const transaction = new SqlTransaction(service, { level: "read-committed", lockTimeoutMs: LOCK_MS });
   try {
-    const catalog = await store.current(database);
-    const free = new Set<number>();
-    for (const { claim } of claimedIndexes(catalog)) if (await isFree(service, claim)) free.add(claim);
-    if (announcedTables(catalog).length + loggedTables(catalog).length + free.size === 0) return;
+    if (hasNoAnnouncement(await store.current(database))) return;
     const statement = transaction.statement();
     const change = await CatalogChange.begin(database, store, statement, undefined);
     withdrawChecks(change);
-    for (const it of claimedIndexes(change.catalog)) if (free.has(it.claim)) await withdrawIndex(change, it);
     for (const table of loggedTables(change.catalog)) await withdrawLog(transaction, change, table);
     await change.finish();
     await statement.finish();
@@ -155,7 +114,7 @@ export function withdrawAbandoned(ports: TaskPorts, service: TransactionService,
 }
 
 const hasNoAnnouncement = (catalog: CatalogVersion): boolean =>
-  announcedTables(catalog).length + loggedTables(catalog).length + claimedIndexes(catalog).length === 0;
+  announcedTables(catalog).length + loggedTables(catalog).length === 0;
 
 /** Reloads the catalogs. Otherwise the first writer would hit the announcement, however long ago its node died. */
 async function refresh(store: CatalogStore): Promise<void> {

@@ -145,8 +145,6 @@ export interface Index extends StoredIndex {
    * `public` ones are read.
    */
   readonly state: "delete-only" | "write-only" | "public";
-  /** Set while ADD UNIQUE backfills the index: the id that the statement holds a lock on (`announced-checks.ts`). */
-  readonly claim?: number;
   /** USING hash. The entries are still ordered. */
   readonly isHash?: boolean;
   readonly parameters?: StorageParameters;

@@ -4,7 +4,6 @@
  *         messages.
  */
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
-import { assert } from "../../base/assert.ts";
 import { announcedTables } from "../catalog/announced-checks.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
@@ -18,7 +17,6 @@ import { checkDefault, checkGenerated, defineColumn, withOldDefault } from "./co
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { dropDependents, dropSequences, isOfType, withoutReferences } from "./dependents.ts";
-import { type AnnouncedIndex, publishIndex } from "./indexes.ts";
 import { uniqueName } from "./object-names.ts";
 import { alterTag } from "./rename.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
@@ -28,12 +26,10 @@ import { changeRows, dropColumn, noWork, readsColumn, type TableWork } from "./t
 import { needsColumn } from "./view-columns.ts";
 import { integers, isWider } from "./wider-types.ts";
 
-/** For a statement that adds only checks, or one unique key. */
+/** For a statement that adds only checks. */
 export interface Online {
-  /** With more rows than this, constraints are only announced, and `publishChecks` or `publishKey` must follow. */
+  /** With more rows than this, constraints are only announced, and `publishChecks` must follow. */
   readonly smallTableRows: number;
-  /** Acquires the claim for a unique key. */
-  readonly claim?: () => Promise<number>;
 }
 
 export async function alterTable(
@@ -41,7 +37,7 @@ export async function alterTable(
   statement: AlterTableStmt,
   online?: Online,
   startOnline?: OnlineStart,
-): Promise<{ readonly tag: string; readonly announced?: number; readonly index?: AnnouncedIndex }> {
+): Promise<{ readonly tag: string; readonly announced?: number }> {
   const tag = alterTag(statement.objtype);
   if (statement.objtype === "OBJECT_TYPE") throw notSupported("changing the attributes of a type");
   const found = ddl.find(statement.relation);
@@ -66,17 +62,10 @@ export async function alterTable(
     table = await alter(ddl, table, command, work);
   }
   if (work.newTypes.size > 0) table = withNewTypes(ddl, table, work);
-  const hasChecks = work.newConstraints.length + work.newNotNull.length + work.newIndexes.length > 0;
+  const hasChecks = work.newConstraints.length + work.newNotNull.length > 0;
   if (online === undefined || !hasChecks || !(await ddl.rows.hasMoreRows(found, online.smallTableRows))) {
     await changeRows(ddl, found, table, work, onlyValidates ? undefined : startOnline);
     return { tag };
-  }
-  const [index] = work.newIndexes;
-  if (index !== undefined) {
-    assert(online.claim !== undefined, "a key is announced with a claim");
-    const claimed: Index = { ...index, state: "write-only", claim: await online.claim() };
-    ddl.change.put({ ...found, indexes: [...found.indexes, claimed] });
-    return { tag, index: { table: found.oid, index: index.oid, name: index.name } };
   }
   const constraints = work.newConstraints.map(({ oid }) => oid);
   const announced = { id: ddl.change.newOid(), constraints, notNull: work.newNotNull };
@@ -94,16 +83,6 @@ export async function publishChecks(ddl: DdlContext, id: number): Promise<boolea
   await ddl.rows.checkRows(table, { notNull, constraints, usesOneSnapshot: true });
   const columns = table.columns.map((it) => (notNull.includes(it.number) ? { ...it, isNotNull: true } : it));
   ddl.change.put({ ...withValidated(table, announced.constraints, true), columns });
-  return true;
-}
-
-/** Attaches the backfilled index to its key constraint. Returns false if the index was dropped or withdrawn. */
-export async function publishKey(ddl: DdlContext, announced: AnnouncedIndex): Promise<boolean> {
-  const published = publishIndex(ddl, announced);
-  if (published === undefined) return false;
-  const { name } = published.index;
-  const node = { contype: "CONSTR_UNIQUE", conname: name, indexname: name, location: -1 } as const;
-  ddl.change.put((await addConstraint(ddl, published.table, node)).table);
   return true;
 }
 

@@ -49,8 +49,7 @@ export function publishIndex(ddl: DdlContext, announced: AnnouncedIndex): TableI
   const found = ddl.change.catalog.tableOf(announced.table);
   const before = found?.indexes.find(({ oid }) => oid === announced.index);
   if (found === undefined || before === undefined) return undefined;
-  const { claim: _, ...rest } = before;
-  const index: Index = { ...rest, state: "public" };
+  const index: Index = { ...before, state: "public" };
   const table = { ...found, indexes: found.indexes.map((one) => (one === before ? index : one)) };
   ddl.change.put(table);
   return { table, index };

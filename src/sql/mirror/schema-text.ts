@@ -159,10 +159,7 @@ export class SchemaText {
       ...table.constraints.flatMap((constraint) =>
         constraint.type === "foreign-key" ? [] : this.#constraint(table, constraint),
       ),
-      // The index of an ADD UNIQUE that may still fail must not get into a dump.
-      ...table.indexes.flatMap((index) =>
-        constrained.has(index.oid) || index.claim !== undefined ? [] : this.#index(table, index),
-      ),
+      ...table.indexes.flatMap((index) => (constrained.has(index.oid) ? [] : this.#index(table, index))),
       ...commentOn("TABLE", name, table.comment),
       ...table.columns.flatMap((column) => commentOn("COLUMN", `${name}.${quotedName(column.name)}`, column.comment)),
     ];

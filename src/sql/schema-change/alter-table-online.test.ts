@@ -30,7 +30,7 @@ async function setUp(isStill = false) {
     };
     return { hasStopped: gate.pages >= stopsAt, goOn };
   };
-  return { server, a, b, starts, gateway: still.transactions };
+  return { server, a, b, starts };
 }
 
 /**
@@ -104,13 +104,13 @@ describe.each(checks)("%s, and %s", (command, breaks, sqlState) => {
   });
 });
 
-describe("ADD UNIQUE", () => {
-  const text = "alter table t add constraint k unique (s)";
+describe("CREATE UNIQUE INDEX CONCURRENTLY", () => {
+  const text = "create unique index concurrently k on t (s)";
   const breaks = "insert into t values (8, 8, 'same'), (9, 9, 'same')";
 
   /** The first batch has its entries, and the second one waits for the row 3, which is locked. */
-  async function halfWay(isStill = false) {
-    const { server, a, b, gateway } = await setUp(isStill);
+  async function halfWay() {
+    const { server, a, b } = await setUp();
     await b.run("update t set s = id");
     const holder = await lockRow(server);
     const result = a.start(text);
@@ -119,7 +119,7 @@ describe("ADD UNIQUE", () => {
       holder.rollBack();
       return (await server.until(result))[0];
     };
-    return { server, a, b, ends, gateway };
+    return { server, b, ends };
   }
 
   test("lets writers continue during the backfill, and they enforce the key", async () => {
@@ -131,10 +131,10 @@ describe("ADD UNIQUE", () => {
       "UPDATE 1",
     ]);
     expect(await b.run("insert into t values (6, 6, '2')")).toEqual([expect.stringMatching(/^23505 .*"k"/)]);
-    expect(await ends()).toBe("ALTER TABLE");
+    expect(await ends()).toBe("CREATE INDEX");
     await server.cluster.pass(20_000);
     const all = "insert into t select 10 + i, 0, i from generate_series(1, 5) i";
-    expect(await b.run(`${all} on conflict on constraint k do nothing returning s`)).toEqual(["1"]);
+    expect(await b.run(`${all} on conflict (s) do nothing returning s`)).toEqual(["1"]);
   });
 
   test("fails for a row that was written meanwhile like one without an entry, and leaves nothing", async () => {
@@ -154,7 +154,7 @@ describe("ADD UNIQUE", () => {
     expect(await b.run("update t set id = -6 where id = 6")).toEqual([expect.stringMatching(/^23505 .*"k"/)]);
     await b.run("delete from t where id = 6");
     holder.rollBack();
-    expect(await server.until(result)).toEqual(["ALTER TABLE"]);
+    expect(await server.until(result)).toEqual(["CREATE INDEX"]);
     expect(await b.run("select id from t where s = '5'")).toEqual(["-5"]);
     expect(await b.run("insert into t values (7, 7, '5')")).toEqual([expect.stringMatching(/^23505 .*"k"/)]);
   });
@@ -162,40 +162,6 @@ describe("ADD UNIQUE", () => {
   test("gives its index to no reference before it is filled", async () => {
     const { b } = await halfWay();
     expect((await b.run("create table u (s text references t (s))"))[0]).toMatch(/^42830/);
-  });
-
-  test("is done in one step if its index is dropped meanwhile", async () => {
-    const { server, b, ends } = await halfWay();
-    const dropping = b.start("set lock_timeout = 0; drop index k");
-    await server.cluster.pass(100);
-    expect(await ends()).toBe("ALTER TABLE");
-    expect((await server.until(dropping)).at(-1)).toBe("DROP INDEX");
-    expect((await b.run(breaks))[0]).toMatch(/^23505/);
-  });
-
-  test("online-ddl/index-withdrawn: leaves nothing after a cancel, although a writer was in the way", async () => {
-    const { server, a, b, ends } = await halfWay();
-    await b.run("begin; insert into t values (4)");
-    a.session.cancel();
-    await server.cluster.pass(3_000);
-    expect(await ends()).toMatch(/^57014/);
-    await b.run("commit");
-    await server.cluster.pass(6_000);
-    expect(await b.run(breaks)).toEqual(["INSERT 0 2"]);
-  });
-
-  test("online-ddl/index-withdrawn: leaves nothing after its node has died, although no other one has seen the index", async () => {
-    const { server, b, gateway } = await halfWay(true);
-    void gateway?.close();
-    await server.cluster.pass(30_000);
-    expect(await b.run(breaks)).toEqual(["INSERT 0 2"]);
-  });
-
-  test("online-ddl/index-withdrawn: leaves nothing soon after its node has become unresponsive", async () => {
-    const { server, b } = await halfWay(true);
-    expect((await b.run(breaks))[0]).toMatch(/^23505/);
-    await server.cluster.pass(15_000);
-    expect(await b.run(breaks)).toEqual(["INSERT 0 2"]);
   });
 });
 

@@ -1,6 +1,6 @@
 /**
- * Online ALTER TABLE for a statement that is alone in its transaction and only adds checks or one unique key. Other
- * transactions can write the table while its rows are validated (ADR 43).
+ * Online ALTER TABLE for a statement that is alone in its transaction and only adds checks. Other transactions can
+ * write the table while its rows are validated (ADR 43).
  * Source  the intermediate states of a schema change: Rae et al. 2013, section 3.
  *
  * 1. The checks are announced in a separate transaction, under the table lock. From then on every writer enforces them.
@@ -8,19 +8,16 @@
  *
  * online-ddl/check-holds. When a check is published, every row satisfies it: the row was either written after step 1 or
  *     validated in step 2.
- *
- * ADD UNIQUE announces its index instead, which is backfilled as in `create-index-online.ts` and then published
- * together with its constraint.
  */
 import type { AlterTableStmt } from "@pgsql/types";
-import { acquireClaim, shortWaitTransaction, tryWithdrawing } from "../catalog/announced-checks.ts";
-import { alterTable, publishChecks, publishKey } from "../ddl/alter-table.ts";
+import { tryWithdrawing } from "../catalog/announced-checks.ts";
+import { alterTable, publishChecks } from "../ddl/alter-table.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import type { StatementRun } from "../state/portal.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
-import { BACKFILL_BATCH_ROWS, fillOnline } from "./create-index-online.ts";
+import { BACKFILL_BATCH_ROWS } from "./create-index-online.ts";
 
 /** The work of a DDL statement. `announced`: the id of the checks that it announced earlier. */
 export interface Definition {
@@ -29,7 +26,7 @@ export interface Definition {
 }
 
 /** A foreign key with CASCADE or SET does not qualify: it would change rows while its statement can still fail. */
-function addsOnlyChecks({ cmds = [] }: AlterTableStmt): boolean {
+export function addsOnlyChecks({ cmds = [] }: AlterTableStmt): boolean {
   return cmds.every((node) => {
     const { subtype, def } = as(node, "AlterTableCmd") ?? {};
     if (subtype !== "AT_AddConstraint") return subtype === "AT_SetNotNull";
@@ -37,41 +34,6 @@ function addsOnlyChecks({ cmds = [] }: AlterTableStmt): boolean {
     const changesRows = [fk_upd_action, fk_del_action].some((action) => action !== "a" && action !== "r");
     return skip_validation !== true && (contype === "CONSTR_CHECK" || (contype === "CONSTR_FOREIGN" && !changesRows));
   });
-}
-
-/** Excludes deferrable keys: their entries are counted at the writer's commit, which backfill batches cannot do. */
-function addsOneKey({ cmds = [] }: AlterTableStmt): boolean {
-  const { subtype, def } = as(cmds[0], "AlterTableCmd") ?? {};
-  const { contype, deferrable, indexname } = as(def, "Constraint") ?? {};
-  const isKey = subtype === "AT_AddConstraint" && contype === "CONSTR_UNIQUE";
-  return cmds.length === 1 && isKey && deferrable !== true && indexname === undefined;
-}
-
-export const mayBeOnline = (node: AlterTableStmt): boolean => addsOnlyChecks(node) || addsOneKey(node);
-
-/** online-ddl/index-withdrawn. */
-async function addKeyOnline(
-  session: SessionContext,
-  statement: ParsedStatement,
-  node: AlterTableStmt,
-): Promise<string> {
-  const { runner, services, database } = session;
-  const { backfillBatchRows: smallTableRows = BACKFILL_BATCH_ROWS, transactions, store } = services;
-  // An earlier run of this statement may have just crashed and left its name in use
-  await tryWithdrawing(transactions, store, database.oid);
-  const holder = shortWaitTransaction(transactions);
-  try {
-    const online = { smallTableRows, claim: () => acquireClaim(holder, store) };
-    const { tag, index } = await runner.runDdlSeparately(statement, (ddl) => alterTable(ddl, node, online));
-    if (index === undefined) return tag;
-    await fillOnline(session, statement, index);
-    // If the index is gone, fall back to the single-step ALTER TABLE, with its errors.
-    return await runner.runDdlSeparately(statement, async (ddl) =>
-      (await publishKey(ddl, index)) ? tag : (await alterTable(ddl, node)).tag,
-    );
-  } finally {
-    holder.rollBack();
-  }
 }
 
 /** `define` runs and commits the session's transaction. */
@@ -84,7 +46,6 @@ export async function alterTableOnline(
   const { runner, services, database } = session;
   const { backfillBatchRows: smallTableRows = BACKFILL_BATCH_ROWS } = services;
   try {
-    if (addsOneKey(node)) return { type: "done", tag: await addKeyOnline(session, statement, node) };
     const { tag, announced } = await runner.runDdlSeparately(statement, (ddl) =>
       alterTable(ddl, node, { smallTableRows }),
     );

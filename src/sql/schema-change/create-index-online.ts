@@ -55,11 +55,7 @@ export async function createIndexOnline(
 }
 
 /** Step 2. Also returns if the index is dropped. */
-export async function fillOnline(
-  session: SessionContext,
-  statement: ParsedStatement,
-  index: AnnouncedIndex,
-): Promise<void> {
+async function fillOnline(session: SessionContext, statement: ParsedStatement, index: AnnouncedIndex): Promise<void> {
   const { runner, services } = session;
   const { backfillBatchRows = BACKFILL_BATCH_ROWS } = services;
   try {

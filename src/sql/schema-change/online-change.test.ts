@@ -115,6 +115,7 @@ const forms = [
   ["alter table t drop constraint t_pkey", "select count(*) from t"],
   ["alter table t drop constraint t_pkey, add m serial primary key", "select count(distinct m) from t"],
   ["alter table t drop constraint t_pkey, add primary key (n, id)", "select id from t"],
+  ["alter table t add unique (n)", "update t set n = 8"],
   ["alter table t add unique (n) deferrable", "update t set n = 8"],
   ["alter table t add unique (n), add check (id < 99), alter n set not null", "update t set n = 8"],
   ["create index on t (p, n) include (s)", "select s from t where p = 2 and n = 22"],

@@ -41,7 +41,7 @@ import { CatalogQueries } from "../mirror/catalog-queries.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
-import { alterTableOnline, type Definition, mayBeOnline } from "../schema-change/alter-table-online.ts";
+import { addsOnlyChecks, alterTableOnline, type Definition } from "../schema-change/alter-table-online.ts";
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { changeOnline } from "../schema-change/online-change.ts";
 import { hasState, readOnly, SqlError } from "../sql-error.ts";
@@ -147,7 +147,7 @@ export class StatementRunner implements StatementServices {
     ) {
       const define = async (definition: Definition): Promise<StatementRun> =>
         await runCoroutine(this.#runWithRetry(statement, options, true, definition));
-      return "AlterTableStmt" in node && mayBeOnline(node.AlterTableStmt)
+      return "AlterTableStmt" in node && addsOnlyChecks(node.AlterTableStmt)
         ? alterTableOnline(session, statement, node.AlterTableStmt, define)
         : changeOnline(session, statement, define);
     }
