@@ -83,4 +83,18 @@ export const largeStatementMutants: readonly Mutant[] = [
     edits: [{ file: "src/sql/schema-change/orphan-rows.ts", find: '? " OR " :', replace: '? " AND " :' }],
     why: "ADD FOREIGN KEY with MATCH FULL accepts a mix of nulls and values in a large table",
   },
+  {
+    name: "spilled-changed-rows-forgotten",
+    engine: "unit",
+    invariant: "changed-rows/once",
+    test: largeWrites,
+    edits: [
+      {
+        file: "src/sql/dml/changed-rows.ts",
+        find: "compareBytes((chunks[middle] as Chunk).first, key) <= 0",
+        replace: "compareBytes((chunks[middle] as Chunk).first, key) < 0",
+      },
+    ],
+    why: "a statement changes a row that its WITH clause has already changed",
+  },
 ];

@@ -24,6 +24,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { AffectedRows } from "./affected-rows.ts";
+import type { ChangedRows } from "./changed-rows.ts";
 import { type ConstraintCheck, type KeyCheck, type Reference, spillChecks } from "./constraint-check.ts";
 import { isSame, type TypedColumns } from "./same-value.ts";
 
@@ -58,6 +59,8 @@ export class ChangeWork {
   #keptChecks = 0;
   /** Set by ON CONFLICT DO UPDATE. */
   affected: AffectedRows | undefined;
+  /** Set if the statement updates or deletes in a table twice. */
+  changedRows: ChangedRows | undefined;
   /** For a large statement: by table writer, a function that finds the values of a duplicate key in its table. */
   describers: Map<object, (key: Uint8Array) => Promise<UniqueEntry | undefined>> | undefined;
 

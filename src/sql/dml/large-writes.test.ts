@@ -211,6 +211,29 @@ test("orphan-rows/complete: a join validates a foreign key as lookups do", async
   }
 });
 
+test.each([1, 3])("changed-rows/once: a statement changes a table twice, in batches of %i", async (size) => {
+  const [small, large] = [await open(), await open(withBatchesOf(size))];
+  const upsert = (where: string): string =>
+    `insert into t select i, -i from generate_series(1, 25) i where ${where} on conflict (id) do update set n = 7`;
+  const statements = [
+    ["with a as (update t set n = n where id % 2 = 0) update t set n = 1", "UPDATE 10"],
+    ["with a as (update t set id = id + 2 where id % 2 = 0) delete from t where u > 4", "DELETE 8"],
+    ["with a as (delete from t where u > 15), b as (update t set u = u + 5 returning 1) select count(*) from b", "15"],
+    [`with a as (delete from t where id % 3 = 0) ${upsert("true")}`, "INSERT 0 25"],
+    [`with a as (${upsert("i % 4 = 0")}) delete from t`, "DELETE 15"],
+    [`with a as (update t set n = n where id < 10) ${upsert("i > 8")}`, "21000"],
+  ] as const;
+  for (const { session } of [small, large])
+    await session.run("create table t (id int primary key, u int unique, n int)");
+  for (const [sql, expected] of statements) {
+    for (const { session } of [small, large]) {
+      await session.run("delete from t; insert into t select i, i, 0 from generate_series(1, 20) i");
+      expect((await session.run(sql))[0]?.replace(/^21000 .*/s, "21000"), sql).toBe(expected);
+    }
+    expect(await large.stored(), sql).toEqual(await small.stored());
+  }
+});
+
 describe("target-stream/recheck", () => {
   async function setUp() {
     const { server, session: a } = await open(withBatchesOf(2));

@@ -27,8 +27,9 @@ const hasManyChecks = ({ work, session }: ChangeExecution): boolean => work.newC
 async function bound(execution: ChangeExecution, method: "spill" | "flush" | undefined): Promise<void> {
   const { statement, work } = execution;
   if (hasManyChecks(execution)) await work.spillChecks(statement.large);
+  await work.changedRows?.spillIfFull();
   if (method !== undefined) await rejectDuplicate(statement.writes[method](), execution);
-  if (method === "flush" && statement.writes.mode !== "memory") await work.forgetKeys(statement.large);
+  if (method === "flush") await work.forgetKeys(statement.large);
 }
 
 /** Ends the statement's writes. Fails with 23505 or 21000. */

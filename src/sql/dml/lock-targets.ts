@@ -8,7 +8,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
 import { spillWrites } from "./large-writes.ts";
 import type { ChangeRun } from "./planned-change.ts";
-import { applyChange, changeOf, type TargetChange } from "./target-change.ts";
+import { applyChange, changeOf, keyOfTarget, type TargetChange } from "./target-change.ts";
 import { TargetStream } from "./target-stream.ts";
 
 /**
@@ -33,7 +33,7 @@ function* changeRows(
 ): Coroutine<number> {
   const { targets, writer, strength } = plan;
   const { table } = targets;
-  const { session, writes } = execution;
+  const { session, work } = execution;
   const { budget } = execution.environment;
   const source = targets.run(execution);
   let count = 0;
@@ -57,7 +57,9 @@ function* changeRows(
       }
       const results: SqlRow[] = [];
       let fullAt = budget.createdBytes + BATCH_BYTES;
-      for (const row of isOutdated ? [] : rows.filter((each) => !writes.hasReplaced(each[0] as Uint8Array))) {
+      const { changedRows } = work;
+      for (const row of isOutdated ? [] : rows) {
+        if (changedRows !== undefined && (yield* awaited(changedRows.has(keyOfTarget(row))))) continue;
         const change = changeOf(plan, row, execution);
         const applied = applyChange(
           plan,
@@ -93,7 +95,7 @@ function runsOf(
 ): readonly { readonly strength: LockStrength; readonly keys: readonly Uint8Array[] }[] {
   const runs: { readonly strength: LockStrength; readonly keys: Uint8Array[] }[] = [];
   for (const row of rows) {
-    const key = row[0] as Uint8Array; // the first column of target rows
+    const key = keyOfTarget(row);
     const strength = typeof strengthOf === "string" ? strengthOf : strengthOf(row);
     const last = runs.at(-1);
     if (last?.strength === strength) last.keys.push(key);

@@ -65,6 +65,7 @@ export function planConflict(
       }
       const { key, before } = found;
       affected.found(key);
+      if ((await execution.work.changedRows?.has(key)) === true) throw affectedTwice();
       const values = await update.evaluate([...before, ...row], execution);
       if (values === undefined) continue; // rejected by WHERE
       const after = await assign(before, values, execution);

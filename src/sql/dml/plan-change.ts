@@ -12,6 +12,7 @@ import { as } from "../syntax/node-tag.ts";
 import type { MoreRows, ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { changing } from "./change-execution.ts";
+import { ChangedRows } from "./changed-rows.ts";
 import { planDelete } from "./plan-delete.ts";
 import { planInsert } from "./plan-insert.ts";
 import { planUpdate } from "./plan-update.ts";
@@ -65,17 +66,7 @@ const statementOf = (node: Node): InsertStmt | UpdateStmt | DeleteStmt =>
 function planNode(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {
   const planned = planWithoutCtes(node, change, context);
   const growth = "InsertStmt" in node ? 1 : "DeleteStmt" in node ? -1 : 0;
-  const { locksRows, updatedTables } = change.binding;
-  const run = change.within(counted(planned, growth));
-  if (!locksRows) return { ...planned, run };
-  return {
-    ...planned,
-    run: (execution, emit) => {
-      // One part has to skip the rows that another has changed. The list is complete only after planning.
-      if (new Set(updatedTables).size < updatedTables.length) changing(execution).statement.writes.mode = "memory";
-      return run(execution, emit);
-    },
-  };
+  return { ...planned, run: change.within(counted(planned, growth)) };
 }
 
 /** `growth`: by how many rows each changed row grows the table. An upsert counts as an insert. */
@@ -101,7 +92,17 @@ export function changesInWith(text: string): ChangePlanner {
       const node = statement as Node; // a parser node, by contract
       const { binding: inner } = binding as { readonly binding: { readonly context: PlanContext } };
       const change = new ChangeBinding(inner.context, text, statementOf(node), binding);
-      return planNode(node, change, inner.context);
+      const { columns, run } = planNode(node, change, inner.context);
+      const { updatedTables } = change.binding;
+      return {
+        columns,
+        run: (execution, emit) => {
+          // changed-rows/once. The list is complete only after planning.
+          if (new Set(updatedTables).size === updatedTables.length) return run(execution, emit);
+          const { work, statement } = changing(execution);
+          return (work.changedRows ??= new ChangedRows(statement.large)).record(() => run(execution, emit));
+        },
+      };
     },
   };
 }

@@ -248,6 +248,7 @@ export class TableWriter {
     const { writes, work } = execution;
     const newKey = this.#newKey(key, before, after);
     const isMoved = newKey !== key;
+    work.changedRows?.add(key);
     if (isMoved) {
       this.#recordUnique(newKey, this.#primary, after, execution);
       if (!isWritten) writes.remove(key, true);
@@ -302,6 +303,7 @@ export class TableWriter {
   /** `isWritten`: the row itself has been deleted. */
   remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution, isWritten = false): MaybePromise<void> {
     if (!isWritten) execution.writes.remove(key);
+    execution.work.changedRows?.add(key);
     this.#log(key, execution);
     if (this.#indexes.length === 0) return execution.work.recordDelete(this.table, values);
     return runCoroutine(this.#remove(key, values, execution));

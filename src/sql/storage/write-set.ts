@@ -41,9 +41,9 @@ export type SnapshotSource = (key: Uint8Array) => Promise<{ readonly at: Timesta
 
 /**
  * `sorted`: large writes are sent when the statement ends. `early`: the statement only inserts, so they may be sent
- * before. `memory`: the statement looks up its own writes, so all stay in the map.
+ * before.
  */
-export type WriteMode = "sorted" | "early" | "memory";
+export type WriteMode = "sorted" | "early";
 
 interface Change {
   readonly key: Uint8Array;
@@ -66,8 +66,6 @@ export class WriteSet {
   readonly #changes = new Map<string, Change>();
   /** The bytes in `#changes`. */
   #bytes = 0;
-  /** What is charged for `#changes` in the mode `memory`. */
-  #heldBytes = 0;
   #stream: WriteStream | undefined;
   /** The transaction's write position before this statement. Set if the statement may have written before its end. */
   #start: number | undefined;
@@ -143,9 +141,8 @@ export class WriteSet {
     return change !== undefined && change.value === undefined;
   }
 
-  /** Bounds the memory of the writes so far. Afterwards the statement is large, unless its mode is `memory`. */
+  /** Bounds the memory of the writes so far. Afterwards the statement is large. */
   async spill(): Promise<Uint8Array | undefined> {
-    if (this.mode === "memory") return this.#holdChanges();
     if (this.#stream !== undefined) return await this.#stream.spill();
     const changes = [...this.#changes.values()];
     if (changes[0] === undefined) return undefined;
@@ -165,9 +162,8 @@ export class WriteSet {
     return await stream.spill();
   }
 
-  /** Sends the writes so far, so that reads without a snapshot see them. Only charges them in the mode `memory`. */
+  /** Sends the writes so far, so that reads without a snapshot see them. */
   async flush(): Promise<Uint8Array | undefined> {
-    if (this.mode === "memory") return this.#holdChanges();
     const [first] = this.#changes.values();
     if (first !== undefined) await this.#beforeWrites(first.key);
     return await this.finish();
@@ -207,16 +203,9 @@ export class WriteSet {
     this.#clear();
   }
 
-  #holdChanges(): undefined {
-    const bytes = this.#bytes + this.#changes.size * WRITE_BYTES;
-    this.#context.large().hold(bytes - this.#heldBytes);
-    this.#heldBytes = bytes;
-  }
-
   #clear(): void {
     this.#changes.clear();
     this.#bytes = 0;
-    if (this.#heldBytes > 0) this.#holdChanges();
   }
 
   /** Sends all writes. Waits for transactions that are inserting or removing the same entries. */
