@@ -97,4 +97,28 @@ export const largeStatementMutants: readonly Mutant[] = [
     ],
     why: "a statement changes a row that its WITH clause has already changed",
   },
+  {
+    name: "increasing-keys-cascade-in-ascending-order",
+    engine: "unit",
+    invariant: "cascade-order/vacated-first",
+    test: largeWrites,
+    edits: [
+      { file: "src/sql/dml/cascade-order.ts", find: "from.map((byte) => ~byte)", replace: "from.map((byte) => byte)" },
+    ],
+    why: "after a large SET id = id + 1, children move several times and end at the wrong parent",
+  },
+  {
+    name: "opposite-cascades-in-chunks",
+    engine: "unit",
+    invariant: "cascade-order/vacated-first",
+    test: largeWrites,
+    edits: [
+      {
+        file: "src/sql/dml/cascade-order.ts",
+        find: "equalBytes(records.key, key)) return true;",
+        replace: "equalBytes(records.key, key)) return false;",
+      },
+    ],
+    why: "children move to a key whose own children move in the other direction, and later",
+  },
 ];

@@ -47,7 +47,7 @@ export const referencesOf = ({ constraints }: Table): readonly Reference[] =>
   constraints.filter((constraint): constraint is Reference => constraint.type === "foreign-key");
 
 /** The approximate memory of a pending check. */
-const CHECK_BYTES = 250;
+export const CHECK_BYTES = 250;
 
 export class ChangeWork {
   readonly #environment: SqlEnvironment;

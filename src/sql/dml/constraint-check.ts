@@ -1,14 +1,13 @@
 /**
  * Pending checks of foreign keys and deferrable keys. Many checks of one kind become one check whose other values are
  * in a temporary file.
- *
- * ON UPDATE CASCADE stays in memory, because `references.ts` has to order all cascades of a statement.
  */
 import { ByteWriter } from "../../base/bytes.ts";
 import type { Constraint, ForeignKey, Index, Table } from "../catalog/relation.ts";
 import { RowFormat } from "../query/run/row-file.ts";
 import type { SpillFile } from "../storage/spill-files.ts";
-import { requireType, type SqlTypes } from "../values/sql-type.ts";
+import { encodeKey } from "../values/key-codec.ts";
+import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { byteaType } from "../values/text-types.ts";
 
@@ -57,22 +56,40 @@ export const isUpdateCascade = (check: ConstraintCheck): boolean =>
 /** Equal for checks that differ only in their values. undefined: the check stays in memory. */
 function kindOf(check: ConstraintCheck): string | undefined {
   if (check.type === "key") return check.values && `key ${check.index.storage} ${check.isNew === true}`;
-  if (isUpdateCascade(check)) return undefined;
   return `${check.type} ${check.reference.oid} ${check.type === "parent" && check.to === undefined}`;
 }
 
-function formatOf(check: ConstraintCheck, types: SqlTypes): RowFormat {
-  if (check.type === "key") return new RowFormat([byteaType], types);
+function typesOf(check: ReferenceCheck, types: SqlTypes): readonly SqlType[] {
   const numbers = check.type === "child" ? check.reference.columns : check.reference.parentColumns;
-  const oids = numbers.map((number) => check.table.columns.find((column) => column.number === number)?.type ?? 0);
-  return new RowFormat(
-    oids.map((oid) => requireType(types, oid)),
-    types,
-  );
+  return numbers.map((number) => requireType(types, check.table.columns.find((it) => it.number === number)?.type ?? 0));
 }
 
-const valuesOf = (check: ConstraintCheck): readonly SqlValue[] =>
-  check.type === "key" ? [check.values ?? null] : check.type === "child" ? check.values : check.from;
+/** Encodes `from` or `to`. The bytes are equal exactly for equal values. */
+export function parentKeyOf(check: ParentCheck, values: readonly SqlValue[], types: SqlTypes): Uint8Array {
+  const columns = typesOf(check, types).map((type) => ({ type, isDescending: false, areNullsFirst: false }));
+  return encodeKey(values, columns, types);
+}
+
+/** The format of `valuesOf`. */
+export function formatOf(check: ConstraintCheck, types: SqlTypes): RowFormat {
+  const columns = check.type === "key" ? [byteaType] : typesOf(check, types);
+  return new RowFormat(isUpdateCascade(check) ? [...columns, ...columns] : columns, types);
+}
+
+/** Only the cascade of an update needs the new key. */
+export function valuesOf(check: ConstraintCheck): readonly SqlValue[] {
+  if (check.type !== "parent") return check.type === "key" ? [check.values ?? null] : check.values;
+  return isUpdateCascade(check) ? [...check.from, ...(check.to ?? [])] : check.from;
+}
+
+/** The inverse of `valuesOf`. */
+export function withValues<C extends ConstraintCheck>(check: C, row: readonly SqlValue[]): C {
+  if (check.type !== "parent") return { ...check, values: check.type === "key" ? row[0] : row };
+  const width = row.length / 2;
+  return isUpdateCascade(check)
+    ? { ...check, from: row.slice(0, width), to: row.slice(width) }
+    : { ...check, from: row };
+}
 
 /** Returns equivalent checks: the first of each kind, and those that stay in memory. */
 export async function spillChecks(
@@ -99,16 +116,14 @@ export async function spillChecks(
 export async function* chunksOf<C extends ConstraintCheck>(
   checks: readonly C[],
   types: SqlTypes,
-): AsyncGenerator<readonly C[]> {
+): AsyncGenerator<readonly C[], void> {
   if (checks.length > 0) yield checks;
   for (const check of checks) {
     if (check.more === undefined) continue;
     const format = formatOf(check, types);
     for (const chunk of check.more.chunks) {
       const { rows } = format.readRows(await check.more.file.read(chunk), Number.POSITIVE_INFINITY);
-      // Only the cascade of an update needs the new key
-      if (check.type === "parent") yield rows.map((from) => ({ ...check, from }));
-      else yield rows.map((row) => ({ ...check, values: check.type === "key" ? row[0] : row }));
+      yield rows.map((row) => withValues(check, row));
     }
   }
 }

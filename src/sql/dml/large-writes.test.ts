@@ -234,6 +234,26 @@ test.each([1, 3])("changed-rows/once: a statement changes a table twice, in batc
   }
 });
 
+test.each([2, 5])("cascade-order/vacated-first: children follow their parents, in batches of %i", async (size) => {
+  const { session } = await open(withBatchesOf(size));
+  await session.run(`create table p (id int primary key, name int);
+    create table c (name int primary key, p int references p on delete cascade on update cascade);
+    insert into p select i, i from generate_series(1, 16) i; insert into c select name, id from p`);
+  for (const [sql, children] of [
+    ["update p set id = id + 1", 16],
+    ["update p set id = id - 3", 16],
+    ["update p set id = case when id > 8 then id + 2 else id - 2 end", 16],
+    ["update p set id = case when id = 9 then 99 when id < 9 then 17 - id else 18 - id end", 16],
+    ["with gone as (delete from p where id % 2 = 0) update p set id = id + 1", 8],
+  ] as const) {
+    await session.run("begin");
+    expect(await session.run(sql)).toEqual([`UPDATE ${children}`]);
+    const counts = "select count(*), count(id) from c left join p on (p.id, p.name) = (c.p, c.name)";
+    expect(await session.run(`${counts}; rollback`), sql).toEqual([`${children}|${children}`, "ROLLBACK"]);
+  }
+  expect((await session.run("update p set id = 17 - id"))[0]).toMatch(/^23505/);
+});
+
 describe("target-stream/recheck", () => {
   async function setUp() {
     const { server, session: a } = await open(withBatchesOf(2));

@@ -13,13 +13,18 @@ import { quotedName } from "../functions/quote.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { PREFIX_BYTES, storagePrefix } from "../storage/row-keys.ts";
 import type { StatementReads, StatementWrites, StoredValues } from "../storage/statement-reads.ts";
-import { encodeKey } from "../values/key-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeSession } from "./change-execution.ts";
 import { isReferring, missingParent, referencesOf, tableFields } from "./change-work.ts";
-import type { ChildCheck, ParentCheck, Reference, ReferenceCheck } from "./constraint-check.ts";
+import {
+  type ChildCheck,
+  type ParentCheck,
+  parentKeyOf,
+  type Reference,
+  type ReferenceCheck,
+} from "./constraint-check.ts";
 import { actionOf, keyTable, parentBatches } from "./parent-batches.ts";
 
 export interface ReferenceContext {
@@ -67,11 +72,8 @@ export async function checkReferences(checks: readonly ReferenceCheck[], context
 }
 
 /** Returns a string that is equal exactly for equal values. */
-function nameOfKey({ table, reference }: ParentCheck, values: readonly SqlValue[], context: ReferenceContext): string {
-  const types = columnTypes(context, table, reference.parentColumns);
-  const columns = types.map((type) => ({ type, isDescending: false, areNullsFirst: false }));
-  return `${reference.oid} ${keyName(encodeKey(values, columns, context.catalog.types))}`;
-}
+const nameOfKey = (check: ParentCheck, values: readonly SqlValue[], { catalog }: ReferenceContext): string =>
+  `${check.reference.oid} ${keyName(parentKeyOf(check, values, catalog.types))}`;
 
 /**
  * Orders cascades so that children move to a key only after the children of its previous owner have left it. After `SET

@@ -6,6 +6,7 @@
 import type { RangeVar } from "@pgsql/types";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { Constraint } from "../catalog/relation.ts";
+import { orderedCascades } from "../dml/cascade-order.ts";
 import {
   type ConstraintCheck,
   chunksOf,
@@ -141,18 +142,30 @@ export class ConstraintChecks {
     try {
       let catalog = await this.#setup.catalog(block);
       if (keys.length > 0) await checkKeys(keys, this.#keyContext(block, catalog));
-      // All actions come before the checks of children, as within one chunk.
-      const isSpilled = references.some(({ more }) => more !== undefined);
-      const parts = isSpilled
-        ? ["parent", "child"].map((type) => references.filter((it) => it.type === type))
-        : [references];
-      for (const part of parts) {
-        for await (const chunk of chunksOf(part, catalog.types))
-          catalog = await this.#checkReferences(chunk, block, catalog);
-      }
+      for await (const chunk of this.#chunks(references, block, catalog))
+        catalog = await this.#checkReferences(chunk, block, catalog);
     } catch (error) {
       throw afterWrites(error);
     }
+  }
+
+  /** As within one chunk, all actions come before the checks of children, and cascade-order/vacated-first holds. */
+  async *#chunks(
+    checks: readonly ReferenceCheck[],
+    block: TransactionBlock,
+    catalog: CatalogVersion,
+  ): AsyncGenerator<readonly ReferenceCheck[], void> {
+    const { types } = catalog;
+    if (checks.every(({ more }) => more === undefined)) return yield* chunksOf(checks, types);
+    const parents = checks.filter((check) => check.type === "parent");
+    const deletions = parents.filter(({ to }) => to === undefined);
+    const otherUpdates = parents.filter((check) => check.to !== undefined && !isUpdateCascade(check));
+    const children = checks.filter(({ type }) => type === "child");
+    yield* chunksOf(deletions, types);
+    for (const cascades of Map.groupBy(parents.filter(isUpdateCascade), ({ reference }) => reference.oid).values())
+      yield* orderedCascades(cascades, this.#setup.environment(block, catalog), block.transaction.large);
+    yield* chunksOf(otherUpdates, types);
+    yield* chunksOf(children, types);
   }
 
   /** Returns the catalog that it has used. */
