@@ -96,6 +96,24 @@ describe.each(["embedded", "remote"] as const)("a large transaction, %s", (kind)
     await cluster.until(cluster.db.put(keyOf(1), 1));
   });
 
+  it("moves its locks to the tablets in the middle of a call with many keys", async () => {
+    const cluster = new MemoryCluster(["m"]);
+    const db = kind === "remote" ? remoteOf(cluster) : cluster.db;
+    const many = Array.from({ length: 10_001 }, (_, i) => `k${i}`);
+    await cluster.until(db.put("k10000", 7));
+    const work = db.transaction(
+      async (tx) => {
+        expect((await tx.getMany(many, { lock: "update" })).indexOf(7)).toBe(10_000);
+        await cluster.db.get("k0"); // after the requests that release the locks in memory
+        expect(cluster.link.busy).toBeLessThan(10);
+        const other = cluster.db.transaction((it) => it.get("k0", { lock: "share", waitMs: 0 }));
+        await expect(other).rejects.toMatchObject({ code: "TXN_LOCK_TIMEOUT" });
+      },
+      { isolation: kind === "remote" ? "read committed" : "repeatable read", maxAttempts: 1 },
+    );
+    await cluster.until(work);
+  });
+
   it("flush/locks-handed-over: is retried if it has lost a lock before its first flush", async () => {
     const { cluster, db } = open();
     const work = db.transaction(

@@ -34,7 +34,7 @@ export type ScanResult = Extract<StepSuccess, { readonly type: "rows" }>;
 
 /** The maximum number of keys recorded for the next attempt (txn-runner/retry-locks-first). */
 const KEYS_MAX = 256;
-/** txn-calls/writes-first: the maximum number of writes in one call. */
+/** The maximum number of writes (txn-calls/writes-first) or locks in one call. */
 const BATCH_ROWS = 10_000;
 const NO_WRITES: readonly PlainWrite[] = [];
 const ignore = (): void => undefined;
@@ -227,14 +227,24 @@ export class TransactionCalls {
   #send(step: TransactionStep): Promise<StepResult> {
     const hasNoSnapshot = this.#isFirstCall && this.#isOptimistic;
     this.#isFirstCall = false;
-    if (!hasNoSnapshot || step.type !== "read" || step.lock === undefined) {
+    if (step.type !== "read" || step.lock === undefined || (!hasNoSnapshot && step.keys.length <= BATCH_ROWS))
       return this.#plain.run(this.#takeWrites(), step);
-    }
-    const { keys, lock: strength, waitMs } = step;
-    // Both are sent now, so that no later call comes between them.
-    const locking = this.#plain.run([], { type: "lock", keys, strength, ...(waitMs === undefined ? {} : { waitMs }) });
-    const reading = this.#plain.run(this.#takeWrites(), step);
-    return Promise.all([locking, reading]).then(([locked, read]) => (locked.type === "locked" ? read : locked));
+    const { keys: all, lock: strength, waitMs } = step;
+    // The gateway moves locks to the tablets only between calls.
+    const batches = [all.slice(0, BATCH_ROWS)];
+    for (let at = BATCH_ROWS; at < all.length; at += BATCH_ROWS) batches.push(all.slice(at, at + BATCH_ROWS));
+    // All are sent now, so that no later call comes between them.
+    const locking = (hasNoSnapshot ? batches : []).map((keys) =>
+      this.#plain.run([], { type: "lock", keys, strength, ...(waitMs === undefined ? {} : { waitMs }) }),
+    );
+    const reading = batches.map((keys) => this.#plain.run(this.#takeWrites(), { ...step, keys }));
+    return Promise.all([...locking, ...reading]).then(
+      (results) =>
+        results.find(({ type }) => type !== "locked" && type !== "values") ?? {
+          type: "values",
+          values: results.flatMap((result) => (result.type === "values" ? result.values : [])),
+        },
+    );
   }
 
   /** If the gateway throws, the transaction as a whole has failed. */
