@@ -307,6 +307,20 @@ describe("target-stream/recheck", () => {
     });
   });
 
+  test("lock-rows/few-restarts: FOR UPDATE locks its remaining rows before it restarts", async () => {
+    const { server, a, b } = await setUp();
+    const c = await server.connect();
+    await b.run("begin; update t set n = 5 where id = 7");
+    await c.run("begin; update t set n = 6 where id = 11");
+    const result = a.start("select sum(n) from (select n, nextval('calls') from (select n from t for update) x) y");
+    for (const writer of [b, c]) {
+      await server.cluster.pass(30);
+      await writer.run("commit");
+    }
+    expect(await server.until(result)).toEqual(["11"]);
+    expect(await a.run("select currval('calls')")).toEqual(["18"]); // 6 rows before the restart, and 12 after it
+  });
+
   test("sql-session/safe-retry: a statement that has written early is undone before its retry", async () => {
     const { server, a, b } = await setUp();
     await b.run("create table u (id int primary key, n int)");

@@ -2,11 +2,15 @@
  * Locking clauses such as FOR UPDATE. Rows are locked as they are consumed, so LIMIT 1 locks one row. The table is
  * locked as for a write (catalog/table-lock), because a table rewrite gives rows new keys, which their
  * locks would not protect.
+ *
+ * lock-rows/few-restarts. A query that finds a changed row after many others locks the remaining ones before it
+ *     restarts. Otherwise concurrent writers could make it read the table again for each batch.
  */
 import type { RowLockState } from "../../../txn/transaction-service.ts";
 import { awaited } from "../../maybe-promise.ts";
 import type { Producer } from "../../producer.ts";
 import { SqlError } from "../../sql-error.ts";
+import { defaultBatchSizes } from "../../storage/batch-sizes.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { RowLock } from "../bound/bound-tree.ts";
 import { rowChanged } from "../query-plan.ts";
@@ -42,6 +46,9 @@ export function lockRows(
     if (mayStop || isRepeated) runtime.isRowByRow = true; // operator/effects-row-by-row
     let remaining = limit?.(runtime) ?? Number.POSITIVE_INFINITY;
     if (byKey !== undefined) session?.willLockByKey?.(byKey.table, byKey.strength, byKey.wait, mayStop ? 1 : remaining);
+    const { largeKeys } = runtime.execution.batchSizes ?? defaultBatchSizes;
+    let count = 0;
+    let mustRestart = false;
     const cursor = open(input, runtime);
     try {
       for (let batch = yield* awaited(cursor.next()); batch !== undefined; batch = yield* awaited(cursor.next())) {
@@ -62,14 +69,18 @@ export function lockRows(
                 ? new SqlError("55P03", `could not obtain lock on row in relation "${table.name}"`, error.fields)
                 : error;
             }
-            if (states.includes("changed")) throw rowChanged;
+            mustRestart ||= states.includes("changed");
+            // lock-rows/few-restarts
+            if (mustRestart && (count < largeKeys || mayStop || wait !== "wait")) throw rowChanged;
             rows = rows.filter((_row: SqlRow, r) => states[r] === "locked");
           }
           remaining -= rows.length;
-          if (rows.length > 0) yield rows;
+          count += rows.length;
+          if (rows.length > 0 && !mustRestart) yield rows;
         }
-        if (remaining <= 0) return;
+        if (remaining <= 0) break;
       }
+      if (mustRestart) throw rowChanged;
     } finally {
       yield* awaited(cursor.close());
     }
