@@ -42,6 +42,7 @@ const slow: readonly string[] = [
   "src/cli/simulation/kv-scenario.test.ts",
   "src/jobs/{cluster-jobs,job-journal,run-job}.test.ts",
   "src/coordination/bolt/bolt-file.test.ts",
+  "src/database/large-transactions.test.ts",
   "src/database/remote/response-limits.test.ts",
   "src/embedded/node-thread.test.ts",
   "src/fs/objects/{garbage,object-faults}.test.ts",
