@@ -215,13 +215,17 @@ describe("with a suspended node", () => {
     },
   );
 
-  test("catalog-lease/transfer-before-return: locks that are granted after the expiry do not count", async () => {
-    const { ddl, a, b } = await setUp({ isSuspended: true });
-    await a.run("begin; insert into tä values (3, 30)");
-    await ddl.run("create index on tä (n)");
-    await b.lease(); // the node finds out, and transfers the locks
-    expect((await a.run("commit")).join()).toMatch(/^40001/);
-  });
+  test.each(["create index on tä (n)", "begin; lock table tä in share mode; commit"])(
+    "catalog-lease/transfer-before-return: locks that are granted after the expiry do not count: %s",
+    async (sql) => {
+      const { cluster, ddl, a, b } = await setUp({ isSuspended: true });
+      await a.run("begin; insert into tä values (3, 30)");
+      await ddl.run(sql);
+      await b.lease(); // the node finds out, and transfers the locks
+      await cluster.pass(200);
+      expect((await a.run("commit")).join()).toMatch(/^40001/);
+    },
+  );
 
   test.each([
     ["select * from tä where id = 1", "1|10|7"],
