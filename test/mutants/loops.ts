@@ -66,7 +66,7 @@ export const loopMutants: readonly Mutant[] = [
   mutant(
     "batch-bytes-not-copied",
     "typed-batch/borrowed",
-    differential,
+    limits,
     ["row-loop.ts", "read(new Uint8Array(bytes.subarray(start, end)), 0, end - start)", "read(bytes, start, end)"],
     "a bytea changes when the next batch is read",
   ),

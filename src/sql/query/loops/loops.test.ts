@@ -1,5 +1,6 @@
 /** The limits and the work of generated loops. `loops-differential.test.ts` compares their results with closures. */
 import { beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
+import { assert } from "../../../base/assert.ts";
 import { Budget } from "../../budget/budget.ts";
 import { MemoryServer } from "../../session/testing/memory-server.ts";
 import { loadParser } from "../../syntax/parse-statement.ts";
@@ -10,6 +11,7 @@ import { ColumnWriter } from "./column-writer.ts";
 import { CACHED_LOOPS_MAX, LoopCache, loopCache } from "./generated-code.ts";
 import { hashKeys, KeyIndex, NO_SLOT } from "./key-index.ts";
 import { loopOptions } from "./loop-options.ts";
+import { RowDecoder } from "./row-loop.ts";
 import { columnOf, TYPED_ROWS_MAX } from "./typed-batch.ts";
 
 beforeAll(loadParser);
@@ -194,6 +196,20 @@ describe("common queries", () => {
       });
     },
   );
+});
+
+test("typed-batch/borrowed: a decoded bytea does not change with the next batch", () => {
+  const { types, budget } = testEnvironment();
+  const type = types.byName("bytea");
+  assert(type !== undefined, "a built-in type");
+  const writer = new ColumnWriter();
+  const decoder = new RowDecoder([{ id: 1, type }], [0], types);
+  const rows = [1, 2].map((byte) => {
+    writer.clear();
+    writer.addValue(Uint8Array.of(byte), type, types);
+    return decoder.row({ length: 1, columns: [columnOf(writer)] }, 0, { budget });
+  });
+  expect(rows).toEqual([[Uint8Array.of(1)], [Uint8Array.of(2)]]);
 });
 
 test("typed-keys/bounded-probes: keys that collide are left to the row operators", async () => {

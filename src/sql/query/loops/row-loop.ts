@@ -46,7 +46,7 @@ export class RowDecoder {
     this.#readers = positions.map((at) => ownedReader((variables[at] as Variable).type, types)); // it is a position
   }
 
-  row(batch: TypedBatch, i: number, runtime: Runtime): SqlValue[] {
+  row(batch: TypedBatch, i: number, runtime: Pick<Runtime, "budget">): SqlValue[] {
     const positions = this.#positions;
     const readers = this.#readers;
     const row = new Array<SqlValue>(this.#width);
