@@ -50,9 +50,9 @@ export class ConcatenatedView implements ContentView {
     }
   }
 
-  changed(range: KeyRange, after: Timestamp, upTo: Timestamp): Uint8Array | undefined {
+  changed(range: KeyRange, after: Timestamp, upTo: Timestamp, keysMax?: number): Uint8Array | undefined {
     for (const view of this.#views) {
-      const key = view.changed(range, after, upTo);
+      const key = view.changed(range, after, upTo, keysMax);
       if (key !== undefined) return key;
     }
     return undefined;

@@ -49,8 +49,11 @@ export interface VersionReader {
   latest(key: Uint8Array, from?: Timestamp): Version | undefined;
   /** The keys of `range` with their versions at `at`. The caller consumes all of them before it writes anything. */
   scan(range: KeyRange, options: VersionScanOptions): Iterable<readonly [key: Uint8Array, version: Version]>;
-  /** The first key of `range` with a version or deletion in (after, upTo]. `after` is not below the horizon. */
-  changed(range: KeyRange, after: Timestamp, upTo: Timestamp): Uint8Array | undefined;
+  /**
+   * The first key of `range` with a version or deletion in (after, upTo]. `after` is not below the horizon. Once it has
+   * examined `keysMax` keys, it may return an earlier key instead, which differs between replicas.
+   */
+  changed(range: KeyRange, after: Timestamp, upTo: Timestamp, keysMax?: number): Uint8Array | undefined;
 }
 
 export interface TabletState extends VersionReader, RunReader, RunWriter {

@@ -223,8 +223,8 @@ export class TabletStore implements MergeableTablet {
     return this.#visible.scan(range, options);
   }
 
-  changed(range: KeyRange, after: Timestamp, upTo: Timestamp): Uint8Array | undefined {
-    return this.#visible.changed(range, after, upTo);
+  changed(range: KeyRange, after: Timestamp, upTo: Timestamp, keysMax?: number): Uint8Array | undefined {
+    return this.#visible.changed(range, after, upTo, keysMax);
   }
 
   row(space: RowSpace, key: Uint8Array): Uint8Array | undefined {

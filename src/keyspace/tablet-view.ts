@@ -184,7 +184,7 @@ export class TabletView implements ContentView {
     }
   }
 
-  changed(range: KeyRange, after: Timestamp, upTo: Timestamp): Uint8Array | undefined {
+  changed(range: KeyRange, after: Timestamp, upTo: Timestamp, keysMax: number = Infinity): Uint8Array | undefined {
     this.#requireReadable(after);
     const isStored = this.#newestStored > after;
     if (!isStored && this.#layers.every(({ newest }) => newest <= after)) return undefined;
@@ -193,7 +193,9 @@ export class TabletView implements ContentView {
       const version = this.get(range.from, upTo);
       return version !== undefined && version.timestamp > after ? range.from : undefined;
     }
+    let left = keysMax;
     for (const { key, entries, stored } of this.#walk(range, false, isStored)) {
+      if (left-- === 0) return key;
       for (const newest of entries) {
         const entry = versionAt(newest, upTo);
         if (entry !== undefined && entry.timestamp > after) return key;

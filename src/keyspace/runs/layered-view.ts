@@ -118,9 +118,9 @@ export class LayeredView implements ContentView {
     }
   }
 
-  changed(range: KeyRange, after: Timestamp, upTo: Timestamp): Uint8Array | undefined {
+  changed(range: KeyRange, after: Timestamp, upTo: Timestamp, keysMax: number = Infinity): Uint8Array | undefined {
     this.#requireReadable(after); // so cleared ranges hide none of these versions
-    const entry = this.#entries.changed(range, after, upTo);
+    const entry = this.#entries.changed(range, after, upTo, keysMax);
     const { committed } = this.#manifest;
     const hasChanged = (rows: KeyRows): boolean => (rowAt(rows, upTo)?.stamp ?? 0) > after;
     if (isOneKey(range)) return entry ?? (hasChanged(lookUp(committed, range.from, after, upTo)) ? range.from : entry);
@@ -128,8 +128,9 @@ export class LayeredView implements ContentView {
     const layers = committed
       .layersIn(before)
       .map((layer) => layer.filter((part) => newestOf(part) > after && oldestOf(part) <= upTo));
+    let left = keysMax;
     for (const stored = new RowMerge(layers, before, { isTransient: true }); stored.isValid; stored.next())
-      if (hasChanged(stored)) return stored.key();
+      if (left-- === 0 || hasChanged(stored)) return stored.key();
     return entry;
   }
 

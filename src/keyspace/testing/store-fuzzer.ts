@@ -253,6 +253,9 @@ export function compare({ store, naive }: Replica, prng: Prng): void {
   const to = prng.chance(0.3) ? undefined : prng.pick(keys);
   const range = prng.chance(0.3) ? EVERY_KEY : { from, to };
   const seekKey = prng.pick(keys);
+  const [first, bounded] = [naive.changed(range, at, upTo), store.changed(range, at, upTo, prng.below(3))];
+  const isNotLater = first === undefined || (bounded !== undefined && compareBytes(bounded, first) <= 0);
+  assert(isNotLater, "a bounded search passes no changed key");
   const query = (state: TabletState): unknown => [
     [...state.scan(range, { at })],
     [...state.scan(range, { at, reverse: true, limit: 3 })],

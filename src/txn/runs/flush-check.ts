@@ -14,7 +14,7 @@
  * A flush that is applied twice has the same result, because a row ignores the own run's rows from its sequence number
  * on.
  */
-import { equalBytes } from "../../base/bytes.ts";
+import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { INSPECT_UNITS, ROW_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import { TIMESTAMP_MAX, timestamp } from "../../base/timestamp.ts";
 import { intersectRanges, type KeyRange, rangesOverlap } from "../../keyspace/key-range.ts";
@@ -52,6 +52,9 @@ export type FlushVerdict =
   | { readonly type: "no"; readonly rejection: Rejection };
 
 type RowVerdict = RowEdit["type"] | "busy" | "exists" | "changed" | undefined;
+
+/** A search for changed keys examines at most this many. After it has found one, as many keys are looked up. */
+const SEARCHED_KEYS = 256;
 
 const UPDATE_BYTE = Uint8Array.of(strengthByte({ strength: "update" }));
 
@@ -91,11 +94,17 @@ class SpanCheck {
   readonly #hasIntents: boolean;
   readonly #own: KeyCursor | undefined;
   readonly #others: readonly KeyCursor[];
+  readonly #spanEnd: Uint8Array | undefined;
+  /** No key between the last search and this one has changed. Undefined: no key up to the end of the span. */
+  #unchangedBelow: Uint8Array | undefined;
+  #lookupsUntilSearch = 0;
   #lookups = 0;
 
   constructor(state: TabletState, flush: FlushRequest, span: KeyRange) {
     this.#state = state;
     this.#flush = flush;
+    this.#spanEnd = span.to;
+    this.#unchangedBelow = span.from;
     this.#hasVersions = hasAny(state.scan(span, { at: TIMESTAMP_MAX, withDeleted: true, limit: 1 }));
     this.#hasIntents = hasAny(state.rows("intent", span));
     const others: KeyCursor[] = [];
@@ -163,11 +172,22 @@ class SpanCheck {
     return this.#state.latest(key)?.value !== undefined;
   }
 
+  /** Reads of the tablet wait while a flush is applied. Usually nothing has changed, which one search shows. */
+  #isKnownUnchanged(key: Uint8Array): boolean {
+    if (this.#unchangedBelow === undefined || compareBytes(key, this.#unchangedBelow) < 0) return true;
+    if (this.#lookupsUntilSearch-- > 0 || this.#flush.since < this.#state.horizon) return false;
+    this.#lookupsUntilSearch = SEARCHED_KEYS;
+    this.#lookups += SEARCHED_KEYS / 8;
+    const rest = { from: key.slice(), to: this.#spanEnd };
+    this.#unchangedBelow = this.#state.changed(rest, this.#flush.since, TIMESTAMP_MAX, SEARCHED_KEYS)?.slice();
+    return this.#isKnownUnchanged(key);
+  }
+
   /** flush/unchanged */
   #changed(key: Uint8Array, rank: StrengthRank): RowVerdict {
     const state = this.#state;
     const { since, reportsChanged } = this.#flush;
-    if (!this.#hasVersions) return undefined;
+    if (!this.#hasVersions || this.#isKnownUnchanged(key)) return undefined;
     this.#lookups++;
     const newest = state.latest(key, timestamp(since + 1));
     if (newest === undefined || newest.timestamp <= since) return undefined;

@@ -109,6 +109,17 @@ describe("a flush", () => {
     expect(rig.rows()).toEqual(["a=5", "b=1"]);
   });
 
+  it("flush/unchanged: finds each changed row among more rows than one search examines", () => {
+    const rig = new Rig();
+    const keys = Array.from({ length: 900 }, (_, i) => `k${1_000 + i}`);
+    for (const key of keys) rig.put([key, "0"]);
+    const [own, since] = [rig.begin(), rig.now()];
+    const changed = ["k1007", "k1008", "k1264", "k1265", "k1700", "k1899"];
+    for (const key of [...changed, "k1500 is not written"]) rig.put([key, "5"]);
+    const update = flushOf(own, Object.fromEntries(keys.map((key) => [key, 1])), { isUnchanged: true, since });
+    expect(rig.call({ ...update, reportsChanged: true })).toEqual({ ...FLUSHED, changed: changed.map(utf8) });
+  });
+
   it("flush/strongest-write: a key that was deleted and written again has the strength `update`", () => {
     const rig = new Rig();
     const own = rig.begin();
