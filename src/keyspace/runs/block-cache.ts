@@ -16,38 +16,33 @@ const BLOCK_OVERHEAD_BYTES = 400;
 /** Later blocks of a segment are not cached. */
 const BLOCKS_MAX = 2 ** 12;
 
-/** Evicts the least recently used blocks. */
-class LruBlocks {
+/** Evicts the oldest block that has not been read since its last chance (CLOCK). A hit changes only a flag. */
+class ClockBlocks {
   bytes = 0;
   readonly #bytesMax: number;
-  /** The least recently used first. */
-  readonly #blocks = new Map<number, Block>();
-  #lastName = -1;
+  /** The oldest first. */
+  readonly #entries = new Map<number, { readonly block: Block; isUsed: boolean }>();
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
   get(name: number): Block | undefined {
-    const block = this.#blocks.get(name);
-    if (block === undefined || name === this.#lastName) return block;
-    this.#blocks.delete(name);
-    this.#blocks.set(name, block);
-    this.#lastName = name;
-    return block;
+    const entry = this.#entries.get(name);
+    if (entry !== undefined) entry.isUsed = true;
+    return entry?.block;
   }
 
   set(name: number, block: Block): void {
     if (sizeOf(block) > this.#bytesMax / 4) return;
-    this.#blocks.set(name, block);
-    this.#lastName = name;
+    const entries = this.#entries;
     this.bytes += sizeOf(block);
-    if (this.bytes <= this.#bytesMax) return;
-    for (const [oldest, evicted] of this.#blocks) {
-      this.#blocks.delete(oldest);
-      this.bytes -= sizeOf(evicted);
-      if (this.bytes <= this.#bytesMax) break;
+    for (const [oldest, entry] of this.bytes > this.#bytesMax ? entries : []) {
+      entries.delete(oldest);
+      if (entry.isUsed) entries.set(oldest, { block: entry.block, isUsed: false });
+      else if ((this.bytes -= sizeOf(entry.block)) <= this.#bytesMax) break;
     }
+    entries.set(name, { block, isUsed: false });
   }
 }
 
@@ -55,15 +50,15 @@ const sizeOf = ({ bytes }: Block): number => bytes.length + BLOCK_OVERHEAD_BYTES
 
 export class BlockCache {
   readonly #bytesMax: number;
-  readonly #blocks: LruBlocks;
-  readonly #recent = new LruBlocks(RECENT_BYTES);
+  readonly #blocks: ClockBlocks;
+  readonly #recent = new ClockBlocks(RECENT_BYTES);
   readonly #random = new Prng(1);
   hits = 0;
   misses = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
-    this.#blocks = new LruBlocks(bytesMax);
+    this.#blocks = new ClockBlocks(bytesMax);
   }
 
   get bytes(): number {

@@ -65,6 +65,8 @@ export class Segment {
   readonly #source: SegmentSource | undefined;
   #bytes: Uint8Array | undefined;
   #loaded: Index | undefined;
+  /** Views of `#bytes`. In the node's cache they would keep the whole segment in memory after it is saved. */
+  #unsavedBlocks: (Block | undefined)[] = [];
 
   constructor({ id, length, kernels, source, bytes }: SegmentOptions) {
     this.id = id;
@@ -83,6 +85,7 @@ export class Segment {
   markSaved(): void {
     assert(this.#source !== undefined, "a saved segment has a source");
     this.#bytes = undefined;
+    this.#unsavedBlocks = [];
   }
 
   /** This and all other reads throw DATA_CORRUPT. */
@@ -135,12 +138,14 @@ export class Segment {
 
   /** One block, through the cache. */
   block(number: number): Block {
-    const cache = this.#bytes === undefined ? this.#source?.blockCache : undefined;
-    const cached = cache?.get(this.id, number);
+    const isSaved = this.#bytes === undefined;
+    const cache = this.#source?.blockCache;
+    const cached = isSaved ? cache?.get(this.id, number) : this.#unsavedBlocks[number];
     if (cached !== undefined) return cached;
     const [block] = this.blocks(number, number + 1);
     assert(block !== undefined, "a block of the segment");
-    cache?.offer(this.id, number, block);
+    if (isSaved) cache?.offer(this.id, number, block);
+    else this.#unsavedBlocks[number] = block;
     return block;
   }
 
