@@ -20,7 +20,7 @@ import { type CopyFormat, unescaped } from "./copy-format.ts";
 /** Longer rows are left to the loader. */
 const ROW_BYTES_MAX = 60_000;
 const [NEWLINE, RETURN, POINT, BACKSLASH] = [0x0a, 0x0d, 0x2e, 0x5c];
-/** The classes of bytes. `complex`: not ASCII, or a backslash of the text format. */
+/** The classes of bytes. `complex`: a backslash of the text format. */
 const Byte = { plain: 0, end: 1, complex: 2, declined: 3 } as const;
 const Field = { plain: 0, complex: 1, null: 2 } as const;
 
@@ -62,7 +62,7 @@ export class CopyLines {
     this.#format = format;
     this.#null = new ByteWriter().rawText(format.null).finish();
     this.#quote = format.isCsv ? format.quote.charCodeAt(0) : -1;
-    const classes = this.#classes.fill(Byte.complex, 0x80);
+    const classes = this.#classes;
     classes[BACKSLASH] = format.isCsv ? Byte.plain : Byte.complex;
     if (format.isCsv) classes[format.escape.charCodeAt(0)] = classes[this.#quote] = Byte.declined;
     classes[0] = Byte.declined;
@@ -113,7 +113,7 @@ export class CopyLines {
         if (type === Byte.plain) continue;
         if (type === Byte.complex) {
           kind = Field.complex;
-          if (byte === BACKSLASH && (text[++at] === POINT || text[at] === RETURN)) return DECLINED;
+          if (text[++at] === POINT || text[at] === RETURN) return DECLINED;
         } else if (isQuoted ? byte === quote : type === Byte.end) break;
         else if (type === Byte.declined || byte === this.#format.escape.charCodeAt(0)) return DECLINED;
       }

@@ -1,4 +1,5 @@
 /** The encoders that skip values, against those that do not. */
+import { isUtf8 } from "node:buffer";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { ByteWriter, utf8 } from "../../base/bytes.ts";
@@ -51,8 +52,8 @@ test.each([
   ["numeric", ["5", "2"], numbers],
   ["numeric", ["30", "3"], numbers],
   ["text", [], ["", "a".repeat(50)]],
-  ["varchar", ["3"], ["", "abc", "abc "]],
-  ["bpchar", ["3"], ["", "a", "abc", "abc "]],
+  ["varchar", ["3"], ["", "abc", "abc ", "äöü"]],
+  ["bpchar", ["3"], ["", "a", "abc", "abc ", "ä", "äöü"]],
   ["bpchar", [], ["a "]],
   ["uuid", [], ["a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"]],
   ["date", [], ["2000-01-01", "2023-02-28", "2024-02-29", "1999-12-31"]],
@@ -64,13 +65,13 @@ test.each([
   const typmod = modifiers.length === 0 ? -1 : (type.typmodOf?.(modifiers) ?? -1);
   const converts = (text: string): boolean => {
     const [line, out] = [utf8(`-${text}-5`), new Uint8Array(100)];
-    const end = textConverter(type, typmod)?.(line, 1, 1 + text.length, out, 3) ?? DECLINED;
+    const end = textConverter(type, typmod)?.(line, 1, line.length - 2, out, 3) ?? DECLINED;
     if (end !== DECLINED)
       expect(out.subarray(3, end), text).toEqual(stored(type.parse(text, typmod, environment), type));
     return end !== DECLINED;
   };
   expect(samples.filter(converts)).not.toEqual([]);
-  const edit = fc.tuple(fc.nat(40), fc.nat(1), fc.constantFrom("", ..."01369.-+: eA".split("")));
+  const edit = fc.tuple(fc.nat(40), fc.nat(1), fc.constantFrom("", ..."01369.-+: eAé€".split(""), "😀"));
   fc.assert(
     fc.property(fc.constantFrom(...samples), edit, (text, [position, removed, added]) => {
       const at = position % (text.length + 1);
@@ -78,6 +79,25 @@ test.each([
     }),
     runs,
   );
+});
+
+test("stored-text/same-bytes: text is accepted exactly if it is valid UTF-8", () => {
+  const convert = textConverter(typeOf("text"), -1);
+  const edges = [0x41, 0x7f, 0x80, 0x8f, 0x90, 0x9f, 0xa0, 0xbf, 0xc0, 0xc1, 0xc2, 0xe0, 0xed, 0xef, 0xf0, 0xf4, 0xf5];
+  const [out, wrong] = [new Uint8Array(32), [] as string[]];
+  const check = (bytes: readonly number[]): void => {
+    const text = Uint8Array.from([...bytes, 0x80]); // the last byte is outside of the field
+    const isAccepted = convert?.(text, 0, bytes.length, out, 0) !== DECLINED;
+    if (isAccepted !== isUtf8(text.subarray(0, -1))) wrong.push(bytes.join());
+    for (const byte of bytes.length < 4 ? edges : []) check([...bytes, byte]);
+  };
+  check([]);
+  expect(wrong).toEqual([]);
+});
+
+test("stored-text/same-bytes: a uuid with a byte above ASCII is declined", () => {
+  const text = utf8("é000000-0000-0000-0000-000000000000");
+  expect(textConverter(typeOf("uuid"), -1)?.(text, 0, 36, new Uint8Array(64), 0)).toBe(DECLINED);
 });
 
 test.each(["int4", "oid", "time", "int8", "text", "bpchar", "uuid"])("putStoredKey equals encodeKey for %s", (name) => {

@@ -11,8 +11,8 @@ import { precisionAndScale } from "./numeric-text.ts";
 import type { SqlType } from "./sql-type.ts";
 
 /**
- * Converts `text[from, to)`, which is ASCII without zero bytes, and returns the end of its output or `DECLINED`. `out`
- * has room for the text and 16 more bytes after `at`.
+ * Converts `text[from, to)`, which has no zero byte, and returns the end of its output or `DECLINED`. `out` has room
+ * for the text and 16 more bytes after `at`.
  */
 export type TextConverter = (text: Uint8Array, from: number, to: number, out: Uint8Array, at: number) => number;
 
@@ -121,12 +121,31 @@ function numericConverter(typmod: number): TextConverter {
 }
 
 /** `length` is negative if there is no limit. */
+/** The number of characters, or −1 if the text is not valid UTF-8 (RFC 3629, section 4). */
+function utf8Length(text: Uint8Array, from: number, to: number): number {
+  let count = to - from;
+  for (let i = from; i < to; i++) {
+    const first = text[i] as number;
+    if (first < 0x80) continue;
+    const rest = first < 0xe0 ? 1 : first < 0xf0 ? 2 : 3;
+    if (first < 0xc2 || first > 0xf4 || i + rest >= to) return -1;
+    const second = text[i + 1] as number;
+    if (second < (first === 0xe0 ? 0xa0 : first === 0xf0 ? 0x90 : 0x80)) return -1;
+    if (second > (first === 0xed ? 0x9f : first === 0xf4 ? 0x8f : 0xbf)) return -1;
+    for (let j = 2; j <= rest; j++) if ((text[i + j] as number) >> 6 !== 2) return -1;
+    i += rest;
+    count -= rest;
+  }
+  return count;
+}
+
 const stringConverter =
   (length: number, isPadded: boolean): TextConverter =>
   (text, from, to, out, at) => {
+    const characters = utf8Length(text, from, to);
     const end = at + to - from;
-    const padded = isPadded && length >= 0 ? at + length : end;
-    if ((length >= 0 && to - from > length) || padded > out.length) return DECLINED;
+    const padded = isPadded && length >= 0 ? end + length - characters : end;
+    if (characters < 0 || (length >= 0 && characters > length) || padded > out.length) return DECLINED;
     if (to - from > 40) out.set(text.subarray(from, to), at);
     else for (let i = from, j = at; i < to; i++, j++) out[j] = text[i] as number;
     if (padded > end) out.fill(SPACE, end, padded);
@@ -134,7 +153,7 @@ const stringConverter =
   };
 
 /** The value of each hexadecimal digit, or −1. */
-const HEX = Int8Array.from({ length: 128 }, (_, code) => "0123456789abcdef".indexOf(String.fromCharCode(code)));
+const HEX = Int8Array.from({ length: 256 }, (_, code) => "0123456789abcdef".indexOf(String.fromCharCode(code)));
 
 const convertUuid: TextConverter = (text, from, to, out, at) => {
   if (to - from !== 36) return DECLINED;
