@@ -91,6 +91,13 @@ export class SortBuffer {
     this.length = end;
   }
 
+  /** Removes all records. Their memory is reused. */
+  clear(): void {
+    this.length = 0;
+    this.count = 0;
+    this.isAscending = true;
+  }
+
   #grow(length: number): void {
     if (length > this.bytes.length) {
       const bytes = new Uint8Array(Math.max(length, 2 * this.bytes.length));

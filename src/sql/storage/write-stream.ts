@@ -20,7 +20,7 @@ import { SqlError } from "../sql-error.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
 import { ExternalSort, type SortContext, SortedRecords } from "./external-sort.ts";
 import { storageOfKey } from "./row-keys.ts";
-import { compareSlices, SortBuffer } from "./sort-buffer.ts";
+import { compareSlices } from "./sort-buffer.ts";
 
 /** `put` and `weakPut` need no existence check. `weakPut` has the strength `no-key-update`. */
 export const WriteKind = { insert: 0, put: 1, weakPut: 2, remove: 3 } as const;
@@ -104,7 +104,7 @@ export class WriteStream {
       lane.last = buffer.keyAt(buffer.count - 1).slice();
       const duplicate = await this.#send(new SortedRecords([], buffer), 2 * segmentBytes);
       if (duplicate !== undefined) return duplicate;
-      lane.sort.buffer = new SortBuffer(Math.min(buffer.bytes.length, 2 * segmentBytes));
+      buffer.clear();
     }
     const sorts = [...this.#lanes.values()].map(({ sort }) => sort).sort((a, b) => b.buffer.length - a.buffer.length);
     let bytes = sorts.reduce((sum, { buffer }) => sum + buffer.length, 0);
@@ -152,7 +152,7 @@ export class WriteStream {
 
   async #send(records: SortedRecords, segmentBytes: number): Promise<Uint8Array | undefined> {
     const { kernels, batchSizes } = this.#context;
-    const capacity = Math.ceil(1.25 * batchSizes.segmentBytes);
+    const capacity = Math.ceil(1.5 * batchSizes.segmentBytes);
     const encoder = new SegmentEncoder(records, () => new IngestWriter(kernels, capacity));
     for (;;) {
       const state = encoder.encode(Math.min(PAUSE_BYTES, segmentBytes));

@@ -15,7 +15,7 @@ const BYTES_PER_ROW = 512;
 
 export function openPackingProgram(limit: number): ProgramRun {
   const bytesMax = BYTES_PER_ROW * Math.min(limit, 2_048);
-  const out = new SortBuffer();
+  const out = new SortBuffer(Math.ceil(1.05 * bytesMax));
   out.isAscending = false; // skips the comparisons
   let key = EMPTY_BYTES;
   return {
