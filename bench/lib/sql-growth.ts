@@ -10,6 +10,8 @@ import { leadersOf, termsOf } from "./sql-servers.ts";
 import { connectTo, copyIn, type System, type Timing, textRows, timed } from "./sql-system.ts";
 import { median } from "./stats.ts";
 
+/** The labels of its metrics. */
+const META_GROUP = '{group="1"}';
 const STEPS = 50;
 /** The cost at each end is the median of this many steps. */
 const STEPS_COMPARED = 3;
@@ -23,17 +25,18 @@ async function observe(system: System, readable: number, action: () => Promise<v
   const peaks = pids.map(() => 0);
   const terms = new Map<string, number>();
   const leaders = new Map<number, number>();
-  const state = { isRunning: true, worstMs: 0, elections: 0, moves: 0 };
+  const state = { isRunning: true, worstMs: 0, elections: 0, moves: 0, tablets: 0 };
   const sample = async (): Promise<void> => {
     for (const [i, pid] of pids.entries()) peaks[i] = Math.max(peaks[i] ?? 0, anonymousBytesOf(pid));
     for (const [group, term] of await termsOf(system)) {
-      state.elections += term - (terms.get(group) ?? term);
+      if (group === META_GROUP) state.elections += term - (terms.get(group) ?? term);
       terms.set(group, term);
     }
     for (const [tablet, node] of await leadersOf(system)) {
       if ((leaders.get(tablet) ?? node) !== node) state.moves++;
       leaders.set(tablet, node);
     }
+    state.tablets ||= leaders.size;
   };
   const sampling = async (): Promise<void> => {
     for (; state.isRunning; await sleep(SAMPLE_INTERVAL_MS)) await sample();
@@ -55,7 +58,8 @@ async function observe(system: System, readable: number, action: () => Promise<v
     ["peak anonymous memory of each node, MB", peaks.map((bytes) => figure(bytes / 1e6)).join("; "), "≤ 1,000"],
     ["slowest point select, ms", figure(state.worstMs), "≤ 60"],
     ["new terms of the meta group", String(state.elections), "0"],
-    ["leader changes of tablets, including planned transfers after splits", String(state.moves), "0"],
+    ["new tablets", String(leaders.size - state.tablets), ""],
+    ["leader changes of tablets, including the planned transfer of each new one", String(state.moves), "0"],
   ];
 }
 

@@ -23,6 +23,8 @@ import {
 import { median } from "./stats.ts";
 
 const TABLETS = 8;
+/** The first warm-up of a workload. V8 optimizes a function only after a thousand calls, which takes many seconds. */
+const WARM_UP_ROUNDS = 6;
 /** PostgreSQL's CPU time includes a backend's only when that has exited. */
 const SETTLE_MS = 200;
 /** Transactions of the seeded run with one client, after which both servers must have the same data. */
@@ -64,6 +66,7 @@ async function compare(
 ): Promise<void> {
   const { own, report, seconds, rounds } = context;
   const ofPeer = new Map<Workload, Measured[]>();
+  let warmed = 0;
   for (const tablets of [1, TABLETS]) {
     await splitInto(own, tablets);
     let isSettled = false;
@@ -75,7 +78,9 @@ async function compare(
         await report.attempt(work, async () => {
           const [ours, theirs]: [Measured[], Measured[]] = [[], ofPeer.get(workload) ?? []];
           ofPeer.set(workload, theirs);
-          const warmUp = (): Promise<unknown> => measure({ ...own, port }, workload, seconds); // V8 compiles the code
+          const warmUpSeconds = ofPeer.size > warmed ? WARM_UP_ROUNDS * seconds : seconds;
+          warmed = ofPeer.size;
+          const warmUp = (): Promise<unknown> => measure({ ...own, port }, workload, warmUpSeconds);
           await (isSettled ? warmUp() : settleLeaders(own, warmUp));
           isSettled = true;
           for (let round = 0; round < rounds; round++) {
