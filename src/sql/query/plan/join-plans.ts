@@ -78,6 +78,7 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
     frame: required.frame,
     order: keepsOrder && isLeftOrder ? required.order : undefined,
     rowGoal,
+    goalFactor: required.goalFactor,
   });
   const isOrdered = keepsOrder && isLeftOrder && left.isOrdered;
   if (node.isLateral)
@@ -253,7 +254,7 @@ function lateral(
   right: QueryNode,
   condition: Expression | undefined,
   needed: ReadonlySet<number>,
-  { frame }: RequiredProperties,
+  { frame, rowGoal }: RequiredProperties,
 ): Operator {
   const layout = planner.layoutOf(left, frame);
   const inside = new Frame(layout);
@@ -265,7 +266,8 @@ function lateral(
   const variables = variablesOfJoin(kind, left, inner);
   const info = planner.describe(loopTitle(kind), [left, inner], rows, left.info.rows * inner.info.cost);
   const test = condition && compileAsync(condition, all);
-  return nestedLoop({ kind, left, right: inner, variables, condition: test, info }, { frame: inside, fill });
+  const spec = { kind, left, right: inner, variables, condition: test, info };
+  return nestedLoop(spec, { frame: inside, fill, mayStopEarly: rowGoal !== undefined });
 }
 
 /** Plans x IN (SELECT y …) as one index lookup per distinct y. Undefined if a full scan is faster. */

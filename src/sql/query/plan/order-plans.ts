@@ -36,7 +36,8 @@ export function planSort(planner: Planning, node: Node<"sort">, required: Requir
   const keys = node.keys.filter(({ expression }) => expression.type !== "constant");
   const isOrdered = isOrderOf(keys, required.order);
   // A parent that sorts by other keys may need any row. So may one with more keys, which `isOrderOf` also rejects.
-  const limits = isOrdered || required.order === undefined ? { limit: required.limit, rowGoal: required.rowGoal } : {};
+  const { limit: count, rowGoal, goalFactor } = required;
+  const limits = isOrdered || required.order === undefined ? { limit: count, rowGoal, goalFactor } : {};
   const inputRequired: RequiredProperties = {
     needed: withColumns(required.needed, expressionsOf(keys)),
     frame: required.frame,
@@ -64,7 +65,7 @@ function planFirstRows(
   if (count === undefined || keys.length < 2 || !isIndexed(planner, keys[0], input)) return undefined;
   for (const length of new Set([keys.length - 1, 1])) {
     const order = keys.slice(0, length);
-    const { operator, isOrdered } = planner.plan(input, { ...rest, order });
+    const { operator, isOrdered } = planner.plan(input, { ...rest, order, rowGoal: withNextRow(rest.rowGoal) });
     if (isOrdered) return limitPresorted(planner, operator, order, { count, counts: "rows" }, required);
   }
   return undefined;
@@ -79,7 +80,7 @@ export function planFirstGroups(
   node: Node<"aggregate">,
   required: RequiredProperties,
 ): Operator | undefined {
-  const { limit: count, order: [requiredOrder] = [], needed, frame, rowGoal } = required;
+  const { limit: count, order: [requiredOrder] = [], needed, frame, goalFactor } = required;
   if (count === undefined || requiredOrder?.expression.type !== "variable") return undefined;
   const { id } = requiredOrder.expression.variable;
   const at = node.keys.findIndex(({ variable }) => variable.id === id);
@@ -87,9 +88,13 @@ export function planFirstGroups(
   if (key === undefined || node.sets.length !== 1 || node.sets[0]?.includes(at) !== true) return undefined;
   const order = [{ ...requiredOrder, expression: key.expression }];
   if (!isIndexed(planner, order[0], node.input) || !isFlat(node.input) || !mayReplan()) return undefined;
-  const { operator, isOrdered } = planner.plan(node.input, { needed, frame, order, rowGoal });
+  const rowGoal = withNextRow(required.rowGoal);
+  const { operator, isOrdered } = planner.plan(node.input, { needed, frame, order, rowGoal, goalFactor });
   return isOrdered ? limitPresorted(planner, operator, order, { count, counts: "groups" }, required) : undefined;
 }
+
+/** Only the row after the last group shows that this group is complete. */
+const withNextRow = (rowGoal: number | undefined): number | undefined => rowGoal && rowGoal + 1;
 
 /** Whether the node is only tables and joins, so that planning it cannot reach `planFirstGroups` again. */
 const isFlat = (node: QueryNode): boolean =>
@@ -177,11 +182,13 @@ export function planLimit(planner: Planning, original: Node<"limit">, required: 
     return number(count?.([], runtime), Number.POSITIVE_INFINITY) + number(offset?.([], runtime), 0);
   };
   const rowGoal = rowGoalOf(node);
+  const isAssumed = isPlain && [node.count, node.offset].some((e) => e !== undefined && e.type !== "constant");
   const { operator: input } = planner.plan(node.input, {
     needed: withColumns(required.needed, expressionsOf(keys)),
     frame: required.frame,
     limit: isPlain && count !== undefined && node.ties === undefined ? maxRows : undefined,
     rowGoal,
+    goalFactor: isAssumed && rowGoal !== undefined ? (runtime) => maxRows(runtime) / rowGoal : undefined,
   });
   const isTie = node.ties && tieTest(compileKeys(keys, planner.layoutOf(input, required.frame)));
   const rows = Math.min(rowGoalOf({ ...node, offset: undefined }) ?? Number.POSITIVE_INFINITY, input.info.rows);

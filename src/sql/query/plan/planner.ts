@@ -98,7 +98,7 @@ export class Planner implements Planning {
   }
 
   plan(node: QueryNode, required: RequiredProperties): Planned {
-    const { needed, frame, order, rowGoal } = required;
+    const { needed, frame, order, rowGoal, goalFactor } = required;
     switch (node.type) {
       case "one-row":
         return { operator: oneRow(this.describe("Result", [], 1, 0.01)), isOrdered: true };
@@ -124,7 +124,7 @@ export class Planner implements Planning {
         return planSort(this, node, required);
       case "distinct": {
         const on = node.on ?? variablesOf(node.input).map((variable) => variableOf(variable));
-        const input = this.plan(node.input, { needed: withColumns(needed, on), frame, order, rowGoal });
+        const input = this.plan(node.input, { needed: withColumns(needed, on), frame, order, rowGoal, goalFactor });
         return { operator: this.unique(input.operator, on, frame), isOrdered: input.isOrdered };
       }
       case "limit":
@@ -190,6 +190,7 @@ export class Planner implements Planning {
       frame,
       order,
       rowGoal: rowGoal === undefined ? undefined : rowGoal / this.selectivityOf(node.condition),
+      goalFactor: required.goalFactor,
     });
     return { operator: this.filtered(input.operator, node.condition, frame), isOrdered: input.isOrdered };
   }
@@ -308,7 +309,8 @@ export class Planner implements Planning {
     const needed = variablesInAll(expressions);
     // `ORDER BY random()` is only evaluated here, so the input cannot know the order or which rows come first
     const isKnown = order?.some(({ expression }) => isVolatile(expression)) !== true;
-    const inherited = isKnown ? { order, limit: required.limit, rowGoal: required.rowGoal } : {};
+    const { limit, rowGoal, goalFactor } = required;
+    const inherited = isKnown ? { order, limit, rowGoal, goalFactor } : {};
     const input = this.plan(node.input, { needed, frame: required.frame, ...inherited });
     const isOrdered = isKnown && input.isOrdered;
     const variables = outputs.map(({ variable }) => variable);

@@ -20,6 +20,8 @@ export interface RequiredProperties {
   readonly limit?: ((runtime: Runtime) => number) | undefined;
   /** The expected number of rows that the caller takes if they are in its order. Only for costing: it may take more. */
   readonly rowGoal?: number | undefined;
+  /** If `rowGoal` comes from a LIMIT that is no constant: the real count divided by the assumed one. */
+  readonly goalFactor?: ((runtime: Runtime) => number) | undefined;
   /** Only for a scan, with or without a filter. */
   readonly grouping?: GroupingRequest | undefined;
 }

@@ -39,6 +39,7 @@ export type Scan = QueryNode & { readonly type: "scan" };
 
 /** In the unit of `join-costs.ts`. */
 export const startCost = 0.05;
+const SPARE_ROWS = 2;
 
 export const sortingCost = (rows: number): number => rows * Math.log2(rows + 1) * ROW_COST;
 
@@ -176,7 +177,7 @@ export function planScan(
       isReversed: best.direction === "reversed",
       condition: compute,
       limit,
-      firstRows: best.entriesRead < best.rows ? Math.ceil(best.entriesRead) : undefined,
+      firstRows: firstRowsOf(best, condition !== undefined, required),
       program: program?.encode,
       unpacker: typedScan,
       typed: isOneRange && program?.mayStopEarly === false ? typedScan?.source(guardedRanges, best.rows) : undefined,
@@ -185,6 +186,16 @@ export function planScan(
   }
   if (above !== undefined) operator = planner.filtered(operator, above, required.frame);
   return { operator, isOrdered: best.direction !== undefined };
+}
+
+/** A filter may reject a few more rows than expected, and reading those costs less than a second page. */
+function firstRowsOf(
+  { entriesRead, rows }: Path,
+  hasFilter: boolean,
+  { goalFactor }: RequiredProperties,
+): ((runtime: Runtime) => number) | undefined {
+  if (entriesRead >= rows) return undefined;
+  return (runtime) => Math.ceil(entriesRead * (goalFactor?.(runtime) ?? 1)) + (hasFilter ? SPARE_ROWS : 0);
 }
 
 /** Tests predicates without table columns first: `$1 <> 0 AND id = 10 / $1` computes and reads no key for zero. */

@@ -161,6 +161,8 @@ export async function* allPairs(
 export interface Lateral {
   readonly frame: Frame;
   readonly fill: (row: SqlRow, runtime: Runtime) => void;
+  /** The rows of each left batch are returned before the next one is read, because they may be enough. */
+  readonly mayStopEarly: boolean;
 }
 
 export function nestedLoop(spec: JoinSpec, lateral: Lateral | undefined): Operator {
@@ -173,6 +175,7 @@ export function nestedLoop(spec: JoinSpec, lateral: Lateral | undefined): Operat
         for (const [row, matches] of await lookupMatches(batch, right.keyed, fill, runtime)) {
           yield* probe(spec, row, matches, output, runtime);
         }
+        if (lateral?.mayStopEarly === true) yield output.flush();
       }
       yield output.flush();
       return;
@@ -189,6 +192,7 @@ export function nestedLoop(spec: JoinSpec, lateral: Lateral | undefined): Operat
           lateral.fill(row, runtime);
           yield* probe(spec, row, batchesOf(right, runtime), output, runtime, { isLateral: true });
         }
+        if (lateral.mayStopEarly) yield output.flush();
       }
       yield output.flush();
       return;

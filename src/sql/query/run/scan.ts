@@ -74,7 +74,7 @@ export interface ScanSpec {
   /** The maximum number of rows that the query takes, if known. */
   readonly limit: ((runtime: Runtime) => number) | undefined;
   /** The expected number of rows read, if the query stops early. */
-  readonly firstRows: number | undefined;
+  readonly firstRows: ((runtime: Runtime) => number) | undefined;
   /** The row program that tablets run if the scan is large. */
   readonly program: ((runtime: Runtime) => Uint8Array | undefined) | undefined;
   /** Decodes the program's output, if that is packed. */
@@ -93,7 +93,7 @@ export function scan({
   isReversed,
   condition,
   limit,
-  firstRows,
+  firstRows: expectedRows,
   program,
   unpacker,
   typed,
@@ -126,6 +126,7 @@ export function scan({
     const ordered = found instanceof Promise ? yield* awaited(found) : found;
     const all = isReversed ? ordered.toReversed() : ordered;
     const maxRows = limit?.(runtime);
+    const firstRows = expectedRows?.(runtime);
     // with a filter, the scan may have to read more rows than the limit
     const entriesMax = maxRows === undefined || condition !== undefined ? Number.POSITIVE_INFINITY : maxRows;
     const batched =
