@@ -27,7 +27,15 @@ import { Frame } from "../run/row-layout.ts";
 import { project } from "../run/row-operators.ts";
 import { fillerOf } from "../run/subquery.ts";
 import { widened } from "./cross-type.ts";
-import { hashJoinCost, LOOKUP_COST, PAIR_COST, RANGE_EXTRA_COST, ROW_COST, scanCost } from "./join-costs.ts";
+import {
+  hashJoinCost,
+  LOOKUP_COST,
+  outputCost,
+  PAIR_COST,
+  RANGE_EXTRA_COST,
+  ROW_COST,
+  scanCost,
+} from "./join-costs.ts";
 import { entriesOf } from "./key-spans.ts";
 import { hiddenVariable, isOrderOf, type Planned, type Planning, type RequiredProperties } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
@@ -241,10 +249,13 @@ function joined(
     condition: rest,
     needed,
     layoutOf: (variables) => all.over(positionsOf(variables)),
-    mayReadAhead: () =>
-      !mayStopEarly && !hasVolatile(node.left) && !hasLocks(node.left) && !someExpression(node.left, hasSideEffects),
+    mayReadAhead: () => !mayStopEarly && hasNoEffects(node.left),
   });
 }
+
+/** Whether it is unobservable when and how far the node's rows are computed. */
+export const hasNoEffects = (node: QueryNode): boolean =>
+  !hasVolatile(node) && !hasLocks(node) && !someExpression(node, hasSideEffects);
 
 /** A nested loop that re-executes the right side for each left row. */
 function lateral(
@@ -318,8 +329,7 @@ function planLookupJoin(
   // Inside a subquery, the join runs many times, and its estimates depend on the outer row.
   const isReliable = (required.frame?.reads.length ?? 0) === 0 && planner.cardinality.isReliable(node);
   const sizes = [lefts, fullScan.info.rows];
-  const readCost =
-    fullScan.info.isSequential === true ? scanCost(fullScan.info.cost / ROW_COST, isReliable) : fullScan.info.cost;
+  const readCost = readCostOf(fullScan, isReliable);
   const hashCost = readCost + hashJoinCost(Math.min(...sizes), Math.max(...sizes), isReliable);
   const isEquiJoin = conditions.some((e) => e.type === "call" && e.call.name === "=");
   // lookups are batched for many left rows
@@ -335,6 +345,14 @@ function planLookupJoin(
     const common = lookups.variables.filter(({ id }) => once.variables.some((other) => other.id === id));
     return [planner.ordered(lookups, common), planner.ordered(once, common)];
   });
+}
+
+/** The cost of reading a planned table once, in the units of `join-costs.ts`. It may have operators above its scan. */
+function readCostOf({ info, typed }: Operator, isReliable: boolean): number {
+  const [input] = info.inputs;
+  if (info.isSequential === true) return scanCost(info.cost / ROW_COST, isReliable);
+  if (!isReliable || typed === undefined || input === undefined) return info.cost;
+  return readCostOf(input, isReliable) + outputCost(input.info.rows, isReliable);
 }
 
 /** The table of a node that satisfies `supportsLookup`. */
