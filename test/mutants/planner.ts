@@ -76,6 +76,24 @@ export const plannerMutants: readonly Mutant[] = [
     why: "a row that no outer row matches fails the statement",
   },
   {
+    name: "filtered-rescan-serves-all-keys",
+    engine: "unit",
+    invariant: "hashed-rescan/known-keys",
+    test: rewrites,
+    edits: [{ file: rescan, find: "keys?.has(key) === false", replace: "keys?.size === -1" }],
+    why: "a correlated subquery finds no rows for the outer rows after the first batch",
+  },
+  {
+    name: "rescan-filters-numeric-keys",
+    engine: "unit",
+    invariant: "typed-keys/canonical",
+    test: rewrites,
+    edits: [
+      { file: "src/sql/query/loops/key-filter.ts", find: "if (!isCanonical(type)) return undefined;", replace: "" },
+    ],
+    why: "a correlated subquery does not match 1.0 with 1.00",
+  },
+  {
     name: "left-join-before-its-inputs",
     engine: "unit",
     invariant: "join-graph/after-its-inputs",

@@ -7,8 +7,11 @@
  * key-filter/only-unmatched. A filter is applied only where dropping a row removes nothing but rows with its key from
  *     the join's input, and only if the join would drop those too. Any operator may ignore it.
  */
-import { hashKeys } from "./key-index.ts";
-import { type KeyFilter, NO_INTEGERS, RowSelector, type TypedBatch, withRoom } from "./typed-batch.ts";
+import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
+import type { SqlValue } from "../../values/sql-value.ts";
+import { ColumnWriter } from "./column-writer.ts";
+import { hashKeys, isCanonical } from "./key-index.ts";
+import { columnOf, type KeyFilter, NO_INTEGERS, RowSelector, type TypedBatch, withRoom } from "./typed-batch.ts";
 
 /** A filter has 256 KiB at most, and then 8 bits for each of this many keys. */
 export const FILTERED_KEYS_MAX: number = 256 * 1024;
@@ -31,6 +34,24 @@ export function addHashes(words: Int32Array, hashes: Int32Array, count: number):
     const hash = hashes[i] as number; // in bounds, here and below
     words[hash >>> shift] = (words[hash >>> shift] as number) | bitsOf(hash);
   }
+}
+
+/** A filter that passes these values at a column. Undefined if equal values of the type may have different bytes. */
+export function filterOfValues(
+  values: readonly SqlValue[],
+  { position, type }: { readonly position: number; readonly type: SqlType },
+  types: SqlTypes,
+): KeyFilter | undefined {
+  if (!isCanonical(type)) return undefined;
+  const writer = new ColumnWriter();
+  for (const value of values) writer.addValue(value, type, types);
+  const { length } = values;
+  const [hashes, words] = [new Int32Array(length), wordsFor(length)];
+  const isPadded = type.representation === "padded-text";
+  const rows = hashes.map((_, i) => i);
+  hashKeys({ length, columns: [columnOf(writer, rows)] }, [{ position: 0, isPadded }], hashes);
+  addHashes(words, hashes, length);
+  return { position, isPadded, words };
 }
 
 /** Overwrites `hashes` with the numbers of the rows that pass, and returns how many there are. */

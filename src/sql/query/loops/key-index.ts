@@ -30,10 +30,13 @@ const CANONICAL: ReadonlySet<SqlType["representation"]> = new Set([
   "enum",
 ]);
 
+/** Whether equal values of the type have equal bytes, apart from padding. */
+export const isCanonical = ({ representation }: SqlType): boolean => CANONICAL.has(representation);
+
 /** typed-keys/canonical */
 function canonical(key: Expression): Expression {
   const type = key.dataType;
-  if (CANONICAL.has(type.representation)) return key;
+  if (isCanonical(type)) return key;
   const trim = type.representation === "numeric" ? resolveFunction("trim_scale", [type], builtinTypes) : undefined;
   const call: ResolvedCall =
     trim?.type === "scalar"

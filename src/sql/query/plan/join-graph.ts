@@ -28,6 +28,10 @@ export interface JoinGraph {
 
 const isMovable = (e: Expression | undefined): boolean => e === undefined || (!isVolatile(e) && !hasSideEffects(e));
 
+/** Whether a subquery of the expression reads one of these variables. */
+export const hasCorrelatedSubquery = (e: Expression, ids: ReadonlySet<number>): boolean =>
+  some(e, (at) => at.type === "subquery" && readsAny({ ...at, test: undefined }, ids));
+
 const isFlattened = (node: QueryNode): boolean =>
   node.type === "join"
     ? !node.isLateral &&
@@ -53,10 +57,8 @@ function collect(node: QueryNode, graph: JoinGraph): void {
   }
   if (node.type !== "filter" || !isMovable(node.condition)) return void graph.steps.push({ kind: "inner", node });
   const ids = idsOf(variablesOf(node.input));
-  const isExpensive = (e: Expression): boolean =>
-    some(e, (at) => at.type === "subquery" && readsAny({ ...at, test: undefined }, ids));
   const { expensive = [], cheap = [] } = Object.groupBy(conjunctsOf(node.condition), (e) =>
-    isExpensive(e) ? "expensive" : "cheap",
+    hasCorrelatedSubquery(e, ids) ? "expensive" : "cheap",
   );
   const condition = conjunction(cheap);
   if (isFlattened(node.input)) {

@@ -25,7 +25,7 @@ import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import { lockRows } from "../run/lock-rows.ts";
 import { batchRows, type Operator, type OperatorInfo, positionsOf } from "../run/operator.ts";
 import { type Frame, RowLayout, Slots } from "../run/row-layout.ts";
-import { filter, oneRow, project, projectAsync, syncValues, values } from "../run/row-operators.ts";
+import { filter, gathered, oneRow, project, projectAsync, syncValues, values } from "../run/row-operators.ts";
 import { distinct, setOperation } from "../run/row-sets.ts";
 import { type CompiledSet, functionScan, projectSet } from "../run/set-functions.ts";
 import { recursiveUnion, sharedScan, withShared, workScan } from "../run/shared-rows.ts";
@@ -34,10 +34,11 @@ import { Cardinality } from "./cardinality.ts";
 import { planCorrelatedAggregate, planCorrelatedScan } from "./decorrelate.ts";
 import { selectivityOf } from "./estimate.ts";
 import { planAggregate, planWindow } from "./group-plans.ts";
-import { planJoin } from "./join-plans.ts";
+import { hasCorrelatedSubquery } from "./join-graph.ts";
+import { hasNoEffects, planJoin } from "./join-plans.ts";
 import { planFilteredScan } from "./or-plans.ts";
 import { compileKeys, planLimit, planSort } from "./order-plans.ts";
-import { type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
+import { type Planned, type Planning, type RequiredProperties, takesAllRows, withColumns } from "./planning.ts";
 import { planScan } from "./scan-plans.ts";
 
 export class Planner implements Planning {
@@ -158,13 +159,15 @@ export class Planner implements Planning {
     return typedProjection(project(operator, variables, computes, operator.info), operator, outputs, layout);
   }
 
-  filtered(input: Operator, condition: Expression, frame: Frame | undefined): Operator {
+  filtered(input: Operator, condition: Expression, frame: Frame | undefined, mayReadAhead = false): Operator {
     const layout = this.layoutOf(input, frame);
     const compute = compileAsync(condition, layout);
     const rows = input.info.rows * this.selectivityOf(condition);
     const info = this.describe("Filter", [input], rows, input.info.rows * 0.01, [["Filter", [condition]]]);
     const traits = { isAsync: isAsync(condition), hasSideEffects: hasSideEffects(condition) };
-    return typedFilter((rows) => filter(rows, compute, traits, info), input, condition, layout);
+    const gathers = mayReadAhead && !traits.hasSideEffects && hasCorrelatedSubquery(condition, idsOf(input.variables));
+    const overRows = (rows: Operator): Operator => filter(gathers ? gathered(rows) : rows, compute, traits, info);
+    return typedFilter(overRows, input, condition, layout);
   }
 
   unique(input: Operator, on: readonly Expression[], frame: Frame | undefined): Operator {
@@ -192,7 +195,9 @@ export class Planner implements Planning {
       rowGoal: rowGoal === undefined ? undefined : rowGoal / this.selectivityOf(node.condition),
       goalFactor: required.goalFactor,
     });
-    return { operator: this.filtered(input.operator, node.condition, frame), isOrdered: input.isOrdered };
+    const { operator, isOrdered } = input;
+    const mayReadAhead = isAsync(node.condition) && takesAllRows(required, isOrdered) && hasNoEffects(node.input);
+    return { operator: this.filtered(operator, node.condition, frame, mayReadAhead), isOrdered };
   }
 
   #values(node: QueryNode & { readonly type: "values" }, { frame }: RequiredProperties): Planned {

@@ -38,7 +38,8 @@ export interface Planning extends Tables {
   readonly cardinality: Cardinality;
   plan(node: QueryNode, required: RequiredProperties): Planned;
   layoutOf(operator: { readonly variables: readonly Variable[] }, frame: Frame | undefined): RowLayout;
-  filtered(input: Operator, condition: Expression, frame: Frame | undefined): Operator;
+  /** `mayReadAhead`: all input rows will probably be consumed, and computing them has no side effects. */
+  filtered(input: Operator, condition: Expression, frame: Frame | undefined, mayReadAhead?: boolean): Operator;
   /** Projects exactly these variables, in this order. */
   ordered(operator: Operator, variables: readonly Variable[]): Operator;
   /** The first row for each value of `on`. */
@@ -66,6 +67,10 @@ export function withColumns(
   for (const e of expressions) if (e !== undefined) variablesIn(e, all);
   return all;
 }
+
+/** Whether the caller probably consumes all rows. The owner of a subquery may need only the first. */
+export const takesAllRows = ({ frame, order, rowGoal }: RequiredProperties, isOrdered: boolean): boolean =>
+  frame === undefined && (rowGoal === undefined || (order !== undefined && !isOrdered));
 
 /** Creates an internal column that queries cannot reference. */
 export function hiddenVariable(planner: Planning, type: SqlType, typmod: number): Variable {

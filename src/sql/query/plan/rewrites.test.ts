@@ -64,6 +64,38 @@ describe("a correlated subquery without an index scans its table a few times", (
   ])("hashed-rescan/same-result: %s", async (sql, result) => expect(await resultOf(sql)).toBe(result));
 });
 
+describe("hashed-rescan/known-keys", () => {
+  const sums = `(SELECT sum(amount) ${OF_THING})`;
+  const withPrograms = async (sql: string): Promise<{ readonly result: string; readonly sent: number }> => {
+    const plain = await resultOf(sql);
+    Object.assign(tables, { programRows: 1_000, pageRows: 7 });
+    tables.programs.rows = 0;
+    const result = await resultOf(sql).finally(() => Object.assign(tables, defaults));
+    expect(result).toBe(plain);
+    return { result, sent: tables.programs.rows };
+  };
+  const defaults = { programRows: tables.programRows, pageRows: tables.pageRows };
+
+  it("tablets return only the rows for the outer rows that pass their other predicates", async () => {
+    const { result, sent } = await withPrograms(`SELECT id FROM thing WHERE id % 14 = 1 AND kind < ${sums}`);
+    expect(result).toBe("1,15,29,43");
+    expect(sent).toBeLessThan(SALES / 10);
+  });
+
+  it("the key of a later batch of outer rows gets all its rows", async () => {
+    const { result } = await withPrograms(`SELECT sum(${sums}) FROM thing`);
+    expect(result).toBe(await resultOf("SELECT sum(amount) FROM sale WHERE thing IS NOT NULL"));
+  });
+
+  it("keys whose equal values have different bytes are not filtered", async () => {
+    const sql = "SELECT sum((SELECT count(*) FROM s WHERE s.n = o.n)) FROM (VALUES (1.0), (2.0), (3.0)) o (n)";
+    const rows = Array.from({ length: 30 }, (_, i) => [String(i), `${i % 5}.00`]);
+    const columns = [...integers("id"), ["n", "numeric"] as const];
+    const numerics = new MemoryTables([{ name: "s", columns, primaryKey: ["id"], rows }]);
+    expect((await runQuery(numerics, sql)).rows).toEqual([["18"]]);
+  });
+});
+
 describe("an OR", () => {
   const sql = `SELECT count(*) FROM sale, thing WHERE (thing.id = sale.thing AND kind = 1 AND amount = 2)
     OR (amount = 3 AND sale.thing = thing.id AND kind = 2)`;

@@ -8,7 +8,7 @@ import type { MaybePromise } from "../../maybe-promise.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunction, hasSideEffects, keyOf, mayFail, some, variableOf } from "../bound/expression.ts";
+import { conjunction, hasSideEffects, isVolatile, keyOf, mayFail, some, variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { idsOf } from "../bound/query-node.ts";
 import { TypedScan } from "../loops/typed-scan.ts";
@@ -33,7 +33,7 @@ import {
   type Span,
   spanOf,
 } from "./key-spans.ts";
-import { type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
+import { type Planned, type Planning, type RequiredProperties, takesAllRows, withColumns } from "./planning.ts";
 
 export type Scan = QueryNode & { readonly type: "scan" };
 
@@ -184,8 +184,12 @@ export function planScan(
       info,
     });
   }
-  if (above !== undefined) operator = planner.filtered(operator, above, required.frame);
-  return { operator, isOrdered: best.direction !== undefined };
+  const isOrdered = best.direction !== undefined;
+  if (above !== undefined) {
+    const mayReadAhead = !isLookup && takesAllRows(required, isOrdered) && !conditions.some(isVolatile);
+    operator = planner.filtered(operator, above, required.frame, mayReadAhead);
+  }
+  return { operator, isOrdered };
 }
 
 /** A filter may reject a few more rows than expected, and reading those costs less than a second page. */

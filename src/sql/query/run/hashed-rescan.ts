@@ -4,11 +4,16 @@
  *
  * hashed-rescan/same-result. The result for an outer row, including an error, is that of the correlated plan. The
  *     uncorrelated plan evaluates rows that no outer row may need, so after an error in it the correlated plan is used.
+ * hashed-rescan/known-keys. If the next outer rows are known and few, the first run of the uncorrelated plan has key
+ *     filters for them (`loops/key-filter.ts`). It serves exactly their keys, because the rows of other keys may be
+ *     incomplete. Any other key starts a run without filters.
  */
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { hashOf } from "../../values/comparison.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
+import { filterOfValues } from "../loops/key-filter.ts";
+import { decoded, typedBatchesOf } from "../loops/typed-source.ts";
 import { outerRowsOf } from "./batched-reads.ts";
 import type { Compute } from "./compute.ts";
 import {
@@ -26,6 +31,7 @@ import {
 import { type RowFormat, rowFormat } from "./row-file.ts";
 import type { Frame } from "./row-layout.ts";
 import { isSameKey, keyEncoder, type RowKey, RowMap } from "./row-map.ts";
+import { GATHERED_ROWS } from "./row-operators.ts";
 import { RowStore } from "./row-store.ts";
 import { bytesOf, type Closer, type Runtime } from "./runtime.ts";
 import { sequenceType, sortBySequence } from "./sort.ts";
@@ -34,6 +40,8 @@ import { sequenceType, sortBySequence } from "./sort.ts";
 const BUILD_RUNS = 2;
 /** The outer query needs memory too. */
 const MEMORY_FRACTION = 0.5;
+/** The keys of the next outer rows are collected only if they are smaller. */
+const KNOWN_KEYS_BYTES_MAX = 1024 * 1024;
 /** One hash of this many spilled rows stays in memory. */
 const FENCE_ROWS = 64;
 
@@ -154,6 +162,8 @@ interface RescanState {
   /** Executions of the correlated plan that have read all their input. */
   completed: number;
   rows: KeyedRows | "failed" | undefined;
+  /** hashed-rescan/known-keys. Undefined: `rows` serves all keys. */
+  keys: ReadonlySet<RowKey> | undefined;
 }
 
 export function hashedRescan(spec: RescanSpec): Operator {
@@ -167,14 +177,55 @@ export function hashedRescan(spec: RescanSpec): Operator {
     return encode(values);
   };
 
+  const probeValues = (runtime: Runtime): SqlRow => probes.map((probe) => probe([], runtime));
+
+  /** The keys of the current outer row and of the following ones. Undefined if there are probably many more. */
+  const knownKeys = async (runtime: Runtime): Promise<ReadonlyMap<RowKey, SqlRow> | undefined> => {
+    const { position, fill } = outerRowsOf(frame, runtime);
+    if (position === undefined || fill === undefined || position.rows.length >= GATHERED_ROWS) return undefined;
+    const keys = new Map<RowKey, SqlRow>();
+    let bytes = 0;
+    try {
+      for (const row of position.rows.slice(position.at)) {
+        if (runtime.budget.isDue) await runtime.spend(0);
+        fill(row, runtime);
+        const values = probeValues(runtime);
+        if ((bytes += bytesOf(values)) > KNOWN_KEYS_BYTES_MAX) return undefined;
+        const key = keyOf(values, runtime);
+        if (key !== undefined) keys.set(key, values);
+      }
+      return keys;
+    } catch (error) {
+      if (!isDeferrable(error, runtime)) throw error;
+      return undefined;
+    } finally {
+      fill(position.rows[position.at] as SqlRow, runtime); // the current row
+    }
+  };
+
+  /** hashed-rescan/known-keys. Sets `state.keys`. */
+  const sourceOf = async (state: RescanState, runtime: Runtime): Promise<AsyncGenerator<Batch, void>> => {
+    const { typed } = uncorrelated;
+    const isLarge = typed !== undefined && typed.scannedRows >= runtime.loops.scannedRowsMin;
+    const known = isLarge && state.rows === undefined ? await knownKeys(runtime) : undefined;
+    const rows = [...(known?.values() ?? [])];
+    const filters = (known === undefined ? [] : types).flatMap((type, i) => {
+      const values = rows.map((row) => row[i] ?? null);
+      return filterOfValues(values, { position: width + i, type }, runtime.environment.types) ?? [];
+    });
+    state.keys = filters.length === 0 ? undefined : new Set(known?.keys());
+    if (filters.length === 0) return batchesOf(uncorrelated, runtime);
+    const all = [...uncorrelated.variables.keys()];
+    return decoded(typedBatchesOf(uncorrelated, all, filters, runtime), uncorrelated.variables, all, runtime);
+  };
+
   const build = async (state: RescanState, runtime: Runtime): Promise<void> => {
+    if (typeof state.rows === "object") await runtime.close(state.rows);
     const rows = runtime.register(
       new KeyedRows(runtime, (row) => keyOf(row.slice(width, width + types.length), runtime)),
     );
     try {
-      await rows.load(batchesOf(uncorrelated, runtime), () =>
-        rowFormat(uncorrelated, runtime, [sequenceType(runtime)]),
-      );
+      await rows.load(await sourceOf(state, runtime), () => rowFormat(uncorrelated, runtime, [sequenceType(runtime)]));
       state.rows = rows;
     } catch (error) {
       if (!isDeferrable(error, runtime)) throw error;
@@ -183,13 +234,11 @@ export function hashedRescan(spec: RescanSpec): Operator {
     }
   };
 
-  const find = ({ rows }: RescanState, runtime: Runtime): BatchCursor | undefined => {
+  const find = ({ rows, keys }: RescanState, runtime: Runtime): BatchCursor | undefined => {
     if (typeof rows !== "object") return undefined;
     try {
-      const key = keyOf(
-        probes.map((probe) => probe([], runtime)),
-        runtime,
-      );
+      const key = keyOf(probeValues(runtime), runtime);
+      if (key !== undefined && keys?.has(key) === false) return undefined; // hashed-rescan/known-keys
       return key === undefined ? fromRows([]) : rows.find(key, width);
     } catch (error) {
       if (!isDeferrable(error, runtime)) throw error;
@@ -198,8 +247,8 @@ export function hashedRescan(spec: RescanSpec): Operator {
   };
 
   /** An aggregate reads all its input, so the outer rows that are known to follow count as completed executions. */
-  const isWorthBuilding = ({ completed, rows }: RescanState, runtime: Runtime): boolean => {
-    if (rows !== undefined || !runtime.hasEnd) return false;
+  const isWorthBuilding = ({ completed, rows, keys }: RescanState, runtime: Runtime): boolean => {
+    if ((rows !== undefined && keys === undefined) || !runtime.hasEnd) return false;
     const { position } = outerRowsOf(frame, runtime);
     const following = unmatched === undefined || position === undefined ? 0 : position.rows.length - position.at - 1;
     return completed + following >= BUILD_RUNS;
@@ -234,7 +283,7 @@ export function hashedRescan(spec: RescanSpec): Operator {
     variables,
     info,
     open: (runtime) => {
-      const state = runtime.stateOf<RescanState>(spec, () => ({ completed: 0, rows: undefined }));
+      const state = runtime.stateOf<RescanState>(spec, () => ({ completed: 0, rows: undefined, keys: undefined }));
       const found = find(state, runtime);
       return found === undefined ? fromGenerator(run(state, runtime)) : orUnmatched(found, runtime);
     },

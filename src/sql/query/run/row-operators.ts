@@ -14,6 +14,7 @@ import {
   type BatchCursor,
   batchesOf,
   batchRows,
+  failAfter,
   fromGenerator,
   fromProducer,
   fromRows,
@@ -22,7 +23,7 @@ import {
   type OperatorInfo,
   open,
 } from "./operator.ts";
-import type { BatchPosition, Runtime } from "./runtime.ts";
+import { type BatchPosition, bytesOf, type Runtime } from "./runtime.ts";
 
 /** A wide row costs more than the base charge per row. */
 const COLUMN_WORK = 500;
@@ -213,6 +214,39 @@ export function filter(
     isDirect: input.isDirect === true && !isAsync,
     open: (runtime) => mapped(input, runtime, (batch, rows) => (isAsync ? keepAsync : keep)(batch, rows, runtime)),
   };
+}
+
+/** `gathered` ends a batch at this many rows. */
+export const GATHERED_ROWS: number = 4 * batchRows;
+
+/**
+ * Joins small batches, so that the subqueries of the consumer know more outer rows in advance. Reading the input must
+ * have no side effects.
+ */
+export function gathered(input: Operator): Operator {
+  function* run(runtime: Runtime): Producer<Batch> {
+    const cursor = open(input, runtime);
+    let [rows, bytes]: [SqlRow[], number] = [[], 0];
+    try {
+      for (let batch = yield* awaited(cursor.next()); batch !== undefined; batch = yield* awaited(cursor.next())) {
+        for (const row of batch) {
+          rows.push(row);
+          bytes += bytesOf(row);
+        }
+        // operator/effects-row-by-row
+        if (rows.length < GATHERED_ROWS && bytes < BATCH_BYTES && !runtime.isRowByRow) continue;
+        yield rows;
+        [rows, bytes] = [[], 0];
+      }
+      if (rows.length > 0) yield rows;
+    } catch (error) {
+      yield* failAfter(rows, error, runtime);
+    } finally {
+      yield* awaited(cursor.close());
+    }
+  }
+  // A copy of `info`, so that EXPLAIN ANALYZE counts no row twice.
+  return { variables: input.variables, info: { ...input.info }, open: (runtime) => fromProducer(run(runtime)) };
 }
 
 /** At most one batch of rows with synchronous values, as in most INSERT statements. */
