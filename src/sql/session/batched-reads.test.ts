@@ -38,6 +38,12 @@ const queries = [
   [`SELECT id, (SELECT title FROM post WHERE id = a.id * 2) ${PAGE}`, "scan read"],
   [`SELECT title FROM (SELECT id ${PAGE}) a, LATERAL (${NEWEST}) p`, "scan scan-ranges read"],
   [`SELECT title FROM (SELECT id ${PAGE}) a JOIN post ON author = a.id`, "scan scan-ranges read"],
+  [
+    "SELECT a.id, count(p.id) FROM author a LEFT JOIN post p ON author = a.id GROUP BY 1 ORDER BY 1 LIMIT 20",
+    "scan scan-ranges read",
+  ],
+  ["SELECT name FROM post p JOIN author a ON a.id = p.author ORDER BY p.id LIMIT 20", "scan read"],
+  ["SELECT id FROM post WHERE (author, title) > (3, 'ü2') ORDER BY author, title LIMIT 5", "scan read"],
   ["SELECT title FROM post WHERE author IN (1, 5, 9, 51, 70)", "scan-ranges read"],
 ] as const;
 
@@ -45,6 +51,14 @@ describe("many ranges in one request", () => {
   test("a page of 20 rows takes one request for each table and index", async () => {
     const { server, session } = await blog();
     for (const [text, requests] of queries) expect(await requestsOf(server, session, text), text).toBe(requests);
+  });
+
+  test("a LIMIT that is not a constant sets the size of the first page below a join", async () => {
+    const { server, session } = await blog();
+    const text = "SELECT name FROM post p JOIN author a ON a.id = p.author ORDER BY p.id LIMIT $1";
+    await session.run(`PREPARE page (int) AS ${text}`);
+    expect(await requestsOf(server, session, "EXECUTE page (10)")).toBe("scan read");
+    expect(server.cluster.link.sent.findLast(({ type }) => type === "scan")).toMatchObject({ limit: 10 });
   });
 
   test("batched-reads/invisible: own writes, failed requests and batch sizes change no result", async () => {

@@ -107,6 +107,22 @@ test.each([
   expect(calls.all).toBeLessThan(2 * 100);
 });
 
+test("sql-txn/raw-rows-first: a table that is known to be large has one short page of raw rows", async () => {
+  const server = new MemoryServer();
+  const session = await server.connect();
+  await session.run("create table t (id int primary key); insert into t select generate_series(1, 2000)");
+  const { link } = server.cluster;
+  link.readsNow = false;
+  const rawRows = async (): Promise<number> => {
+    const from = link.sent.length;
+    expect(await session.run("select sum(id) from t")).toEqual(["2001000"]);
+    return link.sent.slice(from).reduce((sum, request) => sum + (request.type === "scan" ? request.limit : 0), 0);
+  };
+  expect(await rawRows()).toBeGreaterThanOrEqual(640);
+  await session.run("analyze t");
+  expect(await rawRows()).toBeLessThan(20);
+});
+
 test("all tablets are read at the snapshot, and with the transaction's writes", async () => {
   const { ahead, plain } = await setUp();
   const count = "select count(*) from t where n > 0";

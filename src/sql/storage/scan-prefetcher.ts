@@ -2,6 +2,7 @@
  * Scan prefetching: while a large scan is in one tablet, the next tablets already run its pushed-down program (ADR 31).
  * The tablet that the scan is in is divided too, so that several of its leader's threads work on it (ADR 97). The keys
  * that one page has covered give the size of the parts: after a page from 100 to 200, they end at 290, 380 and so on.
+ * The rest of the tablet is a part too, which begins as soon as a request of another one has ended.
  *
  * scan-ahead/exact-position. A page is given to the scan only if it begins exactly at the scan's position. So it does
  *     not matter whether tablet boundaries have moved.
@@ -26,6 +27,8 @@ import { keyAfter, keyDistance } from "./key-distance.ts";
 const TABLETS_MAX = 4;
 /** scan-ahead/bounded */
 const BUFFERED_BYTES_MAX = 1024 * 1024;
+/** Parts of one tablet that are finished or have not begun, in addition to the running ones. */
+const SPARE_PARTS = 2;
 
 /** Never fails. Returns undefined if the program did not run. */
 type ComputePage = (range: KeyRange) => Promise<RowPage | undefined>;
@@ -83,6 +86,8 @@ interface PartOwner {
   readonly compute: ComputePage;
   /** May give the end of `rest` to a new part, and then returns the key at which that begins. */
   divide(part: PartPages, rest: KeyRange, span: bigint): Uint8Array | undefined;
+  /** Called when a part has received a page. */
+  startWaiting(): void;
 }
 
 /** The pages of one tablet, or of a part of it. */
@@ -91,6 +96,8 @@ class PartPages {
   from: Uint8Array | undefined;
   /** The parts of one tablet have the same object. */
   readonly tablet: KeyRange;
+  /** No page has been requested yet. */
+  isWaiting = true;
   #to: Uint8Array | undefined;
   readonly #owner: PartOwner;
   readonly #pages: RowPage[] = [];
@@ -110,9 +117,14 @@ class PartPages {
     this.#span = span;
   }
 
+  get isRunning(): boolean {
+    return this.#requested !== undefined;
+  }
+
   request(): void {
     const rest = this.#rest;
     if (rest === undefined || this.#requested !== undefined || this.#bytes >= BUFFERED_BYTES_MAX) return;
+    this.isWaiting = false;
     this.#to = this.#owner.divide(this, rest, this.#span) ?? this.#to;
     this.#requested = this.#owner.compute({ from: rest.from, to: this.#to }).then((page) => {
       this.#requested = undefined;
@@ -123,11 +135,14 @@ class PartPages {
       this.#pages.push(page);
       this.#bytes += bytesOf(page);
       this.request();
+      this.#owner.startWaiting();
     });
   }
 
   /** `end`: the end of the whole scan. */
   async take(end: Uint8Array | undefined): Promise<RowPage | undefined> {
+    if (this.isWaiting) this.request();
+    this.#owner.startWaiting();
     if (this.#pages.length === 0) await this.#requested;
     const page = this.#pages.shift();
     this.from = page?.rest?.from;
@@ -171,7 +186,11 @@ export class ScanPrefetcher {
     this.#range = range;
     this.#unrequested = inside.map((start, i) => ({ from: start, to: inside[i + 1] ?? to }));
     this.#spread = spread !== undefined && spread.partsMax > 1 ? spread : undefined;
-    this.#owner = { compute, divide: (part, rest, span) => this.#divide(part, rest, span) };
+    this.#owner = {
+      compute,
+      divide: (part, rest, span) => this.#divide(part, rest, span),
+      startWaiting: () => this.#startWaiting(),
+    };
   }
 
   /**
@@ -207,12 +226,29 @@ export class ScanPrefetcher {
     part.request();
   }
 
+  #startWaiting(): void {
+    const tablet = this.#requested[0]?.tablet;
+    // Starting a part may add another one.
+    for (;;) {
+      const parts = this.#requested.filter((part) => part.tablet === tablet && part.from !== undefined);
+      const next = parts.find(({ isWaiting }) => isWaiting);
+      if (next === undefined || parts.filter(({ isRunning }) => isRunning).length >= (this.#spread?.partsMax ?? 1))
+        return;
+      next.request();
+    }
+  }
+
   /** The scan has fetched one page of its first tablet itself, and that was not all. */
   async #takeOver({ from, to }: KeyRange): Promise<void> {
     await this.#readLastKey();
     if (this.#isStopped) return;
     const tablet = { from, to: this.#requested[0]?.tablet.from ?? to };
-    this.#start(0, new PartPages(tablet, tablet, this.#owner, keyDistance(this.#range.from, from)));
+    // The first page may overstate the span, because small integers have shorter keys. Each thread gets a part anyway.
+    const last = this.#lastKey ?? from;
+    const end = tablet.to !== undefined && compareBytes(tablet.to, last) < 0 ? tablet.to : last;
+    const even = (keyDistance(from, end) * 9n) / BigInt(8 * (this.#spread?.partsMax ?? 1));
+    const span = keyDistance(this.#range.from, from);
+    this.#start(0, new PartPages(tablet, tablet, this.#owner, span < even ? span : even));
   }
 
   #readLastKey(): Promise<void> | undefined {
@@ -224,12 +260,13 @@ export class ScanPrefetcher {
     if (this.#spread === undefined || span <= 0n) return undefined;
     void this.#readLastKey();
     const parts = this.#requested.filter(({ tablet }) => tablet === part.tablet);
-    if (parts[0] !== this.#requested[0] || parts.length >= this.#spread.partsMax) return undefined;
+    if (parts[0] !== this.#requested[0] || parts.length >= this.#spread.partsMax + SPARE_PARTS) return undefined;
     // A part is a little smaller than a page, so that it seldom needs a second request for a few rows.
     const at = keyAfter(from, (span * 9n) / 10n);
     if (at === undefined || this.#lastKey === undefined || compareBytes(at, this.#lastKey) > 0) return undefined;
     if (to !== undefined && compareBytes(at, to) >= 0) return undefined;
-    this.#start(this.#requested.indexOf(part) + 1, new PartPages({ from: at, to }, part.tablet, this.#owner, span));
+    const next = new PartPages({ from: at, to }, part.tablet, this.#owner, span);
+    this.#requested.splice(this.#requested.indexOf(part) + 1, 0, next);
     return at;
   }
 }

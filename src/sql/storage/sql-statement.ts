@@ -104,9 +104,10 @@ export class SqlStatement implements StatementWrites {
     if (limit <= 0) return;
     let remaining = limit;
     let { plainRows } = this.#context;
-    let plainRemaining = plainRows;
+    let plainRemaining = options.isLarge === true ? Math.min(plainRows, PAGE_ROWS_MIN) : plainRows;
     const { firstPageRows, pageRows } = this.#context.batchSizes;
-    let size = Math.min(firstPageRows, Math.max(PAGE_ROWS_MIN, options.firstRows ?? remaining), remaining, plainRows);
+    const wanted = Math.max(PAGE_ROWS_MIN, options.firstRows ?? remaining);
+    let size = Math.min(firstPageRows, wanted, remaining, plainRemaining);
     let program: Uint8Array | undefined;
     let buildProgram = reverse ? undefined : options.program;
     let prefetcher: ScanPrefetcher | undefined;

@@ -12,7 +12,8 @@
  * sql-txn/local-read. At READ COMMITTED, a statement that sees no writes of its own transaction reads outside the
  *     transaction, if this node can serve the read synchronously. The statement's later reads use the same timestamp.
  * sql-txn/raw-rows-first. A scan reads its first rows raw, so a short scan needs neither a pushed-down program nor a
- *     worker thread. If a program did not run, the scan reads twice as many raw rows before it tries again.
+ *     worker thread. Of a range that is known to be large it reads only a few, which set the snapshot. If a program
+ *     did not run, the scan reads twice as many raw rows before it tries again.
  */
 import { assert } from "../../base/assert.ts";
 import { isCoreError } from "../../base/errors.ts";

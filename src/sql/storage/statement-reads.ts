@@ -30,6 +30,8 @@ export interface StatementScanOptions {
   readonly limit?: number;
   /** How many rows the caller probably needs. Limits the size of the first page. */
   readonly firstRows?: number | undefined;
+  /** The range probably has many rows, so `program` is used after a few raw ones (sql-txn/raw-rows-first). */
+  readonly isLarge?: boolean | undefined;
   /**
    * Builds a row program (`query/programs/`) for a scan in key order. Called once the scan turns out to be large. From
    * then on, any page may contain the program's output instead of raw rows.

@@ -57,7 +57,8 @@ export class TypedScan {
     filters: readonly KeyFilter[],
     runtime: Runtime,
   ): AsyncGenerator<readonly StoredRow[], void> {
-    const options = { program: () => this.#spec.program.encode(runtime, filters) };
+    const { program } = this.#spec;
+    const options = { program: () => program.encode(runtime, filters), isLarge: program.isLarge };
     for (const range of await ranges(runtime)) yield* runtime.execution.reads.scan(range, options);
   }
 

@@ -109,6 +109,7 @@ export function planScan(
           columns: read,
           needed: hasKey || hasStored ? undefined : withColumns(required.needed, [above]),
           mayStopEarly: limit !== undefined || best.entriesRead < best.rows,
+          knownRows: isConstrained(best.span) ? undefined : planner.statisticsOf(table)?.rowCount,
           conditions: plain,
           grouping: above === undefined && !hasKey && !hasStored ? required.grouping : undefined,
           outerLayout,

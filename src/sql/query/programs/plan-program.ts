@@ -30,6 +30,8 @@ export interface ScanSpec {
   readonly needed: ReadonlySet<number> | undefined;
   /** The consumer probably takes only the first rows. */
   readonly mayStopEarly: boolean;
+  /** The number of rows that the scan reads, if statistics show that. */
+  readonly knownRows: number | undefined;
   readonly conditions: readonly Expression[];
   readonly grouping: GroupingRequest | undefined;
   /** Locates the variables of outer queries. */
@@ -41,6 +43,8 @@ export interface PlannedProgram {
   /** pushdown/packed-pages */
   readonly isPacked: boolean;
   readonly mayStopEarly: boolean;
+  /** The scan is known to be worth its program. */
+  readonly isLarge: boolean;
   /** The conditions that the program does not test. */
   readonly residual: Expression | undefined;
   /** For EXPLAIN. */
@@ -52,11 +56,16 @@ export interface PlannedProgram {
 /** The program is sent with every request, and so are its key filters. */
 const PROGRAM_BYTES_MAX = 256 * 1024;
 const FILTER_BYTES_MAX = 384 * 1024;
+const LARGE_ROWS = 2_000;
+/** A scan is cut into about this many requests, which threads can run in parallel. Each has a fixed cost. */
+const REQUESTS = 8;
+const REQUEST_ROWS_MIN = 32 * 1024;
 
 export function planProgram({
   columns,
   needed,
   mayStopEarly,
+  knownRows,
   conditions,
   grouping,
   outerLayout,
@@ -92,6 +101,7 @@ export function planProgram({
       })),
       packed: needed && read.flatMap(({ variable: { id } }, at) => (needed.has(id) || residualIds.has(id) ? [at] : [])),
       mayStopEarly,
+      scannedRowsMax: knownRows && Math.max(REQUEST_ROWS_MIN, Math.ceil(knownRows / REQUESTS)),
       isGenerated: Number.isFinite(runtime.loops.closureRows),
       condition: condition && fixed(condition),
       grouping: isGrouping ? { keys: grouping.keys.map(fixed), aggregates } : undefined,
@@ -101,6 +111,7 @@ export function planProgram({
     isGrouping,
     isPacked: needed !== undefined,
     mayStopEarly,
+    isLarge: knownRows !== undefined && knownRows >= LARGE_ROWS,
     residual,
     steps: [...(condition === undefined ? [] : ["filter"]), ...(isGrouping ? ["aggregate"] : [])],
     encode: (runtime, filters = []) => {

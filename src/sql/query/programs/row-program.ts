@@ -61,6 +61,8 @@ export interface RowProgram {
   readonly packed: readonly number[] | undefined;
   /** The consumer probably takes only the first rows, so pages are small. */
   readonly mayStopEarly: boolean;
+  /** A packed page ends after reading about this many rows. */
+  readonly scannedRowsMax: number | undefined;
   /** If false, closures evaluate all rows. */
   readonly isGenerated: boolean;
   readonly condition: Expression | undefined;
@@ -191,6 +193,7 @@ class PackedRows implements ProgramRun {
   readonly #rows: ColumnStore;
   readonly #rowsMax: number;
   #bytes = 0;
+  #scannedRowsLeft: number;
 
   constructor(scan: ProgramScan, program: RowProgram, packed: readonly number[], filters: readonly KeyFilter[]) {
     this.#scan = scan;
@@ -198,15 +201,18 @@ class PackedRows implements ProgramRun {
     this.#groups = program.grouping && new Groups(program.grouping, packed, scan);
     this.#rows = new ColumnStore(program.columns.length, packed);
     this.#rowsMax = program.mayStopEarly ? scan.limit : scan.limit * PACKED_ROWS_PER_ROW;
+    this.#scannedRowsLeft = program.scannedRowsMax ?? Number.POSITIVE_INFINITY;
   }
 
   get isFull(): boolean {
+    if (this.#scannedRowsLeft <= 0) return true;
     return this.#rows.count >= this.#rowsMax || this.#bytes > RESPONSE_BYTES_MAX || this.#scan.budget.isExhausted;
   }
 
   add({ bytes, valueStarts, valueEnds }: RowBatch, from: number, to: number): number {
     const { buffer } = this.#scan;
     const next = buffer.addRows(bytes, valueStarts, valueEnds, VALUE_OFFSET, from, to);
+    this.#scannedRowsLeft -= next - from;
     if (buffer.isFull) this.#flush();
     return next;
   }
