@@ -29,6 +29,9 @@ export type GeneratedLoop = (
 export const CACHED_LOOPS_MAX = 256;
 const CACHED_CHARACTERS_MAX = 2 * 1024 * 1024;
 
+/** V8 allocates a feedback vector once a function has executed eight times its length in bytecode. */
+const PRIMING_CALLS = 64;
+
 /** loops/no-data-in-code. Without quotes, backslashes and `#` there is no string, escape or private name. */
 const PLAIN_SOURCE = /^[\w\s.,;:?!=<>+\-*/%&|()[\]{}]*$/;
 
@@ -37,6 +40,7 @@ export class LoopCache {
   readonly rows = { generated: 0, closures: 0 };
   /** The least recently used first. */
   readonly #loops = new Map<string, GeneratedLoop>();
+  readonly #primed = new WeakSet<GeneratedLoop>();
   #characters = 0;
   #isForbidden = false;
 
@@ -57,6 +61,16 @@ export class LoopCache {
       this.#characters -= oldest.length;
     }
     return loop;
+  }
+
+  /**
+   * Runs a new loop on no rows. V8 records types only after some calls or iterations, so it would otherwise optimize
+   * the loop without those of the statements around it, discard that code at the next call, and compile it again.
+   */
+  prime(loop: GeneratedLoop, columns: readonly Column[], constants: readonly LoopConstant[], target: LoopTarget): void {
+    if (this.#primed.has(loop)) return;
+    this.#primed.add(loop);
+    for (let i = 0; i < PRIMING_CALLS; i++) loop(columns, 0, 0, constants, target);
   }
 
   clear(): void {

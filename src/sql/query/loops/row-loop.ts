@@ -141,6 +141,7 @@ export class LoopRun {
     for (let i = from; i < length; ) {
       if (generated?.loop !== undefined) {
         this.#constants ??= generated.constants.map((constant) => bindConstant(constant, runtime));
+        loopCache.prime(generated.loop, columns, this.#constants, this.#target);
         const next = generated.loop(columns, i, length, this.#constants, this.#target);
         loopCache.rows.generated += next - i;
         budget.spend((next - i) * generated.nodes * NODE_WORK + this.#target.work * BYTE_WORK);
