@@ -81,7 +81,7 @@ export const plannerMutants: readonly Mutant[] = [
     invariant: "hashed-rescan/known-keys",
     test: rewrites,
     edits: [{ file: rescan, find: "keys?.has(key) === false", replace: "keys?.size === -1" }],
-    why: "a correlated subquery finds no rows for the outer rows after the first batch",
+    why: "a correlated subquery finds no rows after the first round of a recursive query",
   },
   {
     name: "rescan-filters-numeric-keys",

@@ -82,17 +82,19 @@ describe("hashed-rescan/known-keys", () => {
     expect(sent).toBeLessThan(SALES / 10);
   });
 
-  it("the key of a later batch of outer rows gets all its rows", async () => {
-    const { result } = await withPrograms(`SELECT sum(${sums}) FROM thing`);
-    expect(result).toBe(await resultOf("SELECT sum(amount) FROM sale WHERE thing IS NOT NULL"));
+  it("a key of a later execution of the outer plan gets all its rows", async () => {
+    const { result } = await withPrograms(`WITH RECURSIVE thing (id) AS (VALUES (41), (42), (43)
+      UNION ALL SELECT id + 3 FROM thing WHERE ${sums} > 0) SELECT count(*), max(id) FROM thing`);
+    expect(result).toBe("12|52");
   });
 
   it("keys whose equal values have different bytes are not filtered", async () => {
-    const sql = "SELECT sum((SELECT count(*) FROM s WHERE s.n = o.n)) FROM (VALUES (1.0), (2.0), (3.0)) o (n)";
+    const sql = `SELECT count(*) FROM (VALUES (1.0), (2.0), (3.0)) o (n)
+      WHERE (SELECT count(*) FROM s WHERE s.n = o.n) = 6`;
     const rows = Array.from({ length: 30 }, (_, i) => [String(i), `${i % 5}.00`]);
     const columns = [...integers("id"), ["n", "numeric"] as const];
     const numerics = new MemoryTables([{ name: "s", columns, primaryKey: ["id"], rows }]);
-    expect((await runQuery(numerics, sql)).rows).toEqual([["18"]]);
+    expect((await runQuery(numerics, sql)).rows).toEqual([["3"]]);
   });
 });
 

@@ -4,9 +4,9 @@
  *
  * hashed-rescan/same-result. The result for an outer row, including an error, is that of the correlated plan. The
  *     uncorrelated plan evaluates rows that no outer row may need, so after an error in it the correlated plan is used.
- * hashed-rescan/known-keys. If the next outer rows are known and few, the first run of the uncorrelated plan has key
+ * hashed-rescan/known-keys. If all remaining outer rows are known, the first run of the uncorrelated plan has key
  *     filters for them (`loops/key-filter.ts`). It serves exactly their keys, because the rows of other keys may be
- *     incomplete. Any other key starts a run without filters.
+ *     incomplete. Any other key, as in the next round of a recursive query, starts a run without filters.
  */
 import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { hashOf } from "../../values/comparison.ts";
@@ -31,7 +31,7 @@ import {
 import { type RowFormat, rowFormat } from "./row-file.ts";
 import type { Frame } from "./row-layout.ts";
 import { isSameKey, keyEncoder, type RowKey, RowMap } from "./row-map.ts";
-import { GATHERED_ROWS } from "./row-operators.ts";
+import { isLastBatch } from "./row-operators.ts";
 import { RowStore } from "./row-store.ts";
 import { bytesOf, type Closer, type Runtime } from "./runtime.ts";
 import { sequenceType, sortBySequence } from "./sort.ts";
@@ -179,10 +179,10 @@ export function hashedRescan(spec: RescanSpec): Operator {
 
   const probeValues = (runtime: Runtime): SqlRow => probes.map((probe) => probe([], runtime));
 
-  /** The keys of the current outer row and of the following ones. Undefined if there are probably many more. */
+  /** The keys of the current outer row and of the following ones. Undefined if further rows may follow those. */
   const knownKeys = async (runtime: Runtime): Promise<ReadonlyMap<RowKey, SqlRow> | undefined> => {
     const { position, fill } = outerRowsOf(frame, runtime);
-    if (position === undefined || fill === undefined || position.rows.length >= GATHERED_ROWS) return undefined;
+    if (position === undefined || fill === undefined || !isLastBatch(position.rows)) return undefined;
     const keys = new Map<RowKey, SqlRow>();
     let bytes = 0;
     try {

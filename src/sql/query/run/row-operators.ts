@@ -217,7 +217,11 @@ export function filter(
 }
 
 /** `gathered` ends a batch at this many rows. */
-export const GATHERED_ROWS: number = 4 * batchRows;
+const GATHERED_ROWS = 4 * batchRows;
+const lastBatches = new WeakSet<Batch>();
+
+/** Whether the batch comes from `gathered`, whose input has ended. */
+export const isLastBatch = (batch: Batch): boolean => lastBatches.has(batch);
 
 /**
  * Joins small batches, so that the subqueries of the consumer know more outer rows in advance. Reading the input must
@@ -238,6 +242,7 @@ export function gathered(input: Operator): Operator {
         yield rows;
         [rows, bytes] = [[], 0];
       }
+      lastBatches.add(rows);
       if (rows.length > 0) yield rows;
     } catch (error) {
       yield* failAfter(rows, error, runtime);
