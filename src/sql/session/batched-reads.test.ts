@@ -43,7 +43,7 @@ const queries = [
     "scan scan-ranges read",
   ],
   ["SELECT name FROM post p JOIN author a ON a.id = p.author ORDER BY p.id LIMIT 20", "scan read"],
-  ["SELECT id FROM post WHERE (author, title) > (3, 'ü2') ORDER BY author, title LIMIT 5", "scan read"],
+  ["SELECT id FROM post WHERE (author, title) > (3, 'ü2') ORDER BY author, id, title LIMIT 10", "scan read"],
   ["SELECT title FROM post WHERE author IN (1, 5, 9, 51, 70)", "scan-ranges read"],
 ] as const;
 

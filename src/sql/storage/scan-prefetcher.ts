@@ -2,7 +2,7 @@
  * Scan prefetching: while a large scan is in one tablet, the next tablets already run its pushed-down program (ADR 31).
  * The tablet that the scan is in is divided too, so that several of its leader's threads work on it (ADR 97). The keys
  * that one page has covered give the size of the parts: after a page from 100 to 200, they end at 290, 380 and so on.
- * The rest of the tablet is a part too, which begins as soon as a request of another one has ended.
+ * A part begins as soon as a request of another one has ended.
  *
  * scan-ahead/exact-position. A page is given to the scan only if it begins exactly at the scan's position. So it does
  *     not matter whether tablet boundaries have moved.
@@ -98,6 +98,8 @@ class PartPages {
   readonly tablet: KeyRange;
   /** No page has been requested yet. */
   isWaiting = true;
+  /** How often its span has been passed on since a page has measured it. */
+  inherited = 0;
   #to: Uint8Array | undefined;
   readonly #owner: PartOwner;
   readonly #pages: RowPage[] = [];
@@ -131,7 +133,7 @@ class PartPages {
       if (this.from === undefined) return;
       this.#rest = page?.rest;
       if (page === undefined) return; // scan-ahead/optional
-      if (page.rest !== undefined) this.#span = keyDistance(rest.from, page.rest.from);
+      if (page.rest !== undefined) [this.#span, this.inherited] = [keyDistance(rest.from, page.rest.from), 0];
       this.#pages.push(page);
       this.#bytes += bytesOf(page);
       this.request();
@@ -259,6 +261,8 @@ export class ScanPrefetcher {
   #divide(part: PartPages, { from, to }: KeyRange, span: bigint): Uint8Array | undefined {
     if (this.#spread === undefined || span <= 0n) return undefined;
     void this.#readLastKey();
+    // The last part of a round has no end, so a round reads a full page even if the keys have become sparse.
+    if (part.inherited >= this.#spread.partsMax - 1) return undefined;
     const parts = this.#requested.filter(({ tablet }) => tablet === part.tablet);
     if (parts[0] !== this.#requested[0] || parts.length >= this.#spread.partsMax + SPARE_PARTS) return undefined;
     // A part is a little smaller than a page, so that it seldom needs a second request for a few rows.
@@ -266,6 +270,7 @@ export class ScanPrefetcher {
     if (at === undefined || this.#lastKey === undefined || compareBytes(at, this.#lastKey) > 0) return undefined;
     if (to !== undefined && compareBytes(at, to) >= 0) return undefined;
     const next = new PartPages({ from: at, to }, part.tablet, this.#owner, span);
+    next.inherited = part.inherited + 1;
     this.#requested.splice(this.#requested.indexOf(part) + 1, 0, next);
     return at;
   }
