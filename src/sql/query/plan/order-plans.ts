@@ -94,7 +94,8 @@ export function planFirstGroups(
 }
 
 /** Only the row after the last group shows that this group is complete. */
-const withNextRow = (rowGoal: number | undefined): number | undefined => rowGoal && rowGoal + 1;
+const withNextRow = (rowGoal: number | undefined): number | undefined =>
+  rowGoal === undefined ? undefined : rowGoal + 1;
 
 /** Whether the node is only tables and joins, so that planning it cannot reach `planFirstGroups` again. */
 const isFlat = (node: QueryNode): boolean =>

@@ -101,7 +101,7 @@ export function planProgram({
       })),
       packed: needed && read.flatMap(({ variable: { id } }, at) => (needed.has(id) || residualIds.has(id) ? [at] : [])),
       mayStopEarly,
-      scannedRowsMax: knownRows && Math.max(REQUEST_ROWS_MIN, Math.ceil(knownRows / REQUESTS)),
+      scannedRowsMax: knownRows === undefined ? undefined : Math.max(REQUEST_ROWS_MIN, Math.ceil(knownRows / REQUESTS)),
       isGenerated: Number.isFinite(runtime.loops.closureRows),
       condition: condition && fixed(condition),
       grouping: isGrouping ? { keys: grouping.keys.map(fixed), aggregates } : undefined,
