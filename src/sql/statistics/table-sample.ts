@@ -5,6 +5,7 @@
  *         the rest, and the Haas and Stokes estimator for the number of distinct values.
  */
 import { Prng } from "../../base/prng.ts";
+import { SliceMeter, sortInSlices } from "../../base/slices.ts";
 import type { ColumnStatistics, Table, TableStatistics } from "../catalog/relation.ts";
 import { type SampledPage, sampledPage, sampleProgram } from "../query/programs/sample-program.ts";
 import { tableRange } from "../storage/row-keys.ts";
@@ -51,11 +52,9 @@ export async function statisticsOf(table: Table, source: SampleSource): Promise<
       missing: missing === undefined ? null : decodeConstant(missing, type, environment.types),
     };
     const values = await valuesOf(stored, rows, source);
-    columns.push({
-      number,
-      widthBytes,
-      ...distributionOf(stored, values, { rowCount, sampleCount: rows.length }, environment),
-    });
+    const sizes = { rowCount, sampleCount: rows.length, valueCount: values.length };
+    const sorted = await sortedValues(stored, values, source);
+    columns.push({ number, widthBytes, ...distributionOf(stored, sorted, sizes, environment) });
     await source.pause();
   }
   while (JSON.stringify(columns).length > STATISTICS_LENGTH_MAX && columns.some(hasDetails))
@@ -105,17 +104,31 @@ async function valuesOf(
   return values;
 }
 
+/** Omits long values, and those without an order. */
+async function sortedValues(
+  { type }: StoredColumn,
+  values: readonly SqlValue[],
+  { pause }: SampleSource,
+): Promise<readonly SqlValue[]> {
+  const short = type.isComparable ? values.filter((value) => sizeOf(value) <= VALUE_LENGTH_MAX) : [];
+  const meter = new SliceMeter();
+  for (const steps = sortInSlices(short, (a, b) => type.compare(a, b), meter); ; meter.refill()) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    await pause();
+  }
+}
+
+/** `values`: from `sortedValues`. `valueCount`: all that are not null. */
 function distributionOf(
   { type }: StoredColumn,
-  all: readonly SqlValue[],
-  { rowCount, sampleCount }: { readonly rowCount: number; readonly sampleCount: number },
+  values: readonly SqlValue[],
+  { rowCount, sampleCount, valueCount: n }: Readonly<Record<"rowCount" | "sampleCount" | "valueCount", number>>,
   environment: SqlEnvironment,
 ): Omit<ColumnStatistics, "number" | "widthBytes"> {
   const size = Math.max(1, sampleCount);
-  const n = all.length;
   const nullShare = sampleCount === 0 ? 0 : 1 - n / size;
   if (!type.isComparable || n === 0) return { nullShare, distinct: 0, frequent: [], histogram: [] };
-  const values = all.filter((value) => sizeOf(value) <= VALUE_LENGTH_MAX).sort((a, b) => type.compare(a, b));
   const runs: { readonly value: SqlValue; count: number }[] = [];
   for (const value of values) {
     const last = runs.at(-1);

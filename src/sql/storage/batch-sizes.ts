@@ -31,7 +31,7 @@ export const defaultBatchSizes: BatchSizes = {
   firstPageRows: 128,
   pageRows: 1_024,
   lookups: 1_024,
-  // A third of PostgreSQL's, because sorting a column's values blocks the event loop.
+  // A third of PostgreSQL's, because the values are decoded and sorted on the core thread.
   sampleRows: 10_000,
   parents: 500,
   keyChecks: 256,
