@@ -118,6 +118,7 @@ describe.each(["embedded", "remote"] as const)("a large transaction, %s", (kind)
     const { cluster, db } = open();
     const work = db.transaction(
       async (tx) => {
+        await tx.get("a", { lock: "update" }); // is validated first, and has not changed
         const count = (await tx.get<number>("count", { lock: "update" })) ?? 0;
         if (tx.attempt === 1) {
           cluster.link.changeLeaders();

@@ -20,5 +20,7 @@ function convert(key: Uint8Array): string {
 
 /** The inverse of `keyName`. */
 export function keyOfName(name: string): Uint8Array {
-  return Uint8Array.from(name, (character) => character.charCodeAt(0));
+  const key = new Uint8Array(name.length);
+  for (let i = 0; i < name.length; i++) key[i] = name.charCodeAt(i);
+  return key;
 }

@@ -270,6 +270,7 @@ export class SqlStatement implements StatementWrites {
     const states: RowLockState[] = [];
     const last: RowLockState[] = [];
     for (const batch of batchesOf(keys, this.#context.batchSizes.keys)) {
+      if (states.length > 0) await this.#context.pause?.(); // a local leader grants free locks synchronously
       const found = await this.lock(batch, strength, wait, states.length === 0 ? shared : undefined);
       states.push(...found.slice(0, batch.length));
       last.push(...found.slice(batch.length));

@@ -30,6 +30,9 @@ export interface FlushRows {
   readonly rules: FlushRules;
 }
 
+/** Cutting encodes each row again, and cannot yield. This much takes a few milliseconds. */
+const CUT_BYTES_MAX = 64 * 1024;
+
 const STRENGTH_BYTES: Readonly<Record<Write["strength"], Uint8Array>> = {
   update: Uint8Array.of(strengthByte({ strength: "update" })),
   "no-key-update": Uint8Array.of(strengthByte({ strength: "no-key-update" })),
@@ -124,7 +127,7 @@ export const ingestedRows = (
   kernels: Checksums,
 ): FlushRows => flushRows(segment, { ...rules, addsData }, kernels);
 
-/** Returns the first rows, up to the key `end` and about `bytesMax`, as a segment of their own; and the rest. */
+/** Returns the first rows, up to the key `end` and at most about `bytesMax`, as a segment of their own; and the rest. */
 export function cutRows(
   rows: FlushRows,
   end: Uint8Array | undefined,
@@ -135,9 +138,10 @@ export function cutRows(
   const isWhole = equalBytes(span.from, spanOf(segment).from);
   if (isWhole && compareEnds(span.to, end) <= 0 && segment.length <= 2 * bytesMax)
     return { piece: rows, rest: undefined };
-  const out = new SegmentWriter({ kernels, capacity: Math.min(segment.length, bytesMax) });
+  const pieceBytes = Math.min(bytesMax, CUT_BYTES_MAX);
+  const out = new SegmentWriter({ kernels, capacity: Math.min(segment.length, pieceBytes) });
   const cursor = segmentCursor(segment, { from: span.from, to: end });
-  for (; cursor.isValid && (out.rows === 0 || out.bytes < bytesMax); cursor.next()) copyRows(cursor, out);
+  for (; cursor.isValid && (out.rows === 0 || out.bytes < pieceBytes); cursor.next()) copyRows(cursor, out);
   const piece = flushRows(out.finish(), rules, kernels);
   const next = segmentCursor(segment, { from: piece.span.to, to: undefined });
   return { piece, rest: next.isValid ? { ...rows, span: { from: next.key().slice(), to: span.to } } : undefined };

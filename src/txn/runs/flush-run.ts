@@ -24,7 +24,7 @@ import type { StatementEffect } from "../gateway/statement-run.ts";
 import type { TransactionState } from "../gateway/transaction-state.ts";
 import { keyName } from "../key-name.ts";
 import { type FinalResponse, RetriedKeysRequest, RetriedRequest, type SendEffect } from "../retried-request.ts";
-import type { LockStrength, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
+import type { LockStrength, TabletRequest, TabletResponse, TabletWork } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import type { Ingest, StatementResult, TransactionOutcome } from "../transaction-service.ts";
 import { bufferedRows, type FlushRows, ingestedRows, lockRows } from "./flush-rows.ts";
@@ -47,13 +47,15 @@ type Stage =
   | { readonly type: "timing" }
   | { readonly type: "flushing"; readonly sender: RowSender }
   | Locking
-  | { readonly type: "validating"; readonly call: RetriedKeysRequest };
+  | { readonly type: "validating"; readonly call: RetriedKeysRequest; readonly rest: TabletWork["locks"] };
 
 const NOTHING: readonly StatementEffect[] = [];
 const WRITTEN: StatementResult = { type: "written" };
 const TIMED_OUT: TransactionOutcome = { type: "aborted", why: { type: "statement-timeout" } };
 /** row-sender/bounded */
 const IN_FLIGHT_MAX = 4;
+/** The locks of a full buffer are validated in this many requests. */
+const VALIDATION_PARTS = 16;
 
 export class FlushRun {
   readonly id: number;
@@ -166,10 +168,16 @@ export class FlushRun {
       return done({ type: "ingested", changed: changed.sort(compareBytes) });
     }
     // flush/locks-handed-over
-    const { id: transaction, routing, ids, options } = state;
     const flushed = new Set(this.#locks.map(({ key }) => keyName(key)));
-    const checks = new Map(state.locks.toCheck([], undefined, true).map((lock) => [keyName(lock.key), lock]));
-    const keys = [...checks].flatMap(([name, { key }]) => (flushed.has(name) ? [key] : []));
+    return this.#validate(state.locks.toCheck([], undefined, true).filter(({ key }) => flushed.has(keyName(key))));
+  }
+
+  /** One part after the other, because a leader validates a request without yielding. */
+  #validate(unchecked: TabletWork["locks"]): readonly StatementEffect[] {
+    const { id: transaction, routing, ids, options } = this.#state;
+    const count = Math.ceil(options.bufferRowsMax / VALIDATION_PARTS);
+    const checks = new Map(unchecked.slice(0, count).map((lock) => [keyName(lock.key), lock]));
+    const keys = [...checks.values()].map(({ key }) => key);
     if (keys.length === 0) return this.#validated();
     const at = startOf(transaction); // any timestamp works, because no read is validated
     const request = (part: readonly Uint8Array[]): TabletRequest => {
@@ -177,7 +185,7 @@ export class FlushRun {
       return { type: "validate", transaction, at, work: { writes: [], locks, absent: [], reads: [], snapshot: at } };
     };
     const call = new RetriedKeysRequest({ keys, request }, routing, ids, options);
-    this.#stage = { type: "validating", call };
+    this.#stage = { type: "validating", call, rest: unchecked.slice(count) };
     return call.send();
   }
 
@@ -208,7 +216,7 @@ export class FlushRun {
       case "validating": {
         const { response: final, sends } = stage.call.onResponse(id, response, nowMs);
         if (final !== undefined && final.type !== "yes") return this.#rejected(final);
-        return stage.call.isDone ? this.#validated() : sends;
+        return stage.call.isDone ? this.#validate(stage.rest) : sends;
       }
     }
   }
