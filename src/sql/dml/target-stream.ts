@@ -155,7 +155,7 @@ export class TargetStream {
       batch.keptBytes = batch.before.length + batch.after.length;
     }
     const isFull = Math.max(batch.segment.bytes, batch.keptBytes / MEMORY_FACTOR) >= batchSizes.segmentBytes;
-    return isFull ? this.#send() : this.#pause();
+    return isFull || batch.segment.rows >= batchSizes.segmentRows ? this.#send() : this.#pause();
   }
 
   #pause(): Promise<void> | undefined {

@@ -19,6 +19,8 @@ export interface BatchSizes {
   readonly largeKeys: number;
   /** The size of such a segment. A statement that writes this many bytes is large too. */
   readonly segmentBytes: number;
+  /** The rows of a segment that UPDATE or DELETE writes. A tablet looks up each, and its reads wait meanwhile. */
+  readonly segmentRows: number;
   /** The bytes that a large statement sorts in memory, and the temporary files that it merges at once. */
   readonly sortBytes: number;
   readonly sortFanIn: number;
@@ -38,6 +40,7 @@ export const defaultBatchSizes: BatchSizes = {
   storedRows: 128,
   largeKeys: 2_048,
   segmentBytes: 1024 * 1024,
+  segmentRows: 8_192,
   sortBytes: 4 * 1024 * 1024,
   sortFanIn: 128,
   checks: 4_096,

@@ -153,12 +153,14 @@ export class WriteStream {
   async #send(records: SortedRecords, segmentBytes: number): Promise<Uint8Array | undefined> {
     const { kernels, batchSizes } = this.#context;
     const capacity = Math.ceil(1.5 * batchSizes.segmentBytes);
+    const rowsMax = this.sendsEarly ? Number.POSITIVE_INFINITY : batchSizes.segmentRows;
     const encoder = new SegmentEncoder(records, () => new IngestWriter(kernels, capacity));
     for (;;) {
       const state = encoder.encode(Math.min(PAUSE_BYTES, segmentBytes));
       if (state instanceof Promise) await state;
       else if (state instanceof Uint8Array) return (await this.#drain(0)) ?? state;
-      else if (state === "paused" && encoder.bytes < segmentBytes) await this.#context.pause();
+      else if (state === "paused" && encoder.bytes < segmentBytes && encoder.rows < rowsMax)
+        await this.#context.pause();
       else {
         const batch = encoder.take();
         const duplicate = await this.#drain(PENDING_MAX - 1);
@@ -205,6 +207,10 @@ class SegmentEncoder {
 
   get bytes(): number {
     return this.#writer?.bytes ?? 0;
+  }
+
+  get rows(): number {
+    return this.#writer?.rows ?? 0;
   }
 
   take(): IngestBatch | undefined {
