@@ -121,4 +121,26 @@ export const largeStatementMutants: readonly Mutant[] = [
     ],
     why: "children move to a key whose own children move in the other direction, and later",
   },
+  {
+    name: "copy-skips-checks",
+    engine: "unit",
+    invariant: "copy-lines/same-rows",
+    test: largeWrites,
+    edits: [
+      {
+        file: "src/sql/dml/table-loader.ts",
+        find: "if (result !== true && result !== null) return false;",
+        replace: "",
+      },
+    ],
+    why: "a large COPY stores rows that violate a CHECK constraint",
+  },
+  {
+    name: "only-first-locks-validated",
+    engine: "unit",
+    invariant: "flush/locks-handed-over",
+    test: "src/database/large-transactions.test.ts",
+    edits: [{ file: "src/txn/runs/flush-run.ts", find: "this.#validate(stage.rest)", replace: "this.#validate([])" }],
+    why: "a flush notices a lost lock only among its first ones",
+  },
 ];

@@ -122,7 +122,8 @@ test.each(seeds)("write-stream/order-independent: random transactions, seed %i",
 });
 
 describe("copy-lines/same-rows", () => {
-  const TABLE = `create table t (id int8 primary key, s varchar(5) not null, n numeric(6, 2), j jsonb, c char(300), x int);
+  const TABLE = `create table t (id int8 primary key, s varchar(5) not null, n numeric(6, 2), j jsonb, c char(300), x int,
+      check (n <> 13), check (1 / (id - 14) < 2 and s <> 'né'));
     create unique index on t (n desc, c); create index on t (j, s); create table h (id int references t, s text)`;
   const [TEXT, CSV] = ["copy t (id, s, n, j, c) from stdin", "copy t (s, id, n, j, c) from stdin (format csv, header)"];
   const first = new Map([
@@ -139,6 +140,9 @@ describe("copy-lines/same-rows", () => {
       "1\t\\N\t1\t1\t\n",
       "1\ttoo long\t1\t1\t\n",
       "1\ta\t1\t{\t\n",
+      "1\ta\t13\t1\t\n",
+      "14\ta\t1\t1\t\n",
+      "1\tné\t1\t1\t\n",
       "1\ta\t1\t1\n",
       "1\ta\t1\t1\t\t\n",
       "1\ta\0\t1\t1\t\n",

@@ -1,8 +1,8 @@
 /** Loads the rows of COPY into one table. */
 import type { Column, Table } from "../catalog/relation.ts";
-import type { PlanContext } from "../query/query-plan.ts";
+import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
-import type { StoredColumn } from "../values/row-codec.ts";
+import type { RowReader, StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { ChangeExecution } from "./change-execution.ts";
@@ -10,7 +10,7 @@ import { referencesOf } from "./change-work.ts";
 import { spillWrites } from "./large-writes.ts";
 import { isPackable, PackedRows } from "./packed-rows.ts";
 import { type RowCompletion, rowCompletion } from "./plan-insert.ts";
-import { TableWriter } from "./table-writer.ts";
+import { planChecks, TableWriter } from "./table-writer.ts";
 
 /** A few milliseconds of work, after which the loader yields. */
 const BATCH_ROWS = 512;
@@ -30,12 +30,14 @@ export class TableLoader {
   readonly table: Table;
   readonly columns: readonly Column[];
   readonly types: readonly SqlType[];
-  /** True if a row needs only its given values and NOT NULL: no default, check or other expression. */
+  /** True if a row needs only its given values and NOT NULL: no default or other expression, except for checks. */
   readonly acceptsStoredRows: boolean;
   readonly #writer: TableWriter;
   readonly #complete: RowCompletion;
   readonly #execution: ChangeExecution;
   readonly #end: () => Promise<void>;
+  readonly #checks: readonly TableExpression[];
+  readonly #reader: RowReader;
   readonly #hasParents: boolean;
   #packed: PackedRows | undefined;
   #count = 0;
@@ -50,13 +52,15 @@ export class TableLoader {
     this.#complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context);
     this.#execution = execution;
     this.#end = finish;
+    this.#checks = planChecks(context, table, table.constraints).map(({ expression }) => expression);
+    this.#reader = this.#writer.reader();
     this.#hasParents = referencesOf(table).length > 0;
     this.acceptsStoredRows =
       (table.changeLog ?? table.announced) === undefined &&
       table.columns.every(
         (it) => this.columns.includes(it) || (it.default ?? it.generated ?? it.identity) === undefined,
       ) &&
-      table.constraints.every(({ type }) => type !== "check") &&
+      this.#checks.every(({ isVolatile }) => !isVolatile) &&
       table.indexes.every((index) => isPackable(index) && index.isDeferrable !== true);
     execution.statement.writes.mode = "early";
   }
@@ -82,7 +86,24 @@ export class TableLoader {
     execution.check?.();
   }
 
-  /** Adds the encoded row `row[0, length)`. Requires `isLarge` and `acceptsStoredRows`. Fails with 54000. */
+  /** False: the caller must pass the row to `add`, which reports a violation. */
+  passesChecks(row: Uint8Array): boolean {
+    if (this.#checks.length === 0) return true;
+    const values = this.#reader.open(row).values();
+    try {
+      for (const { evaluate } of this.#checks) {
+        const result = evaluate(values, this.#execution);
+        if (result instanceof Promise) result.catch(() => undefined); // `add` evaluates it again
+        if (result !== true && result !== null) return false;
+      }
+      return true;
+    } catch (error) {
+      if (error instanceof SqlError && !error.sqlState.startsWith("5")) return false;
+      throw error;
+    }
+  }
+
+  /** Adds the row `row[0, length)`. Requires `isLarge`, `acceptsStoredRows` and `passesChecks`. Fails with 54000. */
   addStored(row: Uint8Array, length: number): void {
     const packed = (this.#packed ??= new PackedRows(this.#writer, this.table.indexes, this.#execution));
     packed.addRow(row, length);

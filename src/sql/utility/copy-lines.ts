@@ -87,7 +87,7 @@ export class CopyLines {
     for (this.count = 0; at < to && (this.count === 0 || !budget.isDue); this.count++) {
       const next = this.#split(text, at, to);
       const length = next === DECLINED ? DECLINED : this.#encode(text, environment);
-      if (length === DECLINED) break;
+      if (length === DECLINED || !this.#loader.passesChecks(this.#row.bytes)) break;
       this.#loader.addStored(this.#row.bytes, length);
       budget.spend(4 * length); // padding may make a row much longer than its line
       at = next;
