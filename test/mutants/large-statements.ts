@@ -143,4 +143,18 @@ export const largeStatementMutants: readonly Mutant[] = [
     edits: [{ file: "src/txn/runs/flush-run.ts", find: "this.#validate(stage.rest)", replace: "this.#validate([])" }],
     why: "a flush notices a lost lock only among its first ones",
   },
+  {
+    name: "merged-writes-in-one-segment",
+    engine: "unit",
+    invariant: "write-stream/bounded",
+    test: largeWrites,
+    edits: [
+      {
+        file: "src/sql/storage/write-stream.ts",
+        find: "this.#workBeforeWait = work;",
+        replace: "this.#workBeforeWait = 0 * work;",
+      },
+    ],
+    why: "the sorted writes of a large statement are collected in memory, as one segment",
+  },
 ];

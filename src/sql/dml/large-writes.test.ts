@@ -12,6 +12,7 @@ import { SqlError } from "../sql-error.ts";
 import { defaultBatchSizes } from "../storage/batch-sizes.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { WriteKind, WriteStream } from "../storage/write-stream.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 
@@ -336,6 +337,23 @@ describe("target-stream/recheck", () => {
     expect(await server.until(result)).toEqual(["BEGIN", "INSERT 0 12", "COMMIT"]);
     expect(await b.run("select count(*), sum(n) from u")).toEqual(["12|17"]);
   });
+});
+
+test("write-stream/bounded: writes that come from temporary files are sent in several segments", async () => {
+  const batchSizes = { ...defaultBatchSizes, segmentBytes: 100_000, sortBytes: 200_000 };
+  const options = { level: "read-committed", lockTimeoutMs: 0, batchSizes } as const;
+  const sizes: number[] = [];
+  const stream = new WriteStream(new SqlTransaction(new MemoryServer().cluster.gateway, options).large, (batch) => {
+    sizes.push(batch.segment.length);
+    return Promise.resolve(undefined);
+  });
+  for (let i = 1_000; i > 0; i--) {
+    stream.add(WriteKind.insert, Uint8Array.of(...storagePrefix(1), i >> 8, i), 7, new Uint8Array(1_000), 1_000);
+    if (stream.isDue) await stream.spill();
+  }
+  await stream.finish();
+  expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(1_000_000);
+  expect(Math.max(...sizes)).toBeLessThan(250_000);
 });
 
 test("spill-files/removed: writes, checks and RETURNING spill, and no file outlives its statement", async () => {

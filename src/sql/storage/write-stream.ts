@@ -6,6 +6,7 @@
  *     that removes nothing may send early, and does so while the keys of a storage ascend.
  * write-stream/unique. Two values for one key are a duplicate. So is an insert of a key that has a value, unless the
  *     statement also removes it.
+ * write-stream/bounded. A segment has about `segmentBytes`, however many writes there are.
  *
  * `UPDATE t SET id = id + 1` removes 1 and inserts 2, then removes 2 and inserts 3. The insert of 2 alone would be a
  * duplicate. Combined with the removal, it replaces the row.
@@ -192,6 +193,7 @@ class SegmentEncoder {
   #writer: IngestWriter | undefined;
   /** The result of `records.next()`, if the encoder had to wait for it. */
   #hasNext: boolean | undefined;
+  #workBeforeWait = 0;
   /** The combined write of the current key. */
   #bytes: Uint8Array | undefined;
   #kind = 0;
@@ -222,9 +224,9 @@ class SegmentEncoder {
   /** Encodes about `limit` bytes. Returns a promise if it has to wait for records, or the key of a duplicate. */
   encode(limit: number): "done" | "paused" | Promise<void> | Uint8Array {
     const records = this.#records;
-    for (let work = 0; work < limit; ) {
+    for (let work = this.#workBeforeWait; work < limit; ) {
       const hasNext = this.#hasNext ?? records.next();
-      if (typeof hasNext !== "boolean") return this.#waitFor(hasNext);
+      if (typeof hasNext !== "boolean") return this.#waitFor(hasNext, work);
       this.#hasNext = undefined;
       const { bytes, tag, keyStart, keyEnd, valueEnd } = records;
       const last = this.#bytes;
@@ -244,10 +246,13 @@ class SegmentEncoder {
       this.#valueEnd = valueEnd;
       work += RECORD_BYTES + valueEnd - keyStart;
     }
+    this.#workBeforeWait = 0;
     return "paused";
   }
 
-  async #waitFor(next: Promise<boolean>): Promise<void> {
+  /** write-stream/bounded: the work still counts, because a merge may wait more often than it reaches the limit. */
+  async #waitFor(next: Promise<boolean>, work: number): Promise<void> {
+    this.#workBeforeWait = work;
     this.#hasNext = await next;
   }
 
