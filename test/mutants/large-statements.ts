@@ -157,4 +157,18 @@ export const largeStatementMutants: readonly Mutant[] = [
     ],
     why: "the sorted writes of a large statement are collected in memory, as one segment",
   },
+  {
+    name: "copied-rows-out-of-order",
+    engine: "unit",
+    invariant: "copy-lines/same-rows",
+    test: largeWrites,
+    edits: [
+      {
+        file: "src/sql/dml/table-loader.ts",
+        find: "if (rows.length > 0) this.#packed?.discardNumbers();",
+        replace: "",
+      },
+    ],
+    why: "COPY reorders the rows of a table without a primary key, and has to sort them",
+  },
 ];

@@ -172,7 +172,9 @@ describe("copy-lines/same-rows", () => {
         await session.run("delete from t");
       }
       await session.run("insert into t values (1, 'a'), (2, 'b')");
-      for (const data of ["1\ta\n2\tb\n\\N\tc\n1\td\n", "1\ta\n2\tb\n1\tc\n3\td\n"])
+      // Lines that span two messages take the general path, and keep their position
+      const mixed = "1\ta\n2\tb\n1\tc\n2\tlong\n1\tdd\n2\te\n1\tf\n";
+      for (const data of ["1\ta\n2\tb\n\\N\tc\n1\td\n", "1\ta\n2\tb\n1\tc\n3\td\n", mixed])
         found.push(
           await copy(server, session, "copy h from stdin", split(utf8(data), 8)),
           ...(await session.run("table h")),

@@ -111,6 +111,11 @@ export class PackedRows {
     if (this.#indexes.length > 0) this.#addEntries(key, keyLength, row);
   }
 
+  /** Another writer numbers a row. Later rows get higher numbers, so that the keys ascend in the order of the input. */
+  discardNumbers(): void {
+    this.#numbersLeft = 0;
+  }
+
   /** Whether the row that was added last has values that are not NULL at these positions. */
   hasValues(positions: readonly number[]): boolean {
     for (const position of positions)

@@ -75,6 +75,7 @@ export class TableLoader {
 
   async add(rows: readonly SqlRow[]): Promise<void> {
     const execution = this.#execution;
+    if (rows.length > 0) this.#packed?.discardNumbers();
     for (const given of rows) {
       const completed = this.#complete(given, execution);
       const written = this.#writer.insert(completed instanceof Promise ? await completed : completed, execution);
