@@ -10,7 +10,7 @@
  * An entry of a unique index that contains a null equals no other entry, so its key has the non-unique form (unless the
  * index is NULLS NOT DISTINCT).
  */
-import { ByteWriter, concatBytes } from "../../base/bytes.ts";
+import { concatBytes } from "../../base/bytes.ts";
 import { columnsOf, entryKey, PREFIX_BYTES, putPrefix, storagePrefix } from "../storage/row-keys.ts";
 import { encodeKey, type KeyColumn } from "../values/key-codec.ts";
 import { requireType, type SqlTypes } from "../values/sql-type.ts";
@@ -83,8 +83,13 @@ export function indexEntry(
   const isUnique = index.isUnique && (index.nullsAreEqual || !values.includes(null));
   const own = encodeKey(values, columns, types, prefix);
   const key = isUnique ? own : concatBytes([own, rowColumns]);
-  const value = new ByteWriter(2 + rowColumns.length + (included?.length ?? 0)).u16(rowColumns.length).raw(rowColumns);
-  return { key, value: (included === undefined ? value : value.raw(included)).finish(), isUnique };
+  // Not a ByteWriter: a view of a short array moves it off the heap, which costs more than the rest of this function.
+  const value = new Uint8Array(2 + rowColumns.length + (included?.length ?? 0));
+  value[0] = rowColumns.length;
+  value[1] = rowColumns.length >>> 8;
+  value.set(rowColumns, 2);
+  if (included !== undefined) value.set(included, 2 + rowColumns.length);
+  return { key, value, isUnique };
 }
 
 /** The key of the row that an entry's value points to. */
