@@ -127,7 +127,7 @@ export const ingestedRows = (
   kernels: Checksums,
 ): FlushRows => flushRows(segment, { ...rules, addsData }, kernels);
 
-/** Returns the first rows, up to the key `end` and at most about `bytesMax`, as a segment of their own; and the rest. */
+/** Returns the first rows, up to the key `end` and at most about `bytesMax`, as a segment; and the rest. */
 export function cutRows(
   rows: FlushRows,
   end: Uint8Array | undefined,
