@@ -79,6 +79,9 @@ export function copyKey(bytes: Uint8Array, length: number): Uint8Array {
   return key;
 }
 
+/** More rows of one key are merged, because inserting takes quadratic time. A run has one for each write of the key. */
+const INSERTED_ROWS_MAX = 8;
+
 export class RowMerge extends KeyRows implements KeyCursor {
   isValid = false;
   keyBytes: Uint8Array = EMPTY_BYTES;
@@ -167,10 +170,31 @@ export class RowMerge extends KeyRows implements KeyCursor {
     const { keyBytes, keyLength } = active[0] as LayerCursor;
     this.keyBytes = keyBytes;
     this.keyLength = keyLength;
+    let hasMany = false;
     for (const cursor of active) {
       if (this.tied > 0 && compareKeys(keyBytes, keyLength, cursor.keyBytes, cursor.keyLength) !== 0) break;
       this.tied++;
-      for (let i = cursor.first; i < cursor.end; i++) this.addStored(cursor.part, cursor.block, i, this.#discards);
+      const { part, block, first, end } = cursor;
+      hasMany ||= this.count + end - first > INSERTED_ROWS_MAX;
+      if (!hasMany) for (let i = first; i < end; i++) this.addStored(part, block, i, this.#discards);
+    }
+    if (hasMany) this.#gatherInOrder();
+  }
+
+  /** Adds the rows of the key in descending order of their stamps, so that no insertion moves other rows. */
+  #gatherInOrder(): void {
+    const heads = this.active.slice(0, this.tied).map(({ part, block, first, end }) => {
+      return { part, block, row: first, end, stamp: part.firstSequence + block.stamp(first) };
+    });
+    this.count = 0;
+    for (;;) {
+      let next = heads[0];
+      if (next === undefined) return;
+      for (const head of heads) if (head.stamp > next.stamp) next = head;
+      const { part, block } = next;
+      this.addStored(part, block, next.row++, this.#discards);
+      if (next.row < next.end) next.stamp = part.firstSequence + block.stamp(next.row);
+      else heads.splice(heads.indexOf(next), 1);
     }
   }
 }

@@ -1,14 +1,15 @@
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { compareBytes, utf8 } from "../../base/bytes.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
-import { containsKey } from "../key-range.ts";
+import { containsKey, EVERY_KEY } from "../key-range.ts";
 import { remainingRows } from "../testing/run-commands.ts";
 import { RowKind, TAG_MAX } from "./block.ts";
 import { BlockCache } from "./block-cache.ts";
 import { affects, includes, NO_DISCARDS, withDiscard } from "./discards.ts";
-import { segmentCursor } from "./row-merge.ts";
+import { KeyRows, RowMerge, segmentCursor } from "./row-merge.ts";
 import { isIntactSegment, openSegment } from "./segment.ts";
+import { partsOf } from "./segment-list.ts";
 import { SegmentWriter } from "./segment-writer.ts";
 
 const key = fc
@@ -91,6 +92,23 @@ describe("a segment", () => {
       expect(isIntactSegment(bytes.subarray(0, at), kernels)).toBe(false);
     }
   });
+});
+
+test("many writes of one key in several segments are merged without moving rows, and without duplicates", () => {
+  const layerOf = (stamps: readonly number[], firstSequence: number): ReturnType<typeof partsOf> => {
+    const writer = new SegmentWriter({ kernels });
+    for (const stamp of stamps) writer.add(utf8("counter"), utf8(String(firstSequence + stamp)), RowKind.put, stamp);
+    return partsOf(openSegment(writer.finish(), kernels), EVERY_KEY, { firstSequence, level: 0, commit: undefined });
+  };
+  const descending = (count: number): number[] => Array.from({ length: count }, (_, i) => count - 1 - i);
+  const layers = [layerOf(descending(30), 0), layerOf([90, ...descending(30)], 20), layerOf(descending(60), 50)];
+  const insert = vi.spyOn(KeyRows.prototype, "insert");
+  const { rows, count } = new RowMerge(layers, EVERY_KEY);
+  const inserted = insert.mock.calls.map(([stamp]) => stamp);
+  insert.mockRestore();
+  expect(inserted).toEqual(inserted.toSorted((a, b) => b - a));
+  const found = rows.slice(0, count).map(({ stamp, bytes, start, end }) => [stamp, bytes.slice(start, end)]);
+  expect(found).toEqual(descending(111).map((stamp) => [stamp, utf8(String(stamp))]));
 });
 
 test("discarded intervals contain exactly the sequence numbers that were discarded", () => {
