@@ -125,7 +125,11 @@ async function segmentSlices(manifest: Manifest, pause: Pause): Promise<{ from: 
     const blocks = last - first + (last === first || compareBytes(segment.separator(last), to) < 0 ? 1 : 0);
     const count = Math.min(blocks, Math.ceil((SAMPLES_MAX * bytes) / total));
     for (let i = 0; i < count; i++) {
-      const start = i === 0 ? from : segment.separator(first + Math.floor((i * blocks) / count));
+      // A part may begin just after a key. Such a bound can be longer than any key, so no tablet must begin there.
+      const start =
+        i === 0
+          ? from.subarray(0, from.at(-1) === 0 ? -1 : undefined)
+          : segment.separator(first + Math.floor((i * blocks) / count));
       slices.push({ from: start, bytes: Math.floor(bytes / count) });
     }
     if (number % BATCH_PARTS === BATCH_PARTS - 1) await pause();

@@ -4,6 +4,7 @@
  * cache and the transaction heartbeats (Bernstein & Goodman 1981, section 4).
  */
 import { defaultLimits, type Limits } from "../config/limits.ts";
+import type { KeyRange } from "../keyspace/key-range.ts";
 
 export interface TxnLimits extends Pick<Limits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax"> {
   /** Row locks of one tablet, and requests that wait for one. */
@@ -72,3 +73,7 @@ export const defaultTxnLimits: TxnLimits = {
   mergeBytesMax: 4 * 1024 * 1024,
   mergePartBytes: 256 * 1024,
 };
+
+/** A range that begins or ends just after the longest key has a bound that is one byte longer. */
+export const hasLongBound = ({ from, to }: KeyRange, keyBytesMax: number): boolean =>
+  Math.max(from.length, to?.length ?? 0) > keyBytesMax + 1;

@@ -424,3 +424,11 @@ test("measure() finds the middle of segments and entries from the indexes", asyn
     ),
   ).toBeLessThan(30);
 });
+
+test("measure() never returns a key that is longer than those of the tablet", async () => {
+  const node = new Node();
+  node.commit(["tableA", "tableB", "tableD"], 5, "v");
+  node.store.raiseHorizon(timestamp(6));
+  node.store.clearRange({ from: utf8("tableB"), to: utf8("tableB\0") });
+  expect((await node.store.measure()).splitKey).toEqual(utf8("tableB"));
+});

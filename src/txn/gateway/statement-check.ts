@@ -3,7 +3,7 @@
  * Source  Saltzer, Reed & Clark 1984 (end-to-end arguments): the tablets check again, but cannot name the statement.
  */
 import type { Statement } from "../transaction-service.ts";
-import type { TxnLimits } from "../txn-limits.ts";
+import { hasLongBound, type TxnLimits } from "../txn-limits.ts";
 
 export type StatementLimits = Pick<TxnLimits, "keyBytesMax" | "valueBytesMax" | "transactionBytesMax">;
 
@@ -12,7 +12,7 @@ export function statementError(
   statement: Statement,
   { keyBytesMax, valueBytesMax }: StatementLimits,
 ): string | undefined {
-  const isLong = (key: Uint8Array | undefined): boolean => key !== undefined && key.length > keyBytesMax;
+  const isLong = (key: Uint8Array): boolean => key.length > keyBytesMax;
   switch (statement.type) {
     case "read":
     case "lock":
@@ -21,13 +21,11 @@ export function statementError(
       return statement.keys.some(isLong) ? longKey(keyBytesMax) : undefined;
     case "scan":
       if (!Number.isSafeInteger(statement.limit) || statement.limit < 0) return "a limit is not a count";
-      return isLong(statement.range.from) || isLong(statement.range.to) ? longKey(keyBytesMax) : undefined;
+      return hasLongBound(statement.range, keyBytesMax) ? longKey(keyBytesMax) : undefined;
     case "scan-ranges":
-      return statement.scans.some(({ range }) => isLong(range.from) || isLong(range.to))
-        ? longKey(keyBytesMax)
-        : undefined;
+      return statement.scans.some(({ range }) => hasLongBound(range, keyBytesMax)) ? longKey(keyBytesMax) : undefined;
     case "compute":
-      return isLong(statement.range.from) || isLong(statement.range.to) ? longKey(keyBytesMax) : undefined;
+      return hasLongBound(statement.range, keyBytesMax) ? longKey(keyBytesMax) : undefined;
     case "write":
       for (const { key, value } of statement.writes) {
         if (isLong(key)) return longKey(keyBytesMax);

@@ -6,7 +6,7 @@
 import { compareBytes } from "../../base/bytes.ts";
 import type { TabletRequest, TabletWork } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
-import type { TxnLimits } from "../txn-limits.ts";
+import { hasLongBound, type TxnLimits } from "../txn-limits.ts";
 
 /** Returns why the request is malformed, or undefined if it is well formed. */
 export function requestError(request: TabletRequest, limits: TxnLimits): string | undefined {
@@ -22,15 +22,13 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
       return request.keys.length === 0 ? "it names no key" : request.keys.some(isLong) ? LONG_KEY : undefined;
     case "scan":
     case "compute":
-      if (isLong(request.range.from) || (request.range.to !== undefined && isLong(request.range.to))) return LONG_KEY;
+      if (hasLongBound(request.range, keyBytesMax)) return LONG_KEY;
       return isPositive(request.limit) ? undefined : LIMIT;
     case "clear-range":
-      return isLong(request.range.from) || (request.range.to !== undefined && isLong(request.range.to))
-        ? LONG_KEY
-        : undefined;
+      return hasLongBound(request.range, keyBytesMax) ? LONG_KEY : undefined;
     case "scan-ranges": {
       const { scans, rowsMax } = request;
-      if (scans.some(({ range: { from, to } }) => isLong(from) || (to !== undefined && isLong(to)))) return LONG_KEY;
+      if (scans.some(({ range }) => hasLongBound(range, keyBytesMax))) return LONG_KEY;
       if (scans.length === 0) return "it names no range";
       return isPositive(rowsMax) && scans.every(({ limit }) => isPositive(limit)) ? undefined : LIMIT;
     }
@@ -112,8 +110,7 @@ function workError({ writes, locks, absent, reads }: TabletWork, limits: TxnLimi
     bytes += key.length;
   }
   for (const { from, to } of reads) {
-    // The end of a range just after the longest key is one byte longer.
-    if (from.length > keyBytesMax + 1 || (to !== undefined && to.length > keyBytesMax + 1)) return LONG_KEY;
+    if (hasLongBound({ from, to }, keyBytesMax)) return LONG_KEY;
     bytes += from.length + (to?.length ?? 0);
   }
   return bytes > transactionBytesMax ? "the transaction is over the limit" : undefined;
