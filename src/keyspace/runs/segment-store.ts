@@ -4,10 +4,12 @@
  *
  * segment-store/unused-only. A segment is deleted only if no durable head lists it, it is not pinned for a head that is
  *     still to be written, and every reader that began while it was in use has ended.
+ * segment-store/scrubs-used-only. A scrub reads a segment only until a sweep has found it unused. It would otherwise
+ *     report the deleted segment as damage, and the node would discard all its replicas.
  *
  * A crash may leave segments that no head lists. The first sweep after the start deletes them.
  */
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { ByteReader, ByteWriter } from "../../base/bytes.ts";
 import type { AlthingError } from "../../base/errors.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -20,6 +22,8 @@ import { Segment, type SegmentSource } from "./segment.ts";
 const BLOCK_CACHE_BYTES = 64 * 1024 * 1024;
 /** The segments that one step deletes. */
 const SWEPT_MAX = 64;
+/** The blocks that one step of a scrub reads. */
+const SCRUBBED_BLOCKS = 32;
 
 export interface SegmentStorePort extends Pick<EngineReader, "range" | "readPart"> {
   write(writes: readonly EngineWrite[]): Promise<void>;
@@ -34,8 +38,8 @@ export class SegmentStore implements SegmentSource {
   readonly compacted = { steps: 0, bytes: 0 };
   readonly #port: SegmentStorePort;
   #lastId = 0;
-  /** The segments in the engine. */
-  readonly #stored = new Set<number>();
+  /** The segments in the engine, each with its length. */
+  readonly #stored = new Map<number, number>();
   /** The segments of each durable head. */
   readonly #used = new Map<GroupId, readonly number[]>();
   readonly #pinned = new Set<number>();
@@ -49,9 +53,9 @@ export class SegmentStore implements SegmentSource {
   constructor(port: SegmentStorePort, heads: readonly TabletHead[]) {
     this.#port = port;
     for (const { tablet, segments } of heads) this.#used.set(tablet, segments);
-    for (const [key] of port.range(segmentListSpan)) {
+    for (const [key, value] of port.range(segmentListSpan)) {
       this.#lastId = nodeKeyNumber(key);
-      this.#stored.add(this.#lastId);
+      this.#stored.set(this.#lastId, new ByteReader(value).u32());
     }
   }
 
@@ -82,7 +86,7 @@ export class SegmentStore implements SegmentSource {
     for (const { id, unsaved } of segments) {
       if (unsaved === undefined) continue;
       writes.push({ type: "put", key: segmentKey(id), value: unsaved, isLarge: true });
-      writes.push({ type: "put", key: segmentListKey(id), value: EMPTY_BYTES });
+      writes.push({ type: "put", key: segmentListKey(id), value: new ByteWriter(4).u32(unsaved.length).finish() });
     }
     return writes;
   }
@@ -91,7 +95,7 @@ export class SegmentStore implements SegmentSource {
   markSaved(segments: Iterable<Segment>): void {
     for (const segment of segments) {
       segment.markSaved();
-      this.#stored.add(segment.id);
+      this.#stored.set(segment.id, segment.length);
     }
   }
 
@@ -143,11 +147,24 @@ export class SegmentStore implements SegmentSource {
     return true;
   }
 
+  /** Verifies the stored segments without the cache. Each step yields the bytes that it read. Throws DATA_CORRUPT. */
+  *scrub(kernels: Pick<Kernels, "crc32">): Generator<number, undefined> {
+    // segment-store/scrubs-used-only
+    const isUsed = (id: number): boolean => this.#stored.has(id) && !this.#unused.has(id);
+    for (const [id, length] of [...this.#stored]) {
+      const segment = this.open(id, length, kernels);
+      for (let first = 0; isUsed(id) && first < segment.blockCount; first += SCRUBBED_BLOCKS) {
+        const blocks = segment.blocks(first, Math.min(first + SCRUBBED_BLOCKS, segment.blockCount));
+        yield blocks.reduce((sum, { bytes }) => sum + bytes.length, 0);
+      }
+    }
+  }
+
   #findUnused(): void {
     this.#mayHaveUnused = false;
     this.#sweeps++;
     const used = new Set([...this.#used.values()].flat());
-    for (const id of this.#stored)
+    for (const id of this.#stored.keys())
       if (!used.has(id) && !this.#pinned.has(id) && !this.#unused.has(id)) this.#unused.set(id, this.#sweeps);
   }
 

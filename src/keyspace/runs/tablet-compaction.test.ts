@@ -391,6 +391,38 @@ test("a corrupt block is reported as damage of the engine (segment/checksummed-b
   expect(node.damage).toMatchObject([{ code: "DATA_CORRUPT" }]);
 });
 
+describe("a scrub", () => {
+  test.each([
+    ["a changed block", (bytes: Uint8Array) => bytes.with(bytes.length >> 1, ~(bytes[bytes.length >> 1] ?? 0))],
+    ["a changed index", (bytes: Uint8Array) => bytes.with(-12, ~(bytes.at(-12) ?? 0))],
+    ["a truncated segment", (bytes: Uint8Array) => bytes.subarray(0, -1)],
+    ["a lost segment", () => new Uint8Array(0)],
+  ])("finds %s that no query reads, also behind the cache and after a restart", async (_, damage) => {
+    const node = new Node();
+    node.commit(names(5_000), 5, "v");
+    await node.save();
+    node.store.get(utf8("table12500"), TIMESTAMP_MAX);
+    expect([[...node.shared.segments.scrub(kernels)].length > 2, node.damage]).toEqual([true, []]);
+    const value = damage(node.engine.get(segmentKey(1)) ?? meta);
+    await node.engine.write([{ type: "put", key: segmentKey(1), value }]);
+    for (let starts = 1; starts <= 2; starts++, node.restart()) {
+      expect(() => [...node.shared.segments.scrub(kernels)]).toThrow();
+      expect(node.damage).toMatchObject(Array(starts).fill({ code: "DATA_CORRUPT" }));
+    }
+  });
+
+  test("skips segments that are deleted meanwhile (segment-store/scrubs-used-only)", async () => {
+    const node = new Node();
+    for (const value of ["a", "b"]) node.flush(names(5_000), value);
+    await node.save();
+    const scrub = node.shared.segments.scrub(kernels);
+    scrub.next();
+    node.store.abortRun("t");
+    await node.clean();
+    expect([node.shared.segments.count, [...scrub], node.damage]).toEqual([0, [], []]);
+  });
+});
+
 test("a scan in batches reads blocks in place, also between changed rows", async () => {
   const node = new Node();
   node.commit(names(1_000), 5, "v");

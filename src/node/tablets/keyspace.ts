@@ -52,6 +52,7 @@ import { LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
 import { eligibleNodes } from "./node-records.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "./placement.ts";
 import { PlacementController } from "./placement-controller.ts";
+import { scrubSegments } from "./segment-scrubber.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import { serveTabletCalls } from "./tablet-call-server.ts";
 import { defaultTabletControllerLimits, type TabletControllerLimits } from "./tablet-controller.ts";
@@ -246,6 +247,8 @@ export class Keyspace {
         isSpaceNeeded: () => runtime.wal.isSpaceNeeded,
       }),
     );
+    const holdsOnlyCopy = (): boolean => this.#holdsOnlyCopy();
+    scope.own(scrubSegments({ ports, engine, holdsOnlyCopy, intervalMs: 6 * historyMs }));
     const commit = { ...defaultCoordinatorOptions, form: options.commitForm ?? "staged" };
     const { pageRowsMax = defaultTransactionOptions.pageRowsMax } = options;
     const bufferBytesMax = Math.ceil(transactionBytesMax / 4);
