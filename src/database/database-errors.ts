@@ -13,7 +13,7 @@ const retryMessages: Readonly<Record<RetryReason, string>> = {
   forbidden: "another node rolled it back because this process missed its heartbeats, or it is too old",
   contention: "other transactions won repeated conflicts",
   unavailable: "a tablet did not respond in time",
-  "disk-full": "the disk of a tablet's leader is full; delete rows or add disk space",
+  "disk-full": "the disk of a node is full; delete rows or add disk space",
 };
 
 const NO_EFFECT = "nothing was committed";

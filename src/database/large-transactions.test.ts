@@ -42,6 +42,40 @@ it("run-commit/timestamp-after-seals: also if the commit is the first call, whic
   expect(outcome.type === "committed" && outcome.at).toBeGreaterThan(readAt);
 });
 
+it("a scan continues just after a key of the greatest length", async () => {
+  const cluster = new MemoryCluster();
+  const longest = "k".repeat(limits.keyBytesMax);
+  const open = cluster.gateway.begin({ level: "serializable" });
+  const scanFrom = (from: string): Promise<unknown> =>
+    cluster.until(open.run([], { type: "scan", range: { from: utf8(from), to: undefined }, limit: 1, reverse: false }));
+  expect(await scanFrom(`${longest}\0`)).toMatchObject({ type: "rows", rows: [] });
+  expect(await scanFrom(`${longest}\0\0`)).toMatchObject({ type: "rejected" });
+});
+
+it.each(["rows", "locks"])(
+  "gateway/no-flush-on-full-disk: an open transaction stops flushing %s when any node has no space for them",
+  async (kind) => {
+    let state: "free" | "full" | "exhausted" = "free";
+    const isDiskFull = (addsData: boolean): boolean => state === "exhausted" || (addsData && state === "full");
+    const cluster = new MemoryCluster(["m"], { transaction, isDiskFull });
+    let flushes = 0;
+    cluster.link.onSend = ({ type }) => {
+      if (type === "flush" && ++flushes === 2) state = "full";
+      if (type === "flush" && flushes === 4) state = "exhausted";
+      return undefined;
+    };
+    const work = cluster.db.transaction(
+      async (tx) => {
+        for (const key of keys) await (kind === "rows" ? tx.put(key, key) : tx.get(key, { lock: "update" }));
+      },
+      { isolation: "read committed" },
+    );
+    expect(await cluster.failureOf(work)).toMatchObject({ code: "DISK_FULL" });
+    await cluster.pass(100);
+    expect([flushes, cluster.gateway.open, cluster.link.busy]).toEqual([kind === "rows" ? 2 : 4, 0, 0]);
+  },
+);
+
 describe.each(["embedded", "remote"] as const)("a large transaction, %s", (kind) => {
   function open(): { cluster: MemoryCluster; db: Database; count: () => Promise<number> } {
     const cluster = new MemoryCluster(["m"], { transaction });

@@ -231,6 +231,8 @@ function dataServices(
       clock: ports.clock,
       random: ports.random,
       disk: ports.disk,
+      // Half of it, because queries and deletions must still be able to spill on a full disk.
+      diskReserveBytes: options.node.limits.diskReserveBytes / 2,
       kernels: ports.kernels,
       timeZones: nodeTimeZones,
       node: Number(node.group.nodeId),

@@ -113,4 +113,30 @@ export const largeTransactionMutants: readonly Mutant[] = [
     edits: edit("tablet/tablet-server.ts", "isRead(request) && request.sequence === undefined ?", "isRead(request) ?"),
     why: "a deposed leader serves a transaction's read without the rows that it flushed to the new leader",
   },
+  {
+    name: "flush-ignores-full-follower",
+    engine: "unit",
+    test: databaseTest,
+    invariant: "gateway/no-flush-on-full-disk",
+    edits: edit("gateway/gateway.ts", "=== true ? NO_SPACE : undefined", "=== true && false ? NO_SPACE : undefined"),
+    why: "a running transaction fills a follower's disk until it cannot log the rollback",
+  },
+  {
+    name: "scrub-reads-deleted-segment",
+    engine: "unit",
+    test: "src/keyspace/runs/tablet-compaction.test.ts",
+    invariant: "segment-store/scrubs-used-only",
+    edits: [{ file: "src/keyspace/runs/segment-store.ts", find: "isUsed(id) && first <", replace: "first <" }],
+    why: "a node takes a deleted segment for damage, and discards all its replicas",
+  },
+  {
+    name: "temporary-files-use-reserve",
+    engine: "unit",
+    test: "src/sql/query/run/spilling.test.ts",
+    invariant: "temporary-files/leave-reserve",
+    edits: [
+      { file: "src/sql/query/run/temporary-files.ts", find: "await this.#checkSpace(bytes.length);", replace: "" },
+    ],
+    why: "a sort fills the disk to the last byte, and the node cannot write its log",
+  },
 ];

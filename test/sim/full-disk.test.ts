@@ -99,7 +99,7 @@ async function overwriteRows(client: Client): Promise<void> {
       client.progress();
     } else if (result.type === "error" && hasCode(result.error, "DISK_FULL")) {
       expect(result.error.message).toMatch(
-        /^Cannot write: the disks? of nodes? [123 and,]+ (is|are) full; nothing was|leader is full.*nothing was committed/,
+        /^Cannot write: the disks? of nodes? [123 and,]+ (is|are) full; nothing was|a node is full.*nothing was committed/,
       );
       fullSinceMs ??= client.nowMs;
       const waitedMs = client.nowMs - fullSinceMs;

@@ -109,6 +109,9 @@ export function rejectingWrites(inner: PlainTransaction, nodes: FullNodes): Plai
       return await inner.commit(writes);
     },
     abort: () => inner.abort(),
+    ...(inner.cancel && { cancel: () => inner.cancel?.() }),
+    lockPosition: () => inner.lockPosition?.() ?? 0,
+    abandonLocks: (position) => inner.abandonLocks?.(position),
   };
 }
 

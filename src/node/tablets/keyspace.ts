@@ -255,7 +255,8 @@ export class Keyspace {
     const flushBytes = Math.min(defaultTransactionOptions.flushBytes, bufferBytesMax);
     const buffer = { bufferRowsMax: writeBufferRowsMax, bufferBytesMax, flushBytes, kernels: ports.kernels };
     const transaction = { limits, commit, pageRowsMax, ...buffer };
-    this.#gateway = new Gateway({ process, link, timestamps, clock, transaction });
+    const isDiskFull = (addsData: boolean): boolean => this.#fullNodes[addsData ? "full" : "exhausted"]().length > 0;
+    this.#gateway = new Gateway({ process, link, timestamps, clock, transaction, isDiskFull });
     scope.own(this.#gateway);
     void runtime.failed.then(() => this.#gateway.abandon());
     scope.defer(

@@ -22,6 +22,8 @@ export interface SqlServerOptions {
   readonly random: Random;
   /** For spilling rows that do not fit in memory, in a dedicated directory. If absent, such queries fail with 53200. */
   readonly disk?: Disk;
+  /** Spilling fails with 53100 once the disk has less free space than this. Default 0. */
+  readonly diskReserveBytes?: number;
   readonly kernels: Kernels;
   readonly timeZones: TimeZones;
   readonly observer: Observer;

@@ -140,13 +140,13 @@ export class LocalSqlServer implements SqlServer {
   }
 
   async #start(): Promise<void> {
-    const { store, firstDatabase, disk, transactions } = this.#services;
+    const { store, firstDatabase, disk, diskReserveBytes, transactions } = this.#services;
     await loadParser();
     await store.initialize([...new Set([firstDatabase.name, MAINTENANCE_DATABASE])], firstDatabase.owner);
     const first = await newSnapshot(transactions).catch((error: unknown) => {
       throw isCoreError(error) ? storageError(error) : error;
     });
-    if (disk !== undefined) this.#temporaryFiles = await TemporaryFiles.open(disk, "sql-temporary");
+    if (disk !== undefined) this.#temporaryFiles = await TemporaryFiles.open(disk, "sql-temporary", diskReserveBytes);
     this.#longTransactions.start(first);
   }
 

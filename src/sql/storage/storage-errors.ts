@@ -30,7 +30,7 @@ export function outcomeError(
     case "retry": {
       if (outcome.why === "disk-full") {
         const hint = "The transaction has changed nothing. Delete rows, or add space.";
-        return new SqlError("53100", "could not commit: the disk of a tablet's leader is full", { hint });
+        return new SqlError("53100", "could not write: the disk of a node is full", { hint });
       }
       if (outcome.isDuplicate === true) {
         return new SqlError("23505", "duplicate key value violates unique constraint", {

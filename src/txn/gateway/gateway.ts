@@ -14,6 +14,8 @@
  * gateway/delayed-cleanup. Cleanup requests of a commit whose client has its outcome are delayed briefly, and sent with
  *     the next request of any transaction. So they share log entries, syncs and messages with foreground work.
  * gateway/bounded-scans. Synchronous scans are limited per event-loop iteration, so that they do not starve heartbeats.
+ * gateway/no-flush-on-full-disk. No flush is sent while any node has no space for it. A leader checks only its own
+ *     disk, so a large transaction would otherwise fill a follower's disk until it cannot even log the rollback.
  */
 
 import { AlthingError } from "../../base/errors.ts";
@@ -35,6 +37,7 @@ import type {
   TransactionOutcome,
   TransactionService,
 } from "../transaction-service.ts";
+import { LEADER_DISK_FULL } from "../txn-limits.ts";
 import { clearRange } from "./clear-range.ts";
 import { PrefetchedReads } from "./first-reads.ts";
 import { type GatewayContext, GatewayTransaction } from "./gateway-transaction.ts";
@@ -63,6 +66,8 @@ export interface GatewayOptions {
   readonly timeoutMs?: number;
   /** How long `close` waits for commits in progress. */
   readonly closeMs?: number;
+  /** True if a node has no space for new rows or, without `addsData`, not even for deletions and locks. */
+  readonly isDiskFull?: (addsData: boolean) => boolean;
 }
 
 const TICK_MS = 10;
@@ -86,6 +91,7 @@ const WATCH_CALLS_MAX = 10_000;
 const RECENT_MS = 50;
 /** Counters start at 1, because probes use 0 (commit/probe-before-retry). */
 const COUNTER_MAX = 2 ** 24 - 1;
+const NO_SPACE: TabletResponse = { type: "unavailable", why: LEADER_DISK_FULL };
 const NO_READS: readonly ReadRequest[] = [];
 const ignore = (): void => undefined;
 
@@ -145,6 +151,8 @@ export class Gateway implements TransactionService {
         if (request.type === "lock" || request.type === "locked-read" || request.type === "try-locks")
           return link.lockNow?.(key, request);
         if (request.type === "scan") return this.#scanNow(key, request);
+        // gateway/no-flush-on-full-disk
+        if (request.type === "flush") return options.isDiskFull?.(request.addsData) === true ? NO_SPACE : undefined;
         return request.type === "read" && request.keys.length <= KEYS_NOW_MAX
           ? link.readNow?.(key, request)
           : undefined;

@@ -159,3 +159,16 @@ describe("executor/yield-regularly: between two pauses", () => {
     expect(Math.max(...counts.map((count, i) => count - (counts[i - 1] ?? 0)))).toBeLessThan(3);
   });
 });
+
+it("temporary-files/leave-reserve: appending fails once the reserve is in use, and works again with space", async () => {
+  const disk = new NodeDisk(folder);
+  const freeBytes = vi.spyOn(disk, "freeBytes").mockResolvedValue(3_200);
+  const file = await (await TemporaryFiles.open(disk, "reserve", 3_200)).create();
+  await file.append(new Uint8Array(100));
+  freeBytes.mockResolvedValue(3_199);
+  await file.append(new Uint8Array(99));
+  await expect(file.append(new Uint8Array(1))).rejects.toMatchObject({ code: "DISK_FULL" });
+  freeBytes.mockResolvedValue(3_200);
+  await file.append(new Uint8Array(100));
+  await file.remove();
+});
