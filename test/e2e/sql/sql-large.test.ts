@@ -61,24 +61,28 @@ test("kill -9 during a large UPDATE leaves all of it or none", { timeout: 6 * LI
     expect(await surely(second, `select count(*) from t where k in (${k(1)}, ${k(ROWS / 2)}, ${k(ROWS)})`)).toBe("3");
     return max ?? 0;
   };
-  const kills: readonly (readonly [at: number | "commit", victims: readonly ClusterNode[]])[] = [
-    [0.75 * ROWS, [first]],
-    ["commit", cluster.nodes],
+  const kills: readonly (readonly [at: number | "commit", victim: "gateway" | "leader" | "all"])[] = [
+    [ROWS / 2, "leader"],
+    [0.75 * ROWS, "gateway"],
+    ["commit", "all"],
     ...(isLong
       ? ([
-          [ROWS / 2, [second]],
-          [ROWS, cluster.nodes],
-          ["commit", [first]],
+          ["commit", "leader"],
+          [ROWS, "all"],
+          ["commit", "gateway"],
         ] as const)
       : []),
   ];
   let before = 0;
-  for (const [round, [at, victims]] of kills.entries()) {
+  for (const [round, [at, victim]] of kills.entries()) {
+    const leader = await cluster.ready();
+    const gateway = leader === first ? second : first;
+    const victims = { gateway: [gateway], leader: [leader], all: cluster.nodes }[victim];
     const signal = `setval('progress', ${round + 1})`;
     const step =
       at === "commit" ? "1" : `case id when ${at} then 1 + 0 * ${signal} + (pg_sleep(1) is null)::int else 1 end`;
     const update = `begin; update t set n = n + ${step}, k = k + ${ROWS}; select ${signal}; commit`;
-    const result = run(first, update);
+    const result = run(gateway, update);
     const hasArrived = async (): Promise<true | undefined> =>
       (await run(second, "select last_value from progress")) === String(round + 1) || undefined;
     await until("the UPDATE", LIMIT_MS, hasArrived);

@@ -9,6 +9,7 @@
  * - the ranges of the replicas cover all keys without gaps, and are those of the directory;
  * - no intent, no run, no lock, no waiting transaction and no staged transaction remains;
  * - all replicas of a tablet have applied the same entries, and have equal contents (by digest);
+ * - no node keeps a segment that none of its tablets lists;
  * - every node completes a transaction that involves all tablets.
  */
 import { crc32 } from "node:zlib";
@@ -49,6 +50,7 @@ export interface KeyspaceNode {
   readNow?(keys: readonly string[]): readonly unknown[] | undefined;
   readOnce?(keys: readonly string[]): Promise<readonly unknown[] | undefined>;
   readonly sql: SqlServer;
+  readonly clock: Ports["clock"];
   readonly stopped: Promise<unknown>;
   close(): Promise<void>;
 }
@@ -58,7 +60,8 @@ export const operations = ["split", "move", "drain", "merge"] as const;
 /** `gather`: a node transfers the leadership of its tablets to the oracle's node. */
 export type Operation = (typeof operations)[number] | "gather";
 
-export interface KeyspaceRunOptions extends Pick<SqlServerOptions, "catalogLeases" | "catalogLeaseCounts"> {
+export interface KeyspaceRunOptions
+  extends Pick<SqlServerOptions, "batchSizes" | "catalogLeases" | "catalogLeaseCounts"> {
   readonly consensus: ConsensusEngine;
   readonly nodes?: number;
   readonly durationMs?: number;
@@ -363,9 +366,10 @@ async function end(
   await untilTrue("all is tidy", async () => {
     const views: ReplicaView[] = [];
     for (let node = 1; node <= client.nodes; node++) {
-      const call = await client.call(node, (at) => viewsOf(node, at));
+      const call = await client.call(node, async (at) => ({ views: await viewsOf(node, at), unused: unusedOf(at) }));
       if (call.type !== "response") return `node ${node} does not answer`;
-      views.push(...call.value);
+      views.push(...call.value.views);
+      if (call.value.unused > 0) return `node ${node} has ${call.value.unused} unused segments`;
     }
     const call = await client.call(client.anyNode(), ({ keyspace }) => declared(keyspace));
     if (call.type !== "response") return "no node reports what is declared";
@@ -427,6 +431,11 @@ async function viewsOf(node: number, { keyspace }: KeyspaceNode): Promise<readon
       return { node, tablet, applied, digest: `${crc}/${rows}`, from, to, epoch: facts.epoch, ...counts };
     });
   return await Promise.all(views);
+}
+
+function unusedOf({ keyspace: { sharedEngine } }: KeyspaceNode): number {
+  const used = new Set(sharedEngine?.tablets().flatMap(({ segments }) => segments));
+  return (sharedEngine?.segments.count ?? 0) - used.size;
 }
 
 /** Returns the first thing that is not as it should be. */
@@ -496,6 +505,7 @@ async function startNode(
     plainRows: 1,
     analyzeMs: 1_000,
     backfillBatchRows: 1,
+    ...(options.batchSizes && { batchSizes: options.batchSizes, disk: ports.disk }),
     catalogLeases: options.catalogLeases,
     catalogLeaseCounts: options.catalogLeaseCounts,
     placement: (range) =>
@@ -507,7 +517,7 @@ async function startNode(
     await sql.close();
     await node.close();
   };
-  const running = { node, keyspace, database: keyspace.database, sql, stopped: node.failed, close };
+  const running = { node, keyspace, database: keyspace.database, sql, clock: ports.clock, stopped: node.failed, close };
   const { service } = keyspace;
   const keysOf = (names: readonly string[]): readonly Uint8Array[] =>
     names.map((name) => encodeKey("get", name, service.limits.keyBytesMax));

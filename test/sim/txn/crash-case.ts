@@ -4,7 +4,7 @@
  */
 import { assert } from "../../../src/base/assert.ts";
 import { defaultCoordinatorOptions } from "../../../src/txn/gateway/coordinator.ts";
-import { orRollBack, read, readAll, undone, write, writeAll } from "../../../src/txn/testing/programs.ts";
+import { batchOf, orRollBack, read, readAll, undone, write, writeAll } from "../../../src/txn/testing/programs.ts";
 import { type CrashPoint, TxnWorld } from "../../../src/txn/testing/txn-world.ts";
 import type { Program, RunEnd, Step } from "../../../src/txn/testing/world-gateway.ts";
 import type { StatementResult, TransactionOutcome } from "../../../src/txn/transaction-service.ts";
@@ -17,7 +17,7 @@ export interface CrashCase {
   readonly crashAt: number | undefined;
   /** For a leader: log entries that are not applied yet survive. */
   readonly keepsLog: boolean;
-  /** The transaction flushes every write and lock, and rolls one back. */
+  /** The transaction first ingests its keys, flushes every write and lock, and rolls one back. */
   readonly isLarge?: boolean;
 }
 
@@ -35,6 +35,11 @@ const CLEANUP_MS = 6_000;
 function* transfer(keys: readonly string[], isLarge: boolean): Program {
   const [first, second] = keys;
   if (first === undefined || second === undefined) return "rollback";
+  if (isLarge) {
+    const rows = keys.map((key) => [key, "ingested"] as const);
+    const result = yield { type: "ingest", batch: batchOf(rows, { strength: "update" }) };
+    if (result.type !== "ingested") return "rollback";
+  }
   yield* read("r-only-read");
   yield* read(first);
   yield* read(second, "update");
