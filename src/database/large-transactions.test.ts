@@ -1,6 +1,7 @@
 /** `db.transaction` beyond the size of a call and of the write buffer, embedded and through a remote gateway. */
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
 import { Prng } from "../base/prng.ts";
 import { defaultTxnLimits, LEADER_DISK_FULL } from "../txn/txn-limits.ts";
 import { type Database, openDatabase } from "./database.ts";
@@ -40,6 +41,16 @@ it("run-commit/timestamp-after-seals: also if the commit is the first call, whic
   const outcome = await cluster.until(cluster.gateway.begin({ level: "serializable" }).commit(writes));
   expect(readAt).toBeGreaterThan(0);
   expect(outcome.type === "committed" && outcome.at).toBeGreaterThan(readAt);
+});
+
+it.each(["GROUP_NO_LEADER", "CLOSED"] as const)("a commit that is ended in its flush fails with %s", async (code) => {
+  const cluster = new MemoryCluster([], { transaction });
+  const { gateway, link } = cluster;
+  const end = (): void =>
+    code === "CLOSED" ? gateway.abandon() : gateway.majorityLost(new AlthingError(code, "none"));
+  link.onSend = ({ type }) => void (type === "flush" && queueMicrotask(end));
+  const writes = keys.map((key) => ({ key: utf8(key), value: utf8("1") }));
+  expect(await cluster.failureOf(gateway.begin({ level: "serializable" }).commit(writes))).toMatchObject({ code });
 });
 
 it("a scan continues just after a key of the greatest length", async () => {

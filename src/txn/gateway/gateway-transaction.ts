@@ -191,6 +191,11 @@ export class GatewayTransaction implements PlainTransaction {
   /** Like `abort`. With `error`, calls that were not committing yet fail with it. */
   end(error: AlthingError | undefined): void {
     this.#closedBecause ??= error ?? "ended";
+    // A commit that is still flushing fails with the error too. Its outcome would say that the client has rolled back.
+    if (error !== undefined && this.#call?.type === "commit" && this.#machine?.isCommitting === false) {
+      this.#waiting.unshift(this.#call);
+      this.#call = undefined;
+    }
     if (this.#machine !== undefined && !this.#machine.isEnded) {
       this.#runEffects(this.#machine.step({ type: "abort", nowMs: this.#gateway.nowMs() }));
     }

@@ -292,8 +292,7 @@ export class Gateway implements TransactionService {
    * quorum may return before another transaction takes them.
    */
   majorityLost(error: AlthingError): void {
-    for (const transaction of [...this.#transactions.values()])
-      if (transaction.isCalled) transaction.end(transaction.isCommitting ? undefined : error);
+    for (const transaction of [...this.#transactions.values()]) if (transaction.isCalled) transaction.end(error);
   }
 
   async #close(): Promise<void> {
@@ -319,7 +318,7 @@ export class Gateway implements TransactionService {
   }
 
   #abortAll(): void {
-    for (const transaction of this.#transactions.values()) transaction.abort();
+    for (const transaction of this.#transactions.values()) transaction.end(closed());
     this.#isClosed = true;
     this.#timer?.cancel();
   }

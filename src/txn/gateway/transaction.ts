@@ -154,6 +154,11 @@ export class Transaction implements OwnLocks {
     return this.#phase.type === "ended" && this.#cleanupUntilMs === undefined;
   }
 
+  /** True while its coordinator runs, which is after the last flush. */
+  get isCommitting(): boolean {
+    return this.#phase.type === "committing";
+  }
+
   /** True once the transaction has begun to flush. */
   get isLarge(): boolean {
     return this.#state.runs !== undefined;
