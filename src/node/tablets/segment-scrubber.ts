@@ -1,6 +1,6 @@
 /**
  * Reads all segments on this disk at a limited rate, so that damage is found while other nodes still have intact
- * replicas. Queries do not find it on a follower, nor in rows that nobody reads.
+ * replicas. Queries do not find it on a follower, nor in rows that no client reads.
  * Leaves  the checksums to `keyspace/runs/segment-store.ts`, and the reaction to damage to `tablet-engine.ts`.
  * Source  Schwarz et al. 2004, *Disk scrubbing in large archival storage systems*.
  */

@@ -37,7 +37,7 @@ async function generationOf(session: SqlSession): Promise<number> {
   );
   const generation = Number(row[1]);
   const expected = [ROWS, generation, generation, 0, ROWS, 100 * generation - ROWS];
-  assert(row.join() === expected.join(), "a large transaction is seen whole or not at all", { row });
+  assert(row.map(Number).join() === expected.join(), "a large transaction is seen whole or not at all", { row });
   return generation;
 }
 
