@@ -54,8 +54,9 @@ const changes: readonly ((session: SqlSession) => Promise<unknown>)[] = [
     await rowsOf(session, "rollback to s");
   },
   ...["truncate bulk", "delete from bulk"].map((remove) => async (session: SqlSession) => {
-    await rowsOf(session, "lock table bulk");
-    await rowsOf(session, `${remove}; ${load((await generationOf(session)) + 1)}`);
+    // Above READ COMMITTED, the update fails if the snapshot is older than the lock.
+    await rowsOf(session, `lock table bulk; ${BULK_UPDATE}`);
+    await rowsOf(session, `${remove}; ${load(await generationOf(session))}`);
   }),
   (session) => rowsOf(session, `alter table bulk alter s type text using s || ''; ${BULK_UPDATE}`),
 ];
