@@ -64,6 +64,20 @@ export const loopMutants: readonly Mutant[] = [
     "a full join loses the left rows that have no match",
   ),
   mutant(
+    "batch-repeats-long-default",
+    "typed-batch/bounded",
+    limits,
+    ["stored-row-buffer.ts", "Math.min(capacity, Math.ceil(TYPED_BYTES_MAX / this.#missingBytes))", "capacity"],
+    "a tablet copies the long default of an added column for a thousand rows at once",
+  ),
+  mutant(
+    "batch-repeats-column",
+    "typed-batch/bounded",
+    limits,
+    ["projection-loop.ts", "this.#repeated.length === 0 ? all :", "true ? all :"],
+    "a join copies a batch once for each output of a projection, before it charges the memory",
+  ),
+  mutant(
     "batch-bytes-not-copied",
     "typed-batch/borrowed",
     limits,

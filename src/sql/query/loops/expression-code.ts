@@ -140,13 +140,13 @@ export class ExpressionCode {
       }
       case "case":
         return this.#firstOf(kind, (choose) => {
-          for (const { when, result } of e.branches.slice(0, NODES_MAX))
+          for (const { when, result } of this.#withinLimit(e.branches))
             source.block(`if (${this.value(when).value})`, () => choose(this.value(result)));
           choose(this.value(e.otherwise));
         });
       case "coalesce":
         return this.#firstOf(kind, (choose) => {
-          for (const arg of e.args.slice(0, NODES_MAX)) {
+          for (const arg of this.#withinLimit(e.args)) {
             const operand = this.value(arg);
             source.block(`if (!${operand.isNull})`, () => choose(operand));
           }
@@ -199,8 +199,7 @@ export class ExpressionCode {
     return this.#firstOf("boolean", (choose) => {
       const hasNull = source.name("n");
       source.line(`let ${hasNull} = false;`);
-      // The nodes beyond the limit bail out, here and in CASE and COALESCE.
-      for (const arg of args.slice(0, NODES_MAX)) {
+      for (const arg of this.#withinLimit(args)) {
         const { isNull, value } = this.value(arg);
         const decides = type === "or" ? value : isFilter === true ? `!${value}` : `!${value} && !${isNull}`;
         source.block(`if (${decides})`, () => choose(scalar("boolean", "false", type === "or" ? "true" : "false")));
@@ -208,6 +207,14 @@ export class ExpressionCode {
       }
       choose(scalar("boolean", hasNull, type === "or" ? "false" : `!${hasNull}`));
     });
+  }
+
+  /** Yields the parts of a node until the loop has too many nodes. A row that needs a further part bails out. */
+  *#withinLimit<T>(parts: readonly T[]): Generator<T, void> {
+    for (const part of parts) {
+      if (this.nodes > NODES_MAX) return void this.#source.bail("boolean");
+      yield part;
+    }
   }
 
   /** The first operand that the code passes to `choose` at run time, or NULL. */

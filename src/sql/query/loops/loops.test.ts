@@ -2,17 +2,18 @@
 import { beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { assert } from "../../../base/assert.ts";
 import { Budget } from "../../budget/budget.ts";
+import { MemoryPool } from "../../budget/memory-pool.ts";
 import { MemoryServer } from "../../session/testing/memory-server.ts";
 import { loadParser } from "../../syntax/parse-statement.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { MemoryTables, type TableDefinition } from "../testing/memory-tables.ts";
 import { runQuery } from "../testing/run-query.ts";
-import { ColumnWriter } from "./column-writer.ts";
+import { ColumnStore, ColumnWriter } from "./column-writer.ts";
 import { CACHED_LOOPS_MAX, LoopCache, loopCache } from "./generated-code.ts";
 import { hashKeys, KeyIndex, NO_SLOT } from "./key-index.ts";
 import { loopOptions } from "./loop-options.ts";
 import { RowDecoder } from "./row-loop.ts";
-import { columnOf, TYPED_ROWS_MAX } from "./typed-batch.ts";
+import { columnOf, TYPED_BYTES_MAX, TYPED_ROWS_MAX } from "./typed-batch.ts";
 
 beforeAll(loadParser);
 beforeEach(() => loopCache.clear());
@@ -210,6 +211,72 @@ test("typed-batch/borrowed: a decoded bytea does not change with the next batch"
     return decoder.row({ length: 1, columns: [columnOf(writer)] }, 0, { budget });
   });
   expect(rows).toEqual([[Uint8Array.of(1)], [Uint8Array.of(2)]]);
+});
+
+const listOf = (count: number, item: (i: number) => string, separator = ", "): string =>
+  Array.from({ length: count }, (_, i) => item(i)).join(separator);
+
+test("the source of a loop stays short if every level of an expression has many arguments", async () => {
+  let nested = "a";
+  for (let i = 0; i < 20; i++) nested = `coalesce(${nested}, ${listOf(100, () => "a")}, ${i})`;
+  const tables = tablesOf(table("t", "a int4", 3, (i) => [i]));
+  expect(await lines(tables, `SELECT sum(${nested.replaceAll(", a", ", nullif(a, 1)")}) FROM t`)).toEqual(["3"]);
+  expect(Math.max(...loopCache.sources.map(({ length }) => length))).toBeLessThan(40_000);
+});
+
+describe("typed-batch/bounded", () => {
+  /** The most bytes that one batch has added to a store. */
+  async function largestCopy(run: () => Promise<void>): Promise<number> {
+    let largest = 0;
+    const { add } = ColumnStore.prototype;
+    using _ = vi.spyOn(ColumnStore.prototype, "add").mockImplementation(function (this: ColumnStore, ...args) {
+      const { size } = this;
+      add.apply(this, args);
+      largest = Math.max(largest, this.size - size);
+    });
+    await run();
+    return largest;
+  }
+
+  const joinWith = (columns: number, output: (i: number) => string, rest = ""): string =>
+    `SELECT count(*) FROM t a LEFT JOIN (SELECT id + 0 AS id, ${listOf(columns, (i) => `${output(i)} AS c${i}`)}
+    FROM t ${rest}) b ON a.id = b.id WHERE ${listOf(columns, (i) => `c${i} IS NULL`, " OR ")}`;
+
+  test("a long default of an added column", async () => {
+    const server = new MemoryServer();
+    const session = await server.connect(server.newServer(2, { plainRows: 1 }));
+    await session.run(`CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 100);
+      ALTER TABLE t ADD note text DEFAULT repeat('x', 50000)`);
+    const largest = await largestCopy(async () => {
+      expect(await session.run("SELECT count(note || random()) FROM t")).toEqual(["100"]);
+    });
+    expect(largest).toBeGreaterThan(TYPED_BYTES_MAX / 2);
+    expect(largest).toBeLessThan(2 * TYPED_BYTES_MAX);
+  });
+
+  test("a column that a projection repeats", async () => {
+    const tables = tablesOf(table("t", "id int4, note text", 100, (i) => [i, "x".repeat(1_000)]));
+    const largest = await largestCopy(async () => {
+      const sql = joinWith(50, () => "note");
+      expect(await lines(tables, sql)).toEqual(["0"]);
+    });
+    expect(largest).toBeGreaterThan(TYPED_BYTES_MAX / 2);
+    expect(largest).toBeLessThan(2 * TYPED_BYTES_MAX);
+  });
+
+  test.each([
+    ["repeated", joinWith(100, () => "note")],
+    ["computed", joinWith(100, (i) => `coalesce(note, '${i}')`)],
+    ["from a row operator", joinWith(100, () => "note", "OFFSET 0")],
+  ])("one row fails before it is copied, if its columns are %s", async (_, sql) => {
+    const tables = tablesOf(table("t", "id int4, note text", 1, (i) => [i, "x".repeat(100_000)]));
+    const budget = new Budget({ pool: new MemoryPool({ bytesMax: 2_000_000, statementBytesMax: 2_000_000 }) });
+    using addValue = vi.spyOn(ColumnWriter.prototype, "addValue");
+    using addBytes = vi.spyOn(ColumnWriter.prototype, "addBytes");
+    const overrides = { loops: loopOptions.on, environment: { ...testEnvironment(), budget } };
+    await expect(runQuery(tables, sql, undefined, overrides)).rejects.toMatchObject({ sqlState: "53200" });
+    expect(addValue.mock.calls.length + addBytes.mock.calls.length).toBeLessThan(30);
+  });
 });
 
 test("typed-keys/bounded-probes: keys that collide are left to the row operators", async () => {

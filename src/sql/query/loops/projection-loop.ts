@@ -10,11 +10,13 @@ import { ColumnWriter } from "./column-writer.ts";
 import { withoutRelabel } from "./expression-code.ts";
 import { type Operand, partsOf } from "./loop-source.ts";
 import { type LoopInput, LoopRun, RowLoop } from "./row-loop.ts";
-import { columnAt, columnOf, TYPED_BYTES_MAX, type TypedBatch } from "./typed-batch.ts";
+import { columnAt, columnOf, rowsThatFit, sliceOf, TYPED_BYTES_MAX, type TypedBatch } from "./typed-batch.ts";
 
 export class ProjectionLoop {
   /** For each output, the position of the input column that it is. Undefined: it is computed. */
   readonly sources: readonly (number | undefined)[];
+  /** The position of an input column, once for each further output that it is. */
+  readonly repeated: readonly number[];
   readonly computed: readonly { readonly expression: Expression; readonly compute: Compute }[];
   readonly loop: RowLoop;
 
@@ -26,6 +28,8 @@ export class ProjectionLoop {
       const plain = withoutRelabel(output);
       return plain.type === "variable" ? positions.get(plain.variable.id) : undefined;
     });
+    const seen = new Set<number>();
+    this.repeated = this.sources.filter((at): at is number => at !== undefined && seen.size === seen.add(at).size);
     const expressions = outputs.filter(
       (output, at): output is Expression => typeof output !== "number" && this.sources[at] === undefined,
     );
@@ -66,12 +70,16 @@ function writeCall(operand: Operand): string {
 export class ProjectionRun {
   readonly run: LoopRun;
   readonly #sources: readonly (number | undefined)[];
+  readonly #repeated: readonly number[];
   readonly #writers: readonly ColumnWriter[];
+  readonly #runtime: Runtime;
 
-  constructor({ sources, computed, loop }: ProjectionLoop, runtime: Runtime) {
+  constructor({ sources, repeated, computed, loop }: ProjectionLoop, runtime: Runtime) {
     const writers = computed.map(() => new ColumnWriter());
     this.#sources = sources;
+    this.#repeated = repeated;
     this.#writers = writers;
+    this.#runtime = runtime;
     const target = { work: 0, writers };
     this.run = new LoopRun(
       loop,
@@ -83,8 +91,8 @@ export class ProjectionRun {
           const writer = writers[at] as ColumnWriter; // one for each, as is the value
           writer.addValue(values[at] as SqlValue, expression.dataType, runtime.environment.types);
           size += writer.size;
+          if (size >= TYPED_BYTES_MAX) runtime.budget.checkCapacity(size); // typed-batch/bounded
         }
-        if (size >= TYPED_BYTES_MAX) runtime.budget.checkCapacity(size);
         return size < TYPED_BYTES_MAX;
       },
       runtime,
@@ -92,7 +100,8 @@ export class ProjectionRun {
   }
 
   /** The result may have only the first rows, because their values are long or because `run` has failed. */
-  apply(batch: TypedBatch): MaybePromise<TypedBatch> {
+  apply(all: TypedBatch): MaybePromise<TypedBatch> {
+    const batch = this.#repeated.length === 0 ? all : sliceOf(all, 0, this.#rowsThatFit(all));
     const writers = this.#writers;
     for (const writer of writers) writer.clear();
     return andThen(writers.length === 0 ? batch.length : this.run.process(batch), (length) => {
@@ -102,5 +111,19 @@ export class ProjectionRun {
       );
       return { length, columns };
     });
+  }
+
+  /** typed-batch/bounded */
+  #rowsThatFit(batch: TypedBatch): number {
+    const columns = this.#repeated.map((position) => columnAt(batch, position));
+    const length = rowsThatFit(columns, batch.length);
+    if (length > 1) return length;
+    let size = 0;
+    for (const { spans, rows } of columns) {
+      const at = 2 * (rows[0] as number); // a batch is not empty
+      size += (spans[at + 1] as number) - (spans[at] as number);
+    }
+    this.#runtime.budget.checkCapacity(size);
+    return length;
   }
 }

@@ -3,7 +3,7 @@ import { BytesError, ByteWriter, EMPTY_BYTES } from "../../../base/bytes.ts";
 import { END_WIDTH_SHIFT, HEADER, type StoredColumn, VERSION, WIDE_IDS } from "../../values/row-codec.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { writeStored } from "../../values/stored-value.ts";
-import { columnOf, NO_INTEGERS, type TypedBatch, withRoom } from "./typed-batch.ts";
+import { columnOf, NO_INTEGERS, TYPED_BYTES_MAX, type TypedBatch, withRoom } from "./typed-batch.ts";
 
 /** The rows of a batch stay in the CPU's second-level cache. */
 const BUFFER_BYTES = 192 * 1024;
@@ -27,7 +27,6 @@ export class StoredRowBuffer {
 
   /** `capacity`: the maximum number of rows. */
   constructor(columns: readonly StoredColumn[], types: SqlTypes, capacity: number) {
-    this.#capacity = capacity;
     this.#ids = Int32Array.from(columns, ({ id }) => id);
     this.#positions = this.#ids.map((id) => id - 1);
     this.#missing = new Int32Array(2 * columns.length).fill(-1);
@@ -42,6 +41,7 @@ export class StoredRowBuffer {
     this.#bytes = out?.finish() ?? EMPTY_BYTES;
     this.#missingBytes = this.#bytes.length;
     this.#size = this.#missingBytes;
+    this.#capacity = Math.min(capacity, Math.ceil(TYPED_BYTES_MAX / this.#missingBytes)); // typed-batch/bounded
   }
 
   get isFull(): boolean {

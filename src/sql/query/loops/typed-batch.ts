@@ -6,6 +6,8 @@
  *
  * typed-batch/borrowed. A batch is valid until its consumer asks for the next one, because the producer reuses its
  *     buffers. A consumer copies what it keeps.
+ * typed-batch/bounded. A copy of a batch has at most a few megabytes, or one row for which the budget has room. So a
+ *     shared value counts each time it occurs: the default of an added column, a repeated column, a joined row.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 

@@ -87,7 +87,6 @@ export async function* encoded(
     for (let from = 0; from < batch.length; ) {
       const length = encodeRows(batch, from, store, types, runtime);
       from += length;
-      if (store.size >= TYPED_BYTES_MAX) runtime.budget.checkCapacity(store.size);
       runtime.budget.spend(store.size);
       const pause = runtime.spend(length);
       if (pause !== undefined) await pause;
@@ -115,6 +114,7 @@ function encodeRows(
       if (writer === undefined) continue;
       writer.addValue(row[at] ?? null, types[at] as SqlType, runtime.environment.types);
       size += writer.size;
+      if (size >= TYPED_BYTES_MAX) runtime.budget.checkCapacity(size); // typed-batch/bounded
     }
   }
   return i - from;
