@@ -112,6 +112,25 @@ export const plannerMutants: readonly Mutant[] = [
     why: "a table that is loaded during its analysis keeps the statistics of its first rows",
   },
   {
+    name: "analysis-uses-older-catalog",
+    engine: "unit",
+    invariant: "auto-analyze/own-catalog",
+    test: analyzer,
+    edits: [
+      {
+        file: "src/sql/statistics/analyzer.ts",
+        find: "this.#analyzeIfClaimed(database, table)",
+        replace: "this.#analyzeIfClaimed(database, Object.assign({ catalog }, table))",
+      },
+      {
+        file: "src/sql/statistics/analyzer.ts",
+        find: "await this.#options.store.load(database, reads)",
+        replace: "Object(table).catalog",
+      },
+    ],
+    why: "an analysis fails on a new enum value, and the table stays claimed",
+  },
+  {
     name: "cached-plan-ignores-statistics",
     engine: "unit",
     invariant: "statement-plan/same-context",

@@ -109,6 +109,21 @@ test("auto-analyze/changes-kept: rows that change during an analysis lead to ano
   expect(await pass(80_000)).toBe("t 100");
 });
 
+test("auto-analyze/own-catalog: a table gets a new enum value while another one is analyzed", async () => {
+  const paused = Promise.withResolvers<void>();
+  let isBlocking = false;
+  const { session, pass } = await cluster({ pause: () => (isBlocking ? paused.promise : Promise.resolve()) });
+  await session.run(`${TABLE}; ${fill(1, 20)}; CREATE TYPE mood AS ENUM ('sad'); CREATE TABLE u (m mood);
+    INSERT INTO u SELECT 'sad' FROM t`);
+  isBlocking = true;
+  expect(await pass(3_500)).toBe("");
+  isBlocking = false;
+  await session.run("ALTER TYPE mood ADD VALUE 'glad'");
+  await session.run("INSERT INTO u VALUES ('glad')");
+  paused.resolve();
+  expect(await pass(1_000)).toBe("t 20,u 21");
+});
+
 test("statistics/only-hints: ANALYZE is no DDL, and cached plans use its result", async () => {
   const { server, session } = await cluster({ analyzeMs: 0 });
   await session.run(`${TABLE}; CREATE INDEX ON t (n); INSERT INTO t SELECT i, 0 FROM generate_series(1, 1000) i`);

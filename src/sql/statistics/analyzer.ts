@@ -6,6 +6,8 @@
  * auto-analyze/quiescent. Only statements start the task. Once the tables that they have changed are analyzed, it has
  *     no timer and sends no request.
  * auto-analyze/changes-kept. Changes that are reported during an analysis count toward the next one.
+ * auto-analyze/own-catalog. An analysis reads the catalog at the snapshot of its rows. An older one would lack an enum
+ *     value that was added while other tables were analyzed.
  *
  * Counts that a node has not reported are lost when it stops. That delays an analysis by at most an eighth of its
  * threshold.
@@ -200,8 +202,7 @@ export class Analyzer {
     const due = [...tables.values()].filter(isDue);
     for (const [i, table] of due.entries()) {
       this.#backlog = due.length - i;
-      if (!this.task.signal.aborted)
-        await this.#analyzeIfClaimed(database, catalog, table).finally(() => (this.#backlog = 0));
+      if (!this.task.signal.aborted) await this.#analyzeIfClaimed(database, table).finally(() => (this.#backlog = 0));
     }
     // auto-analyze/quiescent. A claim that expires is found by the next statement's refresh.
     const unclaimed = [...tables.values()].filter((table) => activity(table)?.claimedAtMs === undefined);
@@ -264,7 +265,7 @@ export class Analyzer {
     }
   }
 
-  async #analyzeIfClaimed(database: Oid, catalog: CatalogVersion, table: Table): Promise<void> {
+  async #analyzeIfClaimed(database: Oid, table: Table): Promise<void> {
     const nowMs = Math.round(this.#options.clock.wallMs());
     const claim = await this.#store.update(database, table.rows.storage, (before) =>
       before !== undefined && dueAtMs(table, before, this.#intervalMs) <= nowMs
@@ -278,7 +279,12 @@ export class Analyzer {
       return this.#options.pause?.();
     };
     try {
-      await this.analyze(database, catalog, table, { reads: transaction.statement(), pause }, claim);
+      const reads = transaction.statement();
+      // auto-analyze/own-catalog
+      const catalog = await this.#options.store.load(database, reads);
+      const current = catalog.tableOf(table.oid);
+      if (current?.rows.storage === table.rows.storage)
+        await this.analyze(database, catalog, current, { reads, pause }, claim);
     } finally {
       transaction.rollBack();
     }
