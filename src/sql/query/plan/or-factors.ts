@@ -38,8 +38,13 @@ export function factoredConjuncts(condition: Expression | undefined): readonly E
   return conjunctsOf(condition).flatMap((e) => (e.type === "or" ? factored(e) : [e]));
 }
 
+/** Query builders write an empty IN list as `1 = 0`, which the binder has folded. */
+const isNeverTrue = (e: Expression): boolean => e.type === "constant" && e.value !== true;
+
 function factored(or: Or): readonly Expression[] {
-  const arms = armsOf(or).map(conjunctsOf);
+  const all = armsOf(or).map(conjunctsOf);
+  const arms = all.filter((arm) => !arm.some(isNeverTrue));
+  if (arms.length === 1) return factoredConjuncts(conjunction(arms.flat()));
   if (arms.every((arm) => arm.length === 1)) return [or];
   const [first = [], ...others] = arms;
   const common = new Map(

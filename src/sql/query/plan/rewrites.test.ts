@@ -107,6 +107,13 @@ describe("an OR", () => {
     expect(await resultOf(sql)).toBe("38");
   });
 
+  it("loses the arms that are never true", async () => {
+    const single = "SELECT count(*) FROM sale WHERE id = 3 OR 1 = 0 OR (amount = 2 AND NULL)";
+    expect(await resultOf(single)).toBe("1");
+    expect(tables.counts.gets + tables.counts.scanned).toBe(1);
+    expect(await resultOf("SELECT count(*) FROM sale WHERE 1 = 0 OR (amount = 2 AND false)")).toBe("0");
+  });
+
   it("keeps a shared predicate behind its guards", async () => {
     const guarded = "(amount = 1 AND 6 / amount > 2) OR (amount = 3 AND 6 / amount > 2)";
     expect(await resultOf(`SELECT count(*) FROM sale WHERE ${guarded}`)).toBe("98");

@@ -42,8 +42,9 @@ function joinCondition(random: Prng, alias: string, others: readonly string[]): 
     () => `${equality} AND ${link(random, alias, others)}`,
     () => `${equality} AND ${condition(random, pick(random, [alias, ...others]))}`,
     () => `${equality} AND ${alias}.id < ${pick(random, others)}.id`,
-    () => `(${arm()} OR ${arm()} OR ${pick(random, [arm(), arm(), equality, both()])})`,
+    () => `(${arm()} OR ${arm()} OR ${pick(random, [arm(), arm(), equality, both(), `${both()} AND 1 = 0`])})`,
     () => `${equality} AND (${both()} OR ${both()})`,
+    () => `(${arm()} OR ${any()} AND ${pick(random, ["1 = 0", "NULL"])})`,
   ])();
 }
 
