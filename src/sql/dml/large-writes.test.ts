@@ -183,6 +183,28 @@ describe("copy-lines/same-rows", () => {
     }
     expect(results[1]).toEqual(results[0]);
   });
+
+  test.each([
+    [TEXT, "2\t\\N\t2\t2\t\n", /^23502\|.* line 4$/],
+    [TEXT, "2\ta\\.\t2\t2\t\n", /^22P04\|end-of-copy.* line 4$/],
+    [TEXT, "2\ta\0\t2\t2\t\n", /^22021\|.* line 4$/],
+    [TEXT, "2\ta\rb\t2\t2\t\n", /^22P04\|literal carriage return.* line 4$/],
+    [CSV, "a\rb,2,2,2,\n", /^22P04\|unquoted carriage return.* line 5$/],
+    [CSV, '"a,2,2,2,\n', /^22P04\|unterminated.* line 5$/],
+  ])("an error names its line: %s, %j", async (sql, line, expected) => {
+    const rowOf = (id: number): string => (sql === TEXT ? `${id}\té\t${id}\t1\t\n` : `é,${id},${id},1,\n`);
+    for (const { server, session } of [await open(), await open(withBatchesOf(1))]) {
+      await session.run(TABLE);
+      const messages = [first.get(sql) ?? "", rowOf(1) + line + rowOf(3) + rowOf(4)].map((text) => utf8(text));
+      expect(await copy(server, session, sql, messages)).toMatch(expected);
+    }
+  });
+
+  test("lines that end with a carriage return alone are not skipped as the header", async () => {
+    const { server, session } = await open();
+    await session.run(TABLE);
+    expect(await copy(server, session, CSV, [utf8("s,id,n,j,c\ra,1,1,1,\r")])).toMatch(/^22P04\|.* line 1$/);
+  });
 });
 
 test("orphan-rows/complete: a join validates a foreign key as lookups do", async () => {

@@ -73,12 +73,19 @@ export class TableLoader {
     return this.#execution.statement.writes.stream !== undefined;
   }
 
-  async add(rows: readonly SqlRow[]): Promise<void> {
+  /** `whereOf`: the context of a violated NOT NULL or CHECK constraint in the row with this index. */
+  async add(rows: readonly SqlRow[], whereOf: (index: number) => string): Promise<void> {
     const execution = this.#execution;
     if (rows.length > 0) this.#packed?.discardNumbers();
-    for (const given of rows) {
-      const completed = this.#complete(given, execution);
-      const written = this.#writer.insert(completed instanceof Promise ? await completed : completed, execution);
+    for (const [index, given] of rows.entries()) {
+      let row: SqlRow;
+      try {
+        const completed = this.#complete(given, execution);
+        row = completed instanceof Promise ? await completed : completed;
+      } catch (error) {
+        throw error instanceof SqlError ? error.with({ where: whereOf(index) }) : error;
+      }
+      const written = this.#writer.insert(row, execution);
       if (written instanceof Promise) await written;
       this.#count++;
       const pause = this.pause();

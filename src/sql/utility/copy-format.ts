@@ -91,6 +91,7 @@ export class CopyParser {
   #isQuoted = false;
   #isHeaderRead: boolean;
   #isEnded = false;
+  /** The number of complete lines. After an error, it includes the line that has failed. */
   line = 0;
 
   constructor(format: CopyFormat, names: readonly string[]) {
@@ -118,13 +119,13 @@ export class CopyParser {
     while (!this.#isEnded) {
       const end = this.#lineEnd();
       if (end < 0 && (!isLast || at >= this.pendingLength)) break;
+      this.line++;
       if (end < 0 && this.#isQuoted) throw new SqlError("22P04", "unterminated CSV quoted field");
       const stop = end < 0 ? this.#rest.length : end;
       const rawLine = this.#head + this.#rest.slice(at, stop);
       const line = rawLine.endsWith("\r") ? rawLine.slice(0, -1) : rawLine;
       this.#head = "";
       at = stop + 1;
-      this.line++;
       if (line === "\\.") this.#isEnded = true;
       else if (!this.#isHeaderRead) this.#readHeader(line);
       else if (line === "" && this.#names.length === 0) rows.push([]);
@@ -136,15 +137,18 @@ export class CopyParser {
     this.#head += this.#rest.slice(at, cut);
     this.#rest = this.#rest.slice(cut);
     this.#scanned = Math.max(0, this.#scanned - cut);
-    if (!this.#isEnded && this.pendingLength > LINE_MAX)
-      throw new SqlError("54000", `a line of COPY is longer than ${LINE_MAX} characters`);
-    return rows;
+    if (this.#isEnded || this.pendingLength <= LINE_MAX) return rows;
+    this.line++;
+    throw new SqlError("54000", `a line of COPY is longer than ${LINE_MAX} characters`);
   }
 
   #readHeader(line: string): void {
     this.#isHeaderRead = true;
-    if (this.#format.isHeaderMatched !== true) return;
-    const fields = this.#format.isCsv ? this.#csvFields(line) : this.#textFields(line);
+    const { isCsv, isHeaderMatched } = this.#format;
+    // If lines end with a carriage return alone, this one has all the data, which must not be skipped.
+    if (isHeaderMatched !== true && !line.includes("\r")) return;
+    const fields = isCsv ? this.#csvFields(line) : this.#textFields(line);
+    if (isHeaderMatched !== true) return;
     const { length } = this.#names;
     if (fields.length !== length)
       throw new SqlError("22P04", `wrong number of fields in header line: got ${fields.length}, expected ${length}`);
@@ -182,14 +186,15 @@ export class CopyParser {
 
   #textFields(line: string): readonly (string | null)[] {
     const { delimiter } = this.#format;
-    if (!line.includes("\\"))
+    if (!line.includes("\\") && !line.includes("\r"))
       return line.split(delimiter, FIELDS_MAX).map((field) => (field === this.#format.null ? null : field));
     const fields: string[] = [];
     let from = 0;
     for (let i = 0; i < line.length && fields.length < FIELDS_MAX; i++) {
       if (line[i] === "\\") {
         if (line[++i] === ".") throw new SqlError("22P04", "end-of-copy marker corrupt");
-      } else if (line[i] === delimiter) {
+      } else if (line[i] === "\r") throw carriageReturn("literal", 'Use "\\r" to represent a carriage return.');
+      else if (line[i] === delimiter) {
         fields.push(line.slice(from, i));
         from = i + 1;
       }
@@ -227,13 +232,16 @@ export class CopyParser {
       } else if (!isQuoted && character === delimiter) {
         skip(i);
         push();
-      }
+      } else if (!isQuoted && character === "\r") throw carriageReturn("unquoted", "Quote a value that has one.");
     }
     skip(line.length);
     push();
     return fields;
   }
 }
+
+const carriageReturn = (kind: string, hint: string): SqlError =>
+  new SqlError("22P04", `${kind} carriage return found in data`, { hint: `${hint} End lines with LF or CRLF.` });
 
 /** A line break after a backslash belongs to the value. Two backslashes are one literal backslash. */
 function isEscaped(text: string, at: number): boolean {

@@ -58,10 +58,23 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
     session.budget.hold(bytes);
     heldBytes = bytes;
   };
-  const add = async (text: string, isLast: boolean): Promise<void> => {
+  /** `bytes` is undefined at the end of the input. */
+  const add = async (bytes: Uint8Array | undefined): Promise<void> => {
     const { environment } = session;
-    charge(0);
-    const lines = parser.push(text, isLast);
+    let text: string | undefined;
+    let lines: ReturnType<CopyParser["push"]>;
+    try {
+      text = decoder.push(bytes);
+      charge(0);
+      lines = parser.push(text, bytes === undefined);
+    } catch (error) {
+      if (!(error instanceof SqlError)) throw error;
+      // Invalid UTF-8. Halving the chunk at line ends finds its line.
+      const cut = text === undefined && bytes !== undefined ? middleLineEnd(bytes) : 0;
+      if (cut === 0) throw error.with({ where: whereOf(text === undefined ? parser.line : parser.line - 1) });
+      await add(bytes?.subarray(0, cut));
+      return await add(bytes?.subarray(cut));
+    }
     const first = parser.line - lines.length;
     const rows = lines.map((fields, r): SqlRow => {
       if (fields.length !== columns.length) {
@@ -81,7 +94,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
         }
       });
     });
-    await loader.add(rows);
+    await loader.add(rows, (r) => whereOf(first + r));
     charge(2 * parser.pendingLength);
   };
   const lines = CopyLines.supports(format, loader) ? new CopyLines(format, loader) : undefined;
@@ -98,7 +111,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
       const chunk = bytes.subarray(from, from + CHUNK_BYTES);
       const lineLength = isLarge ? chunk.indexOf(0x0a) + 1 : 0;
       at += lineLength > 0 ? lineLength : chunk.length;
-      await add(decoder.push(bytes.subarray(from, at)), false);
+      await add(bytes.subarray(from, at));
     }
   };
   return {
@@ -108,7 +121,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
     write: async (bytes) => session.guarded(() => write(bytes)),
     finish: async () =>
       session.guarded(async () => {
-        await add(decoder.push(undefined), true);
+        await add(undefined);
         const count = await loader.finish();
         session.block?.countChanges(loader.table.rows.storage, count, count);
         return `COPY ${count}`;
@@ -118,6 +131,13 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
       return await session.guarded(() => Promise.reject(new SqlError("57014", `COPY from stdin failed: ${message}`)));
     },
   };
+}
+
+/** The offset after a line break near the middle, or 0 if there is only one line. */
+function middleLineEnd(bytes: Uint8Array): number {
+  const inner = bytes.subarray(0, -1);
+  const later = inner.indexOf(0x0a, inner.length >> 1);
+  return (later < 0 ? inner.lastIndexOf(0x0a) : later) + 1;
 }
 
 async function copyOut(

@@ -10,13 +10,14 @@ export class Utf8Decoder {
     return this.#rest.length === 0;
   }
 
-  /** Pass undefined at the end of the input. Fails with 22021. */
+  /** Pass undefined at the end of the input. Fails with 22021, and then has not consumed the chunk. */
   push(chunk: Uint8Array | undefined): string {
     const bytes =
       chunk === undefined || this.#rest.length === 0 ? (chunk ?? this.#rest) : concatBytes([this.#rest, chunk]);
     const end = chunk === undefined ? bytes.length : completeCharacters(bytes);
+    const text = textOfBytes(bytes.subarray(0, end));
     this.#rest = chunk === undefined ? EMPTY_BYTES : bytes.slice(end);
-    return textOfBytes(bytes.subarray(0, end));
+    return text;
   }
 }
 
