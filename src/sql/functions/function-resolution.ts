@@ -178,7 +178,8 @@ function finish(
   const text = types.byName("text");
   const argumentTypes = declared.map((name, i) => {
     const argumentType = actual[i] as SqlType; // the candidate has the same arity
-    if (name === "any" || name === "record") return isUnknown(argumentType) && text !== undefined ? text : argumentType;
+    if (name === "any") return isUnknown(argumentType) && text !== undefined ? text : argumentType;
+    if (name === "record") return (isUnknown(argumentType) ? types.byName(name) : undefined) ?? argumentType;
     return actualType(name, generics, types);
   });
   const resultType = actualType(definition.result, generics, types);

@@ -154,6 +154,17 @@ describe("a cursor", () => {
     expect(await a.run("select count(*), max(id) from t")).toEqual(["1500|11501"]);
   });
 
+  test.each(["select n from t", "select n from t where id = 1"])(
+    "has its snapshot before the first FETCH, also after DDL in its transaction: %s",
+    async (query) => {
+      const { a } = await setUp();
+      await a.run("begin; create table t (id int primary key, n int); insert into t values (1, 7)");
+      await a.run(`declare c cursor for ${query}`);
+      await a.run("update t set n = 8");
+      expect(await a.run("fetch all from c")).toEqual(["7"]);
+    },
+  );
+
   test("keeps its last rows, and ends with the savepoint or the transaction that opened it (txn-block/savepoint-restores)", async () => {
     const { a } = await setUp();
     await a.run("begin");
@@ -375,4 +386,11 @@ test("EXPLAIN shows changes and where the rows are, and with ANALYZE applies the
     { Plan: { "Node Type": "Insert on t" }, Tables: [{ Name: "t", Tablets: [7, 9], Nodes: [1, 2, 3] }] },
   ]);
   expect(await a.run("explain (format yaml) select 1")).toEqual([expect.stringMatching(/^0A000/)]);
+});
+
+test("an untyped value that is compared with a composite one is an anonymous record", async () => {
+  const { a } = await setUp("create type pair as (a int, b text)", "create table t as select '(1,a)'::pair as v");
+  for (const condition of ["v = '(1,a)'", "'(1,a)' < v", "v between '(1,a)' and '(2,a)'"])
+    expect(await a.run(`select from t where ${condition}`)).toEqual([expect.stringMatching(/^0A000 .* anonymous/)]);
+  expect(await a.run("select v = null, v = '(1,a)'::pair, row_to_json(null) from t")).toEqual(["∅|t|∅"]);
 });

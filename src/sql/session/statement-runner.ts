@@ -351,6 +351,9 @@ export class StatementRunner implements StatementServices {
       const first = next instanceof Promise ? yield* awaited(next) : next;
       if (first !== undefined) {
         if (first.length >= rowsRequested) yield* awaited(execution.checked.check());
+        // A portal must not see later writes. After DDL in its own transaction, the check has not taken a snapshot.
+        if (rowsRequested === 0 || (Number.isFinite(rowsRequested) && !plan.isDirect && execution.checked.isChecked))
+          yield* awaited(execution.statement.timestamp());
         if (execution.checked.isChecked)
           return runFrom(columns, first, rows, rowsRequested === Number.POSITIVE_INFINITY);
         // `SELECT 1 UNION ALL SELECT n FROM t` has not read a table yet.
