@@ -17,6 +17,7 @@ import { compile } from "../run/compile-expression.ts";
 import { hashedRescan } from "../run/hashed-rescan.ts";
 import type { Operator } from "../run/operator.ts";
 import { Frame } from "../run/row-layout.ts";
+import { ROW_COST } from "./join-costs.ts";
 import { orderJoins } from "./join-order.ts";
 import { type Pair, pairOf } from "./join-plans.ts";
 import { hiddenVariable, type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
@@ -78,6 +79,7 @@ function rescan(
     probes: all.pairs.map(({ left }) => compile(left, layout)),
     types: all.pairs.map(({ left }) => left.dataType),
     unmatched: unmatched?.(),
+    scannedRows: readCost(operator) / ROW_COST,
     info: { ...correlated.info, title: "Hashed Rescan", details, inputs: [correlated, operator] },
   });
 }

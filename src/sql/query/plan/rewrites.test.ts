@@ -54,6 +54,15 @@ describe("a correlated subquery without an index scans its table a few times", (
     expect(tables.counts.scanned).toBeLessThan(4 * SALES);
   });
 
+  it("also if each execution stops at its first match", async () => {
+    const rows = rowsOf(1_000, (i) => [i]);
+    const statistics = { rowCount: rows.length, bytes: 0, columns: [] };
+    const numbers = new MemoryTables([{ name: "t", columns: integers("n"), rows, statistics }]);
+    const sql = "SELECT count(*) FROM t a WHERE EXISTS (SELECT FROM t b WHERE b.n = a.n) OR a.n < 0";
+    expect((await runQuery(numbers, sql)).rows).toEqual([["1000"]]);
+    expect(numbers.counts.scanned).toBeLessThan(10 * rows.length);
+  });
+
   it.each([
     [`SELECT sum((SELECT sum(6 / amount) ${OF_THING})) FROM thing WHERE id <> 7`, "1072"],
     [`SELECT sum((SELECT count(*) ${OF_THING} AND 6 / amount > 2)) FROM thing WHERE id <> 7`, "195"],

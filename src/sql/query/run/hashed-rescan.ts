@@ -55,6 +55,8 @@ export interface RescanSpec {
   readonly types: readonly SqlType[];
   /** For an aggregate: its result for no rows, such as a count of 0. */
   readonly unmatched: Operator | undefined;
+  /** The expected number of rows that a complete execution reads. */
+  readonly scannedRows: number;
   readonly info: OperatorInfo;
 }
 
@@ -159,7 +161,7 @@ class KeyedRows implements Closer {
 }
 
 interface RescanState {
-  /** Executions of the correlated plan that have read all their input. */
+  /** Executions of the correlated plan. One that stops early, as under EXISTS, counts by the rows that it has read. */
   completed: number;
   rows: KeyedRows | "failed" | undefined;
   /** hashed-rescan/known-keys. Undefined: `rows` serves all keys. */
@@ -167,7 +169,7 @@ interface RescanState {
 }
 
 export function hashedRescan(spec: RescanSpec): Operator {
-  const { frame, correlated, uncorrelated, probes, types, unmatched, info } = spec;
+  const { frame, correlated, uncorrelated, probes, types, unmatched, scannedRows, info } = spec;
   const { variables } = correlated;
   const width = variables.length;
   const encode = keyEncoder(types);
@@ -258,8 +260,14 @@ export function hashedRescan(spec: RescanSpec): Operator {
     if (isWorthBuilding(state, runtime)) await build(state, runtime);
     const found = find(state, runtime);
     if (found === undefined) {
-      yield* batchesOf(correlated, runtime);
-      state.completed++;
+      const { spent } = runtime;
+      let isComplete = false;
+      try {
+        yield* batchesOf(correlated, runtime);
+        isComplete = true;
+      } finally {
+        state.completed += isComplete ? 1 : Math.min(1, (runtime.spent - spent) / scannedRows);
+      }
       return;
     }
     yield* batchesOf({ variables, info: { ...info }, open: () => orUnmatched(found, runtime) }, runtime);
