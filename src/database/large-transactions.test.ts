@@ -163,12 +163,12 @@ describe.each(["embedded", "remote"] as const)("a large transaction, %s", (kind)
     const { cluster, db } = open();
     const work = db.transaction(
       async (tx) => {
-        await tx.get("a", { lock: "update" }); // is validated first, and has not changed
         const count = (await tx.get<number>("count", { lock: "update" })) ?? 0;
         if (tx.attempt === 1) {
           cluster.link.changeLeaders();
           await cluster.db.put("count", 10);
         }
+        await tx.get("a", { lock: "update" }); // is validated first, and was not lost
         for (const key of ["count", ...keys]) tx.put(key, count + 1);
       },
       { isolation: "read committed" },
