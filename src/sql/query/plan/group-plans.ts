@@ -4,6 +4,7 @@ import type { AggregateCall, Expression, FrameBound, QueryNode, SortKey, Variabl
 import { conjunction, conjunctsOf, constantOf, nullTest, variableOf } from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import { typedAggregate } from "../loops/typed-aggregate.ts";
+import { isPure } from "../loops/typed-operators.ts";
 import { statesColumn } from "../programs/row-program.ts";
 import type { AggregateSpec } from "../run/aggregate.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
@@ -17,13 +18,17 @@ import type { CompiledBound } from "../run/window-frames.ts";
 import { planFirstGroups } from "./order-plans.ts";
 import { hiddenVariable, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
 
+type Aggregate = QueryNode & { readonly type: "aggregate" };
+
+const MANY_ROWS = 1_000;
+
 const isTable = (node: QueryNode): boolean =>
   node.type === "scan" || (node.type === "filter" && node.input.type === "scan");
 
 /** Plans min(x) and max(x) as reads of the ends of an index on x. Undefined without one, or for other queries. */
 function planMinMax(
   planner: Planning,
-  { input, keys, sets, setNumber }: QueryNode & { readonly type: "aggregate" },
+  { input, keys, sets, setNumber }: Aggregate,
   aggregates: readonly AggregateCall[],
   frame: Frame | undefined,
 ): Operator | undefined {
@@ -51,11 +56,38 @@ function planMinMax(
   return firstValues(ends, variables, planner.describe("Result", inputs, 1, 0));
 }
 
-export function planAggregate(
+/**
+ * Rewrites `count(DISTINCT x) … GROUP BY k` over many rows to a count of the groups of `k, x`. Both levels can use
+ * typed batches, and tablets remove most duplicates. Returns undefined if there is any other aggregate.
+ */
+function countOfGroups(
   planner: Planning,
-  node: QueryNode & { readonly type: "aggregate" },
-  required: RequiredProperties,
-): Operator {
+  node: Aggregate,
+  aggregates: readonly AggregateCall[],
+): Aggregate | undefined {
+  const { input, keys, sets, setNumber } = node;
+  const [call] = aggregates;
+  const value = call?.args[0];
+  if (call === undefined || value === undefined || aggregates.length > 1) return undefined;
+  const isCount = call.aggregate.name === "count" && call.isDistinct && call.order.length === 0;
+  const isPlain = sets.length === 1 && setNumber === undefined && keys.every((_, i) => sets[0]?.includes(i) === true);
+  const expressions = [...keys.map(({ expression }) => expression), value];
+  if (!isCount || !isPlain || call.filter !== undefined || !expressions.every(isPure)) return undefined;
+  if (!planner.cardinality.isReliable(input) || planner.cardinality.rowsOf(input) < MANY_ROWS) return undefined;
+  const inner = expressions.map((expression) => ({
+    variable: hiddenVariable(planner, expression.dataType, expression.typmod),
+    expression,
+  }));
+  const columns = inner.map(({ variable }) => variableOf(variable));
+  return {
+    ...node,
+    input: { ...node, keys: inner, sets: [[...inner.keys()]], aggregates: [] },
+    keys: keys.map(({ variable }, i) => ({ variable, expression: columns[i] as Expression })), // one for each key
+    aggregates: [{ ...call, args: columns.slice(-1), isDistinct: false }],
+  };
+}
+
+export function planAggregate(planner: Planning, node: Aggregate, required: RequiredProperties): Operator {
   const { needed, frame } = required;
   const aggregates = node.aggregates.filter(({ variable }) => needed.has(variable.id));
   const ends = planMinMax(planner, node, aggregates, frame);
@@ -73,8 +105,11 @@ export function planAggregate(
   const states = hiddenVariable(planner, statesColumn.type, -1);
   const grouping = { keys: groupBy, aggregates, states };
   const read = withColumns(new Set(), expressions);
+  const firstGroups = planFirstGroups(planner, node, { ...required, needed: read });
+  const counted = firstGroups === undefined ? countOfGroups(planner, node, aggregates) : undefined;
+  if (counted !== undefined) return planAggregate(planner, counted, { needed, frame });
   const below =
-    planFirstGroups(planner, node, { ...required, needed: read }) ??
+    firstGroups ??
     planner.plan(node.input, { needed: read, frame, grouping: isTable(node.input) ? grouping : undefined }).operator;
   const input = prepareInput(planner, below, expressions, aggregates, frame);
   const keys = node.keys.map(({ expression }) => input.compile(expression));

@@ -107,6 +107,42 @@ describe("hashed-rescan/known-keys", () => {
   });
 });
 
+describe("count(DISTINCT) over many rows counts groups", () => {
+  const numerics = ["1.0", "1.00", "2", null, "NaN"];
+  const definition: TableDefinition = {
+    name: "t",
+    columns: [...integers("id", "k"), ["n", "numeric"], ["c", "character(3)"]],
+    primaryKey: ["id"],
+    rows: Array.from({ length: 40 }, (_, i) => [
+      String(i),
+      i % 4 === 0 ? null : String(i % 4),
+      i % 4 === 3 ? null : (numerics[i % 5] ?? null),
+      ["é", "é ", "e"][i % 3] ?? null,
+    ]),
+  };
+  const plain = new MemoryTables([definition]);
+  const analyzed = new MemoryTables([{ ...definition, statistics: { rowCount: 1e6, bytes: 0, columns: [] } }]);
+  const levelsOf = (of: MemoryTables, sql: string): number =>
+    titlesOf(planText(of, sql).operator).filter((title) => title.endsWith("Aggregate")).length;
+
+  it.each([
+    ["SELECT count(DISTINCT n) FROM t", 1],
+    ["SELECT count(DISTINCT n) FROM t WHERE id + 1 < 0", 1],
+    ["SELECT k, count(DISTINCT n) FROM t GROUP BY k ORDER BY 1", 1],
+    ["SELECT k, count(DISTINCT k) FROM t GROUP BY k HAVING count(DISTINCT k) > 0 ORDER BY 1", 1],
+    ["SELECT k % 2, count(DISTINCT c) FROM t GROUP BY 1 ORDER BY 1", 1],
+    ["SELECT count(DISTINCT (k, n)) FROM t", 1],
+    ["SELECT id, c, count(DISTINCT n) FROM t GROUP BY id ORDER BY 1", 1],
+    ["SELECT count(DISTINCT 6 / (k - 2)) FROM t", 1],
+    ["SELECT count(DISTINCT n), count(*) FROM t", 0],
+    ["SELECT count(DISTINCT n) FILTER (WHERE k = 3) FROM t", 0],
+    ["SELECT k, count(DISTINCT n) FROM t GROUP BY ROLLUP (k) ORDER BY 1, 2", 0],
+  ])("%s", async (sql, added) => {
+    expect(levelsOf(analyzed, sql) - levelsOf(plain, sql)).toBe(added);
+    expect(await outcomeOf(() => runQuery(analyzed, sql))).toEqual(await outcomeOf(() => runQuery(plain, sql)));
+  });
+});
+
 describe("an OR", () => {
   const sql = `SELECT count(*) FROM sale, thing WHERE (thing.id = sale.thing AND kind = 1 AND amount = 2)
     OR (amount = 3 AND sale.thing = thing.id AND kind = 2)`;
