@@ -98,12 +98,12 @@ describe("hashed-rescan/known-keys", () => {
   });
 
   it("keys whose equal values have different bytes are not filtered", async () => {
-    const sql = `SELECT count(*) FROM (VALUES (1.0), (2.0), (3.0)) o (n)
-      WHERE (SELECT count(*) FROM s WHERE s.n = o.n) = 6`;
+    const sql = `SELECT count(*) FROM (VALUES (1.0), (2.0), (3.0), (4.0)) o (n)
+      WHERE (SELECT id FROM s WHERE s.n = o.n AND id + 1 < 6) > 0`;
     const rows = Array.from({ length: 30 }, (_, i) => [String(i), `${i % 5}.00`]);
     const columns = [...integers("id"), ["n", "numeric"] as const];
     const numerics = new MemoryTables([{ name: "s", columns, primaryKey: ["id"], rows }]);
-    expect((await runQuery(numerics, sql)).rows).toEqual([["3"]]);
+    expect((await runQuery(numerics, sql)).rows).toEqual([["4"]]);
   });
 });
 
