@@ -162,6 +162,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/query/programs": ["src/sql/query/programs/row-program.test.ts"],
   "sql/query/run/batched-reads.ts": ["src/sql/session/batched-reads.test.ts"],
   "sql/query/run/hashed-rescan.ts": ["src/sql/query/plan/rewrites.test.ts", "src/sql/query/differential.test.ts"],
+  "sql/query/run/lock-rows.ts": ["src/sql/dml/large-writes.test.ts"],
   "sql/query/run/operator.ts": ["src/protocols/pg/lazy-evaluation.test.ts", "src/sql/session/row-demand.test.ts"],
   "sql/query/run/temporary-files.ts": ["src/sql/query/run/spilling.test.ts"],
   "sql/syntax/statement-shape.ts": ["src/sql/syntax/statement-template.test.ts"],
