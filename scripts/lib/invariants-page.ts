@@ -151,6 +151,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/dml": ["src/sql/session/concurrency.test.ts", "src/sql/session/statements.test.ts"],
   "sql/dml/target-stream.ts": ["src/sql/dml/large-writes.test.ts"],
   "sql/dml/packed-rows.ts": ["src/sql/dml/large-writes.test.ts"],
+  "sql/storage/large-values.ts": ["src/sql/dml/large-rows.test.ts"],
   "sql/storage/sort-buffer.ts": ["src/sql/storage/external-sort.test.ts"],
   "sql/storage/spill-files.ts": ["src/sql/dml/large-writes.test.ts"],
   "sql/storage/write-stream.ts": ["src/sql/dml/large-writes.test.ts"],

@@ -3,8 +3,8 @@
  * V8 notices that in loops, function calls, regular expressions and bigint arithmetic, but not inside every built-in
  * function. Limits on the size of values bound those (ADR 60).
  */
-import { getHeapStatistics } from "node:v8";
-import { type Context, createContext, Script } from "node:vm";
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { type Context, createContext, runInNewContext, Script } from "node:vm";
 import type { Watchdog } from "../ports/watchdog.ts";
 
 /** V8 collects garbage before the heap is halfway to its limit, so above this share most of it is in use. */
@@ -14,6 +14,13 @@ export const heapBytesMax = (): number => getHeapStatistics().heap_size_limit;
 
 export class NodeWatchdog implements Watchdog {
   #sandbox: { readonly context: Context; readonly script: Script } | undefined;
+  readonly #mayCollect: boolean;
+  #collect: (() => void) | undefined;
+
+  /** `mayCollect`: the thread may block for a full garbage collection. A few large values can fill a small heap. */
+  constructor({ mayCollect = false }: { readonly mayCollect?: boolean } = {}) {
+    this.#mayCollect = mayCollect;
+  }
 
   cpuMs(): number {
     // Before 22.19 Node.js reports only the whole process, which includes the threads of the garbage collector.
@@ -37,7 +44,21 @@ export class NodeWatchdog implements Watchdog {
   }
 
   isHeapLow(): boolean {
-    const heap = getHeapStatistics();
-    return heap.used_heap_size + heap.external_memory > HEAP_SHARE_MAX * heap.heap_size_limit;
+    if (!isAboveShare()) return false;
+    if (!this.#mayCollect) return true;
+    this.#collect ??= garbageCollector();
+    this.#collect();
+    this.#collect(); // the buffers that the first one found are freed concurrently, and at the latest now
+    return isAboveShare();
   }
+}
+
+function isAboveShare(): boolean {
+  const heap = getHeapStatistics();
+  return heap.used_heap_size + heap.external_memory > HEAP_SHARE_MAX * heap.heap_size_limit;
+}
+
+function garbageCollector(): () => void {
+  setFlagsFromString("--expose-gc");
+  return runInNewContext("gc") as () => void; // the flag provides it in new contexts
 }

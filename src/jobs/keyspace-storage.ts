@@ -119,7 +119,8 @@ export class KeyspaceStorage implements JobStorage {
     let text = "";
     for await (const rows of pagesIn(service, path, range, snapshot)) {
       for (const [key, value] of rows) {
-        text += `${lineOf(value, key)}\n`;
+        const line = lineOf(value, key);
+        text += `${typeof line === "string" ? line : await line}\n`;
         if (text.length < PAGE_CHARACTERS) continue;
         yield utf8(text);
         text = "";
@@ -216,7 +217,7 @@ export class KeyspaceStorage implements JobStorage {
 
 interface RowSource {
   readonly range: KeyRange;
-  readonly lineOf: (value: Uint8Array, key: Uint8Array) => string;
+  readonly lineOf: (value: Uint8Array, key: Uint8Array) => string | Promise<string>;
 }
 
 interface Opened {

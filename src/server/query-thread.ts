@@ -19,7 +19,7 @@ const worker = new QueryWorker({
   random: new NodeRandom(),
   kernels: nodeKernels,
   timeZones: nodeTimeZones,
-  watchdog: new NodeWatchdog(),
+  watchdog: new NodeWatchdog({ mayCollect: true }),
   pause: () => setImmediate(),
   send: (message) => port.postMessage(message, transferListOf(message)),
 });

@@ -10,6 +10,7 @@ import { groupMutants } from "./group.ts";
 import { keyspaceMutants } from "./keyspace.ts";
 import { largeStatementMutants } from "./large-statements.ts";
 import { largeTransactionMutants } from "./large-transactions.ts";
+import { largeValueMutants } from "./large-values.ts";
 import { livenessMutants } from "./liveness.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
@@ -50,6 +51,7 @@ export const mutants: readonly Mutant[] = [
   ...lockAndBatchMutants,
   ...plannerMutants,
   ...largeStatementMutants,
+  ...largeValueMutants,
   ...keyspaceMutants,
   ...livenessMutants,
   ...nodeMutants,

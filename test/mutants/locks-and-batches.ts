@@ -111,8 +111,8 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/schema-change/stored-rows.ts",
-        find: "yield rows;",
-        replace: "yield rows.slice(0, -1);",
+        find: "yield* withLargeRowsAlone(rows);",
+        replace: "yield* withLargeRowsAlone(rows.slice(0, -1));",
       },
     ],
     why: "DDL neither checks nor copies the last row of each batch",

@@ -31,7 +31,9 @@ export const threadMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "query-thread/charged",
     test: queryThreads,
-    edits: [{ file: "src/sql/threads/thread-run.ts", find: "this.#threadBytes = message.heldBytes;", replace: "" }],
+    edits: [
+      { file: "src/sql/threads/thread-run.ts", find: "Math.max(0, message.heldBytes -", replace: "Math.max(0, 0 -" },
+    ],
     why: "queries in several threads together exceed the memory limit of the node",
   },
   {

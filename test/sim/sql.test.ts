@@ -3,6 +3,7 @@
  * load says what must hold.
  * To run more seeds, or one again: `ALTHING_SQL_SEED=300 ALTHING_SQL_SEEDS=200 npx vitest run test/sim/sql.test.ts`.
  */
+
 import { beforeAll, expect, test, vi } from "vitest";
 import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
 import type { Ports } from "../../src/ports/ports.ts";
@@ -14,6 +15,7 @@ import { isLong } from "../../src/sim/testing/engines.ts";
 import type { QueryThreadOptions } from "../../src/sql/contract/query-threads.ts";
 import { LogReader } from "../../src/sql/dml/change-log.ts";
 import { openRowProgram } from "../../src/sql/query/programs/row-program.ts";
+import { defaultBatchSizes } from "../../src/sql/storage/batch-sizes.ts";
 import { ScanPrefetcher } from "../../src/sql/storage/scan-prefetcher.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { localThreads } from "../../src/sql/threads/testing/local-threads.ts";
@@ -138,7 +140,10 @@ test("scans in query threads", async () => {
   if (firstSeed === 1) expect(outOfMemory.length).toBeGreaterThan(0);
 });
 
-test("rewrites with concurrent writers, in batches of one row", async () => {
+test.each([
+  ["in batches of one row", {}],
+  ["and values in chunks of a few bytes", { batchSizes: { ...defaultBatchSizes, rowBytes: 20, chunkBytes: 6 } }],
+])("rewrites with concurrent writers, %s", async (_, sizes) => {
   const rounds = vi.spyOn(LogReader.prototype, "take");
   let definitions = 0;
   for (const seed of allSeeds) {
@@ -146,7 +151,7 @@ test("rewrites with concurrent writers, in batches of one row", async () => {
     const load = rewriteLoad();
     // In such small batches a rewrite would outlast the short history of other runs, and on a slow link its client.
     const options = { tuning: { ...tuning, controller: {} }, durationMs: 2 * DURATION_MS, commitsMin: 4 * COMMITS_MIN };
-    await run(seed, { ...shape, ...options, network: { link: defaultLink }, loads: [load], clients: 4 });
+    await run(seed, { ...shape, ...options, ...sizes, network: { link: defaultLink }, loads: [load], clients: 4 });
     definitions += load.tally.definitions;
   }
   const caughtUp = rounds.mock.results.filter((result) => result.type === "return" && result.value.count > 1);

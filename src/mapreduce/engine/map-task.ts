@@ -5,7 +5,13 @@
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
-import { type Range, RECORD_BYTES_MAX, type RecordReader, type RecordSink } from "../formats/format.ts";
+import {
+  type Range,
+  RECORD_BYTES_MAX,
+  type RecordReader,
+  type RecordSink,
+  TABLE_RECORD_BYTES_MAX,
+} from "../formats/format.ts";
 import type { AnyJob, MapContext } from "../job.ts";
 import { copyOf, Slice } from "../slice.ts";
 import { type EngineOptions, MapOutput } from "./map-output.ts";
@@ -91,7 +97,7 @@ export class MapTask {
     const format = this.#job.input[input]?.format;
     if (format === undefined)
       throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: the job has no input ${input}`);
-    const { recordBytesMax = RECORD_BYTES_MAX } = this.#options;
+    const { recordBytesMax = path.startsWith("table:") ? TABLE_RECORD_BYTES_MAX : RECORD_BYTES_MAX } = this.#options;
     const sink = this.#sink(input, path, () => reader.offset);
     const reader: RecordReader = format.open(split, sink, { path, head, recordBytesMax });
     return reader;

@@ -1,15 +1,41 @@
 /** Decodes the parameters of a Bind message. */
+import { LONG_VALUE_LENGTH, PIECE_LENGTH, type Steps } from "../../sql/budget/steps.ts";
 import type { StatementDescription } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { readSteps } from "../../sql/values/long-input.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import { formatOf } from "./server-messages.ts";
 
+type Bind = Extract<ClientMessage, { readonly type: "bind" }>;
+
+const isLong = (value: Bind["parameters"][number]): boolean => value !== null && value.length > LONG_VALUE_LENGTH;
+
+/** Such a message needs `longParametersOf`. */
+export const hasLongParameter = ({ parameters }: Bind): boolean => parameters.some(isLong);
+
+/** `parametersOf` with pauses. */
+export function* longParametersOf(
+  message: Bind,
+  description: StatementDescription,
+  environment: SqlEnvironment,
+): Steps<readonly SqlValue[]> {
+  const short = message.parameters.map((value) => (isLong(value) ? null : value));
+  const values = [...parametersOf({ ...message, parameters: short }, description, environment)];
+  for (const [i, value] of message.parameters.entries()) {
+    const type = description.parameterTypes[i];
+    if (!(value instanceof Uint8Array) || !isLong(value) || type === undefined) continue;
+    const isBinary = formatOf(message.parameterFormats, i) === 1;
+    values[i] = yield* readSteps(value, { type, isBinary }, environment, PIECE_LENGTH);
+  }
+  return values;
+}
+
 /** Fails with 08P01, 22023, or the error of an invalid value. */
 export function parametersOf(
-  { parameters, parameterFormats, resultFormats }: Extract<ClientMessage, { readonly type: "bind" }>,
+  { parameters, parameterFormats, resultFormats }: Bind,
   { parameterTypes, columns }: StatementDescription,
   environment: SqlEnvironment,
 ): readonly SqlValue[] {

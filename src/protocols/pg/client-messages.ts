@@ -4,7 +4,9 @@
  *
  * Limits are checked against the length prefix of each message, before memory is allocated for it.
  */
-import { freeChunk, freeMemory } from "../../base/exclusive-memory.ts";
+
+import { freeChunk, markExclusive } from "../../base/exclusive-memory.ts";
+import { VALUE_BYTES_MAX } from "../../sql/budget/size-limits.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
 import { formatOf } from "./server-messages.ts";
@@ -13,8 +15,7 @@ import { formatOf } from "./server-messages.ts";
 const APPENDED_MESSAGES_MAX = 2_000;
 
 export type ClientMessage =
-  | { readonly type: "query"; readonly text: string }
-  | { readonly type: "parse"; readonly name: string; readonly text: string; readonly parameterTypes: readonly number[] }
+  | TextMessage
   | {
       readonly type: "bind";
       readonly portal: string;
@@ -32,7 +33,18 @@ export type ClientMessage =
   | { readonly type: "copy-fail"; readonly message: string }
   /** A response to an authentication request. */
   | { readonly type: "password"; readonly bytes: Uint8Array }
+  /** Query or Parse, with a text that has not been decoded yet. The bytes may be freed after that. */
+  | { readonly type: "long-text"; readonly message: TextMessage; readonly bytes: Uint8Array }
   | InvalidMessage;
+
+type TextMessage =
+  | { readonly type: "query"; readonly text: string }
+  | {
+      readonly type: "parse";
+      readonly name: string;
+      readonly text: string;
+      readonly parameterTypes: readonly number[];
+    };
 
 export interface InvalidMessage {
   readonly type: "invalid";
@@ -42,11 +54,13 @@ export interface InvalidMessage {
   readonly isLast: boolean;
 }
 
-/** PostgreSQL allows 1 GB. This limit is lower, because a statement and its parameters are held in memory. */
-const MESSAGE_BYTES_MAX = 128 * 1024 * 1024;
+/** Enough for the largest bytea in hexadecimal. PostgreSQL allows 1 GB, but a message is held in memory. */
+export const MESSAGE_BYTES_MAX: number = 2 * VALUE_BYTES_MAX + 1024 * 1024;
+/** A huge message gets its buffer when this share of it has arrived, so a header alone allocates nothing. */
+const ALLOCATED_SHARE = 1 / 16;
 /** As in PostgreSQL, only messages that carry SQL text or user values may be longer. */
 const SHORT_BYTES_MAX = 10_000;
-/** A message of this size is freed as soon as it is parsed. The garbage collector would let ten of them accumulate. */
+/** The text of such a message is freed once it is decoded. The garbage collector would let ten of them accumulate. */
 const HUGE_BYTES = 1024 * 1024;
 /** Up to this length a loop is faster than a view of the bytes and a decoder. V8 keeps such strings flat. */
 const SHORT_TEXT_BYTES = 12;
@@ -67,12 +81,36 @@ export class MessageReader {
   #length = 0;
   /** The size of the next message, once its header has arrived. */
   #messageBytes = 5;
+  /** The buffer of a huge message, which is filled as it arrives. Joining its chunks would block the event loop. */
+  #huge: Buffer | undefined;
   /** Long messages are accepted only after authentication. */
   isTrusted = false;
 
+  /** May free the chunk. */
   push(chunk: Buffer): void {
+    const size = this.#messageBytes;
+    if (size >= HUGE_BYTES && this.#length < size && this.#length + chunk.length >= size * ALLOCATED_SHARE) {
+      const copied = chunk.copy((this.#huge ??= this.#allocate()), this.#length);
+      this.#length += chunk.length;
+      if (copied < chunk.length) this.#chunks.push(Buffer.from(chunk.subarray(copied)));
+      freeChunk(chunk);
+      return;
+    }
     this.#chunks.push(chunk);
     this.#length += chunk.length;
+  }
+
+  /** Takes over the chunks, and frees all but the first: earlier messages may still use it. */
+  #allocate(): Buffer {
+    const huge = Buffer.allocUnsafeSlow(this.#messageBytes);
+    markExclusive(huge);
+    let at = 0;
+    for (const [i, chunk] of this.#chunks.splice(0).entries()) {
+      at += chunk.copy(huge, at, i === 0 ? this.#from : 0);
+      if (i > 0) freeChunk(chunk);
+    }
+    this.#from = 0;
+    return huge;
   }
 
   get pendingBytes(): number {
@@ -90,13 +128,14 @@ export class MessageReader {
     if (this.#length > 0) return;
     while (this.#chunks.length > 0) this.#chunks.pop(); // keeps the capacity
     this.#from = 0;
+    this.#huge = undefined;
   }
 
   /** Undefined: more bytes are needed. An invalid message is returned in order, after the earlier ones. */
   next(): ClientMessage | undefined {
     if (this.#length < this.#messageBytes) return undefined;
-    const isJoined = this.#chunks.length > 1 && this.#messageBytes >= HUGE_BYTES;
-    const all = this.#joined();
+    const huge = this.#huge;
+    const all = huge ?? this.#joined();
     const from = this.#from;
     const typeCode = String.fromCharCode(all[from] as number); // five bytes are available
     const length = all.readUInt32BE(from + 1) + 1;
@@ -106,14 +145,12 @@ export class MessageReader {
     if (this.#length < length) return undefined;
     this.skip(length);
     this.#messageBytes = 5;
+    if (huge !== undefined) [this.#huge, this.#from] = [undefined, 0]; // the chunks are what follows it
     try {
       return decode(typeCode, new Fields(all, from + 5, from + length));
     } catch (error) {
       if (!(error instanceof SqlError)) throw error;
       return { type: "invalid", typeCode, error, isLast: false };
-    } finally {
-      // These messages now hold strings, and no view of the bytes.
-      if (isJoined && "QP".includes(typeCode)) this.#freeHuge(all);
     }
   }
 
@@ -122,7 +159,7 @@ export class MessageReader {
    * Returns the new length. This creates no object per message, because many clients send each line as one.
    */
   appendCopyData(out: Uint8Array, at: number): number {
-    if (this.#length < this.#messageBytes) return at;
+    if (this.#length < this.#messageBytes || this.#huge !== undefined) return at;
     const all = this.#joined();
     const end = this.#from + this.#length;
     let from = this.#from;
@@ -137,12 +174,6 @@ export class MessageReader {
     return length;
   }
 
-  #freeHuge(all: Buffer): void {
-    if (this.#length > 0) this.#chunks = [Buffer.from(all.subarray(this.#from))];
-    this.#from = 0;
-    freeMemory(all);
-  }
-
   #checkHeader(typeCode: string, length: number): SqlError | undefined {
     if (!typeCodes.includes(typeCode) || (this.isTrusted && typeCode === "p"))
       return protocolError(`invalid frontend message type ${typeCode.charCodeAt(0)}`);
@@ -155,17 +186,9 @@ export class MessageReader {
     const first = this.#chunks[0];
     if (first !== undefined && this.#chunks.length === 1) return first;
     if (first !== undefined) this.#chunks[0] = first.subarray(this.#from);
-    const isHuge = this.#messageBytes >= HUGE_BYTES && this.#length >= this.#messageBytes;
-    const all = isHuge ? this.#joinedHuge() : Buffer.concat(this.#chunks, this.#length);
+    const all = Buffer.concat(this.#chunks, this.#length);
     this.#chunks = [all];
     this.#from = 0;
-    return all;
-  }
-
-  /** Frees the chunks immediately, except the first: earlier messages may still use it. */
-  #joinedHuge(): Buffer {
-    const all = Buffer.concat(this.#chunks, this.#length);
-    for (const chunk of this.#chunks.slice(1)) freeChunk(chunk);
     return all;
   }
 }
@@ -191,6 +214,14 @@ class Fields {
     if (end < 0 || end >= this.#end) throw protocolError("invalid string in message");
     this.#at = end + 1;
     return this.#shortText(from, end) ?? textOfBytes(bytes.subarray(from, end));
+  }
+
+  /** The bytes of the next string, unless it is short enough for `text`. */
+  longText(): Uint8Array | undefined {
+    if (this.#end - this.#at <= HUGE_BYTES) return undefined;
+    const end = this.#bytes.indexOf(0, this.#at);
+    if (end < 0 || end >= this.#end) throw protocolError("invalid string in message");
+    return this.raw(end + 1 - this.#at).subarray(0, -1);
   }
 
   /** Returns undefined unless the bytes are few, and are ASCII characters other than NUL. */
@@ -268,14 +299,19 @@ function decode(typeCode: string, fields: Fields): ClientMessage {
 
 function decodeFields(code: string, fields: Fields): ClientMessage {
   switch (code) {
-    case "Q":
-      return { type: "query", text: fields.text() };
+    case "Q": {
+      const bytes = fields.longText();
+      if (bytes === undefined) return { type: "query", text: fields.text() };
+      return { type: "long-text", message: { type: "query", text: "" }, bytes };
+    }
     case "P": {
       const name = fields.text();
-      const text = fields.text();
+      const bytes = fields.longText();
+      const text = bytes === undefined ? fields.text() : "";
       const parameterTypes: number[] = [];
       for (let count = fields.u16(); count > 0; count--) parameterTypes.push(fields.i32() >>> 0);
-      return { type: "parse", name, text, parameterTypes };
+      const message = { type: "parse", name, text, parameterTypes } as const;
+      return bytes === undefined ? message : { type: "long-text", message, bytes };
     }
     case "B":
       return decodeBind(fields);

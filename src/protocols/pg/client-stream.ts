@@ -11,8 +11,10 @@
  *     report it then, so the client is probed periodically with a harmless message: the write fails if the client is
  *     disconnected, and the connection ends.
  */
+
 import type { Duplex } from "node:stream";
 import { SqlError } from "../../sql/sql-error.ts";
+import type { Piece } from "../../sql/values/long-output.ts";
 import { type ClientMessage, MessageReader } from "./client-messages.ts";
 import type { PgLoad } from "./pg-load.ts";
 import { MessageWriter } from "./server-messages.ts";
@@ -70,6 +72,8 @@ export class ClientStream {
   /** pg-stream/detect-disconnect: set after authentication, because clients accept no probe before it. */
   acceptsProbes = false;
   #probeTimer: NodeJS.Timeout | undefined;
+  /** Only a part of a message has been written, so no other message may follow yet. */
+  #isWithinMessage = false;
 
   /** `onDisconnect` is called once, when the client disconnects or `end` is called. */
   constructor(socket: Duplex, load: PgLoad, onDisconnect: () => void) {
@@ -111,9 +115,9 @@ export class ClientStream {
 
   #onData(chunk: Buffer): void {
     if (this.#isDisconnected) return;
-    this.reader.push(chunk);
     this.#load.received.charge(chunk.length);
     this.#charged += chunk.length;
+    this.reader.push(chunk);
     if (this.reader.pendingBytes > UNREAD_BYTES_MAX && this.#wake === undefined) {
       this.#isPaused = true;
       this.#socket.pause(); // pg-stream/bounded-input
@@ -134,7 +138,7 @@ export class ClientStream {
 
   /** pg-stream/detect-disconnect */
   #probe(): void {
-    if (!this.#socket.writableNeedDrain) this.#socket.write(PROBE);
+    if (!this.#socket.writableNeedDrain && !this.#isWithinMessage) this.#socket.write(PROBE);
   }
 
   /** The next message; undefined: the client has disconnected. Fails with `Fatal` if no message can follow. */
@@ -267,6 +271,22 @@ export class ClientStream {
     await this.#load.yieldIfDue();
   }
 
+  /** Writes one message, as fast as the client reads it. An empty piece marks work without output. */
+  async sendInPieces(pieces: Iterable<Piece>): Promise<void> {
+    this.#isWithinMessage = true;
+    try {
+      for (const piece of pieces) {
+        if (this.#isDisconnected) return;
+        this.writer.piece(piece);
+        if (this.writer.isFull || piece.length === 0) await this.flushAndYield();
+      }
+    } catch (error) {
+      this.destroy(); // the client would take the error for data
+      throw error;
+    }
+    this.#isWithinMessage = false;
+  }
+
   /** Sends the buffered output, ignoring backpressure. */
   send(): void {
     if (!this.#isDisconnected) this.#socket.write(this.writer.take());
@@ -275,7 +295,8 @@ export class ClientStream {
   /** Flushes and closes. Keeps reading, or the OS would send a reset and the client would miss the error. */
   end(): void {
     const socket = this.#socket;
-    if (!socket.writableEnded) socket.end(this.writer.take());
+    const last = this.writer.take();
+    if (!socket.writableEnded) socket.end(this.#isWithinMessage ? last.subarray(0, 0) : last);
     this.#disconnect();
     socket.resume();
     setTimeout(() => socket.destroy(), LINGER_MS).unref();

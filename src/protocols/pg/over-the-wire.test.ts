@@ -5,6 +5,7 @@
  *
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
+
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import pg from "pg";
@@ -17,6 +18,7 @@ import { formatRow, type LogicOutcome, runLogicTest } from "../../sql/query/test
 import { createSql } from "../../sql/query/testing/memory-tables.ts";
 import { checkPartitionedRows } from "../../sql/query/testing/partitioned-rows.ts";
 import { QueryGenerator, randomTables } from "../../sql/query/testing/random-query.ts";
+import { withChunksOf } from "../../sql/session/testing/memory-server.ts";
 import { RandomProgram } from "./testing/random-program.ts";
 import { startup, TestPort } from "./testing/raw-client.ts";
 
@@ -80,6 +82,17 @@ describe.each(["Query", "Flush"])("with %s", (message) => {
     await using port = new TestPort({}, {}, message === "Query" ? "short" : undefined);
     await using client = await connect(port);
     await play(client, name, message === "Flush");
+  });
+});
+
+describe("with values stored out of line, in chunks of a few bytes", () => {
+  // This script has thousands of rows.
+  const isTooLong = (name: string): boolean =>
+    name.endsWith("deferrable-keys.slt") && process.env["ALTHING_LONG"] !== "1";
+  test.each(files.filter((name) => !name.startsWith("catalog") && !isTooLong(name)))("%s", async (name) => {
+    await using port = new TestPort({}, withChunksOf(12));
+    await using client = await connect(port);
+    await play(client, name);
   });
 });
 

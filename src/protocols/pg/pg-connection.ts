@@ -11,6 +11,7 @@
  *     and locks are released.
  * pg-wire/contained-failure. A failure in this module ends at most this connection.
  */
+
 import type { Duplex } from "node:stream";
 import { hasPasswords, type Users } from "../../access/users.ts";
 import { isCoreError } from "../../base/errors.ts";
@@ -18,6 +19,7 @@ import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Random } from "../../ports/random.ts";
 import { limitErrorOf } from "../../sql/budget/budget.ts";
+import { runSteps } from "../../sql/budget/steps.ts";
 import type {
   CopyInResult,
   DirectResult,
@@ -37,11 +39,15 @@ import {
 } from "../../sql/maybe-promise.ts";
 import { SqlError, transactionFailed } from "../../sql/sql-error.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
+import { isLongRow } from "../../sql/values/long-output.ts";
+import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
+import { ENCODED_ROW, type ResultColumn, type SqlRow } from "../../sql/values/sql-row.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
 import type { Traffic } from "../request-metrics.ts";
-import { parametersOf } from "./bind-parameters.ts";
+import { hasLongParameter, longParametersOf, parametersOf } from "./bind-parameters.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import { ClientStream, Fatal, type IdleTimeout } from "./client-stream.ts";
+import { readLongText, sendLongLine, sendLongRow } from "./long-messages.ts";
 import type { PgLoad } from "./pg-load.ts";
 import { ScramExchange } from "./scram-exchange.ts";
 import { readStartup, type Startup, settingsOf } from "./startup.ts";
@@ -353,7 +359,12 @@ export class PgConnection {
         return this.#query(message.text, session);
       case "parse":
         return this.#parse(message, session);
+      case "long-text":
+        return readLongText(message.bytes, this.#load).then((text) =>
+          this.#serveMessage({ ...message.message, text }, session),
+        );
       case "bind": {
+        if (hasLongParameter(message)) return this.#bindLong(message, session);
         const direct = this.#executeDirect(message, session);
         return direct instanceof Promise
           ? direct.then((result) => this.#respond(message, session, result))
@@ -470,9 +481,21 @@ export class PgConnection {
       const { budget } = environment;
       const pause = writer.isFull ? this.#stream.flushAndYield() : budget.isDue ? budget.pause() : undefined;
       if (pause !== undefined) return pause.then(() => this.#sendNow(response, formats, i, tag));
-      writer.dataRow(rows[i] ?? [], columns, formats, environment);
+      const sent = this.#sendRow(rows[i] ?? [], columns, formats, environment);
+      if (sent !== undefined) return sent.then(() => this.#sendNow(response, formats, i + 1, tag));
     }
     writer.complete(tag);
+    return undefined;
+  }
+
+  #sendRow(
+    row: SqlRow,
+    columns: readonly ResultColumn[],
+    formats: readonly number[],
+    environment: SqlEnvironment,
+  ): Promise<void> | undefined {
+    if (isLongRow(row) && row[0] !== ENCODED_ROW) return sendLongRow(this.#stream, row, columns, formats, environment);
+    this.#stream.writer.dataRow(row, columns, formats, environment);
     return undefined;
   }
 
@@ -490,6 +513,22 @@ export class PgConnection {
     const bound = session.bind(message.portal, message.statement, values, message.resultFormats);
     if (bound === undefined) this.#stream.writer.plain("2");
     return bound?.then(() => this.#stream.writer.plain("2"));
+  }
+
+  async #bindLong(message: Message<"bind">, session: SqlSession): Promise<void> {
+    const { parameterTypes } = session.describeStatement(message.statement);
+    if (session.transaction === "failed") throw transactionFailed();
+    if (parameterTypes.some(({ schema }) => schema !== "pg_catalog"))
+      await session.refreshParameters(message.statement);
+    const { environment } = session;
+    const steps = longParametersOf(message, session.describeStatement(message.statement), environment);
+    await session.bind(
+      message.portal,
+      message.statement,
+      await runSteps(steps, { environment }),
+      message.resultFormats,
+    );
+    this.#stream.writer.plain("2");
   }
 
   #describe({ kind, name }: Message<"describe" | "close">, session: SqlSession): void {
@@ -530,7 +569,8 @@ export class PgConnection {
         for (let rows = await result.next(); rows !== undefined; rows = await result.next()) {
           for (const row of rows) {
             if (environment.budget.isDue) await environment.budget.pause();
-            writer.dataRow(row, columns, formats, environment);
+            const sent = this.#sendRow(row, columns, formats, environment);
+            if (sent !== undefined) await sent;
             if (writer.isFull) await this.#stream.flushAndYield();
           }
         }
@@ -540,7 +580,8 @@ export class PgConnection {
         writer.copyResponse("H", result.isBinary, result.columnCount);
         for (let lines = await result.next(); lines !== undefined; lines = await result.next()) {
           for (const line of lines) {
-            writer.copyData(line);
+            if (typeof line === "string") writer.copyData(line);
+            else await sendLongLine(this.#stream, line, (this.#session as SqlSession).environment); // as above
             if (writer.isFull) await this.#stream.flushAndYield();
           }
         }
@@ -603,6 +644,7 @@ const isServerError = ({ sqlState }: SqlError): boolean => /^(53|58|XX|40003)/.t
 const endsWithReady = (message: ClientMessage): boolean =>
   message.type === "query" ||
   message.type === "sync" ||
+  (message.type === "long-text" && message.message.type === "query") ||
   (message.type === "invalid" && ["Q", "S", "F"].includes(message.typeCode));
 
 /**

@@ -2,9 +2,10 @@
 
 import { ByteBudget } from "../../base/byte-budget.ts";
 import type { Random } from "../../ports/random.ts";
+import { MESSAGE_BYTES_MAX } from "./client-messages.ts";
 
-/** Two messages of the largest size. */
-const RECEIVED_BYTES_MAX = 256 * 1024 * 1024;
+/** One message of the largest size, and room for the other clients. */
+const RECEIVED_BYTES_MAX = MESSAGE_BYTES_MAX + 32 * 1024 * 1024;
 /** The longest time that clients with many pipelined messages can delay the node's heartbeats. */
 const SLICE_MS = 5;
 

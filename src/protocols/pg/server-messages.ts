@@ -2,10 +2,12 @@
  * Messages to PostgreSQL clients, appended to one buffer.
  * Source  PostgreSQL's documentation, section 55.7 (message formats) and 55.8 (fields of errors).
  */
+
 import { BYTE_WORK } from "../../sql/budget/budget.ts";
 import { checkRowLength } from "../../sql/budget/size-limits.ts";
 import type { SqlNotification } from "../../sql/contract/sql-session.ts";
 import type { SqlError } from "../../sql/sql-error.ts";
+import type { Piece } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import { ENCODED_ROW, type ResultColumn, type SqlNotice, type SqlRow } from "../../sql/values/sql-row.ts";
 
@@ -13,6 +15,8 @@ const INITIAL_BYTES = 2_048;
 /** One row may exceed this, but no further row is written. */
 const FULL_BYTES = 64 * 1024;
 const SHORT_TEXT = 24;
+/** An error may quote a value of any size. */
+const FIELD_LENGTH_MAX = 1024 * 1024;
 
 /** Computing the exact length costs more than overallocating, except for long strings. */
 const bytesMaxOf = (text: string): number => (text.length < 4_096 ? text.length * 3 : Buffer.byteLength(text));
@@ -203,6 +207,14 @@ export class MessageWriter {
     this.#end();
   }
 
+  /** A part of a message that `long-messages.ts` has framed. */
+  piece(piece: Piece): void {
+    this.#bound = undefined;
+    if (typeof piece !== "string") return void this.#raw(piece);
+    this.#reserve(bytesMaxOf(piece));
+    this.#length += this.#write(piece, this.#length);
+  }
+
   dataRow(
     row: SqlRow,
     columns: readonly ResultColumn[],
@@ -264,7 +276,8 @@ export class MessageWriter {
   #report(typeCode: "E" | "N", severity: string, sqlState: string, message: string, fields: SqlError["fields"]): void {
     this.#begin(typeCode);
     const field = (name: string, value: string | number | undefined): void => {
-      if (value !== undefined) this.#u8(code(name)).#text(String(value).replaceAll("\0", ""));
+      if (value !== undefined)
+        this.#u8(code(name)).#text(String(value).slice(0, FIELD_LENGTH_MAX).replaceAll("\0", ""));
     };
     field("S", severity);
     field("V", severity);

@@ -5,6 +5,7 @@
  * rows. So if all these messages have arrived, Parse optimistically assumes that the node's catalog is current, and no
  * response is sent until Execute has confirmed the types.
  */
+
 import type {
   DirectResult,
   ParameterReader,
@@ -15,6 +16,7 @@ import type {
 import { awaited, type Coroutine } from "../../sql/maybe-promise.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
+import { hasLongParameter } from "./bind-parameters.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import type { ClientStream } from "./client-stream.ts";
 
@@ -23,7 +25,7 @@ type Message<T extends ClientMessage["type"]> = Extract<ClientMessage, { readonl
 /** The Bind of such a call, if `parse` begins one. */
 export function unnamedCall(parse: Message<"parse">, stream: ClientStream): Message<"bind"> | undefined {
   const bind = parse.name === "" ? stream.peek() : undefined;
-  if (bind?.type !== "bind" || bind.statement !== "" || bind.portal !== "") return undefined;
+  if (bind?.type !== "bind" || bind.statement !== "" || bind.portal !== "" || hasLongParameter(bind)) return undefined;
   const describe = stream.peek(1);
   if (describe?.type !== "describe" || describe.kind !== "portal" || describe.name !== "") return undefined;
   const execute = stream.peek(2);

@@ -102,9 +102,9 @@ describe("on a host that gives the node 30 % of a CPU", async () => {
 });
 
 describe("the size of values", async () => {
-  const server = new BudgetServer({ stepMs: 60_000 });
+  const server = new BudgetServer({ stepMs: 60_000, bytesMax: 32 * VALUE_BYTES_MAX });
   const client = await server.connect();
-  await client.run("CREATE TABLE slots (a int[]); INSERT INTO slots VALUES (ARRAY[1]); SET work_mem = '1GB'");
+  await client.run("CREATE TABLE slots (a int[]); INSERT INTO slots VALUES (ARRAY[1]); SET work_mem = '4GB'");
   await client.run("CREATE TABLE pairs (a int, b int, PRIMARY KEY (a, b))");
   const doubling = (start: string, step: string): string =>
     `WITH RECURSIVE r (v) AS (SELECT ${start} UNION ALL SELECT ${step} FROM r) SELECT count(*) FROM r`;

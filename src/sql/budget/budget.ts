@@ -12,9 +12,11 @@
  *     (54000). A potentially long call runs under the watchdog, so this also holds inside a function that checks
  *     nothing.
  */
+
 import type { Clock } from "../../ports/clock.ts";
 import type { Watchdog } from "../../ports/watchdog.ts";
 import { SqlError } from "../sql-error.ts";
+import { JoinedStrings } from "./joined-strings.ts";
 import { MemoryPool } from "./memory-pool.ts";
 import { valueTooLarge } from "./size-limits.ts";
 
@@ -50,6 +52,8 @@ export interface BudgetOptions {
   /** Absent: steps have no time limit, and the estimate alone decides when to pause. */
   readonly steps?: StepLimits | undefined;
   readonly pause?: (() => Promise<void>) | undefined;
+  /** Those of another budget, to share them. */
+  readonly strings?: JoinedStrings;
 }
 
 export interface StepLimits {
@@ -75,6 +79,7 @@ export class Budget {
   stepBytes = 0;
   /** The size of the values that all steps so far have created. */
   createdBytes = 0;
+  readonly strings: JoinedStrings;
   readonly #pool: MemoryPool;
   readonly #options: BudgetOptions;
   #heldBytes = 0;
@@ -90,6 +95,7 @@ export class Budget {
 
   constructor(options: BudgetOptions = {}) {
     this.#options = options;
+    this.strings = options.strings ?? new JoinedStrings();
     this.#pool = options.pool ?? MemoryPool.unlimited();
   }
 

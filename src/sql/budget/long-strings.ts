@@ -111,9 +111,9 @@ export function replaceEach(text: string, pattern: RegExp, by: (match: string, .
 }
 
 /** Splits a string into chunks that are safe for built-in functions. Surrogate pairs are not split. */
-export function* chunksOf(text: string): Iterable<string> {
+export function* chunksOf(text: string, length: number = CHUNK_LENGTH): Iterable<string> {
   for (let at = 0, end = 0; at < text.length; at = end) {
-    end = at + CHUNK_LENGTH;
+    end = at + length;
     if ((text.codePointAt(end - 1) ?? 0) > 0xffff) end++;
     yield text.slice(at, end);
   }

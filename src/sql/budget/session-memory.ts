@@ -3,10 +3,12 @@
  * of a node share one limit. It is separate from the statement limit, so idle sessions cannot take the memory that
  * queries need.
  */
+
 import { SqlError } from "../sql-error.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { Budget } from "./budget.ts";
 import { MemoryPool } from "./memory-pool.ts";
+import { LONG_VALUE_LENGTH } from "./steps.ts";
 
 /** Ordinary settings are not charged, so SET works with a full pool. */
 const FREE_SETTINGS_BYTES = 16 * 1024;
@@ -54,7 +56,7 @@ const OBJECT_BYTES = 48;
 const PACKED_GROWTH = 20;
 const treeSizes = new WeakMap<object, number>();
 
-/** The approximate memory of a statement's parse tree, without its text. */
+/** The approximate memory of a statement's parse tree, without its text, which covers the long literals. */
 export function treeBytes({ node, more, text }: ParsedStatement): number {
   let bytes = treeSizes.get(node);
   if (bytes !== undefined) return bytes;
@@ -62,7 +64,7 @@ export function treeBytes({ node, more, text }: ParsedStatement): number {
   // Not recursive, because the parser allows more nesting than the stack.
   for (const open: object[] = [node]; open.length > 0; bytes += OBJECT_BYTES) {
     for (const value of Object.values(open.pop() ?? {}) as readonly unknown[]) {
-      if (typeof value === "string") bytes += value.length;
+      if (typeof value === "string") bytes += value.length > LONG_VALUE_LENGTH ? 0 : value.length;
       else if (typeof value === "object" && value !== null) open.push(value);
     }
   }
@@ -72,7 +74,9 @@ export function treeBytes({ node, more, text }: ParsedStatement): number {
 
 /** Raises the charge of a running query from `heldBytes` to that of this statement's tree and plan, and returns it. */
 export function holdTree(budget: Budget, statement: ParsedStatement, heldBytes: number): number {
-  const bytes = Math.max(heldBytes, treeBytes(statement) * (statement.more === undefined ? 3 : 1));
+  const { more, text } = statement;
+  const textBytes = more === undefined && text.length > LONG_VALUE_LENGTH ? text.length : 0;
+  const bytes = Math.max(heldBytes, textBytes + treeBytes(statement) * (more === undefined ? 3 : 1));
   budget.hold(bytes - heldBytes);
   return bytes;
 }

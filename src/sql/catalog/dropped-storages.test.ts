@@ -54,7 +54,8 @@ test("clear-range/after-horizon: an older snapshot keeps its rows, and then each
   cluster.link.onSend = ({ type }) => void sent.push(type);
   await cluster.until(clean());
   const entries = sent.filter((type) => type !== "read" && type !== "scan");
-  expect(entries).toEqual(["clear-range", "clear-range", "clear-range", "one-phase-commit"]);
+  // The fourth is for the range of its chunks
+  expect(entries).toEqual(["clear-range", "clear-range", "clear-range", "clear-range", "one-phase-commit"]);
   expect(await counts()).toEqual([ROWS, 0, ROWS, 0]);
 });
 

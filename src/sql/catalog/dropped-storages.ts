@@ -2,12 +2,13 @@
  * Garbage collection of storages that no table references: those of dropped, truncated and rewritten tables.
  *
  * dropped-storage/listed. The transaction that gives up a storage also lists it as garbage. The entry is removed only
- *     after every tablet has cleared the storage's range (clear-range/after-horizon).
+ *     after every tablet has cleared the storage's range and that of its chunks (clear-range/after-horizon).
  */
+import type { KeyRange } from "../../keyspace/key-range.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
-import { storageRange } from "../storage/row-keys.ts";
+import { chunkRange, storageRange } from "../storage/row-keys.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { databaseRange, garbageDatabase, oidOfKey } from "./catalog-store.ts";
 
@@ -56,7 +57,10 @@ export class StorageCleaner {
     for (const key of keys) {
       if (signal.aborted) return;
       // dropped-storage/listed
-      if ((await this.#service.clearRange?.(storageRange(oidOfKey(key)), key)) === true) await this.#unlist(key);
+      const clear = async (range: KeyRange): Promise<boolean> =>
+        (await this.#service.clearRange?.(range, key)) === true;
+      if ((await clear(storageRange(oidOfKey(key)))) && (await clear(chunkRange(oidOfKey(key)))))
+        await this.#unlist(key);
       await sleep(this.#clock, PAUSE_MS, signal);
     }
   }

@@ -4,15 +4,20 @@
  * table-lines/one-snapshot. The table definition comes from the same snapshot as its rows. So ALTER, TRUNCATE and DROP
  *     do not affect a reader that has already started.
  */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { KeyRange } from "../../keyspace/key-range.ts";
+import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
 import { Budget } from "../budget/budget.ts";
 import { toJsonText } from "../functions/to-json.ts";
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { RowLoader } from "../storage/large-values.ts";
 import { tableRange } from "../storage/row-keys.ts";
-import { decodeConstant, RowReader } from "../values/row-codec.ts";
+import type { StoredValues } from "../storage/statement-reads.ts";
+import { decodeConstant } from "../values/row-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
 import { catalogIn } from "./catalog-store.ts";
 
@@ -20,9 +25,9 @@ export interface TableLines {
   readonly range: KeyRange;
   /**
    * Formats a stored row as `row_to_json` does in UTC, except that numeric values and bigints beyond 2^53 are strings,
-   * because JavaScript would round them.
+   * because JavaScript would round them. Returns a promise for a row with large values.
    */
-  readonly lineOf: (stored: Uint8Array) => string;
+  readonly lineOf: (stored: Uint8Array) => MaybePromise<string>;
 }
 
 export interface TablePorts extends Pick<SqlEnvironment, "timeZones" | "random" | "kernels"> {
@@ -53,7 +58,7 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
     const missing = column.missing === undefined ? null : decodeConstant(column.missing, type, types);
     return { id: column.number, type, missing, prefix: `${JSON.stringify(column.name)}:` };
   });
-  const reader = new RowReader(columns, types);
+  const loader = new RowLoader(columns, types);
   const environment: SqlEnvironment = {
     ...ports,
     types,
@@ -65,16 +70,21 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
     statementTimestamp: 0n,
     clock: () => 0n,
   };
-  return {
-    range: tableRange(table.rows.storage),
-    lineOf(stored) {
-      reader.open(stored);
-      const members = columns.map(
-        ({ prefix, type }, i) => prefix + exact(toJsonText(reader.value(i), type, environment), type),
-      );
-      return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`; // a json value keeps its original line breaks
-    },
+  /** The keys of chunks are consecutive. */
+  const get = async (keys: readonly Uint8Array[]): Promise<StoredValues> => {
+    const chunks: Uint8Array[] = [];
+    const range = { from: keys[0] ?? EMPTY_BYTES, to: successor(keys.at(-1) ?? EMPTY_BYTES) };
+    for await (const page of scan(range)) chunks.push(...page.map(([, chunk]) => chunk));
+    return chunks;
   };
+  const source = { reads: { get }, environment };
+  const format = (values: readonly SqlValue[]): string => {
+    const members = columns.map(
+      ({ prefix, type }, i) => prefix + exact(toJsonText(values[i] ?? null, type, environment), type),
+    );
+    return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`; // a json value keeps its original line breaks
+  };
+  return { range: tableRange(table.rows.storage), lineOf: (stored) => andThen(loader.values(stored, source), format) };
 }
 
 function exact(json: string, type: SqlType): string {

@@ -181,12 +181,15 @@ export interface RowsResult {
   readonly end: { readonly type: "done"; readonly tag: string } | { readonly type: "suspended" } | undefined;
 }
 
+/** A line that may be too long for one string. Each call returns all its pieces, of which some may be empty. */
+export type LongLine = (environment: SqlEnvironment) => Iterable<string>;
+
 export interface CopyOutResult {
   readonly type: "copy-out";
   readonly isBinary: boolean;
   readonly columnCount: number;
   /** The next rows, each with its line ending; undefined at the end. */
-  next(): Promise<readonly string[] | undefined>;
+  next(): Promise<readonly (string | LongLine)[] | undefined>;
   /** The command tag, set after the last row: `COPY 5`. */
   readonly tag: string;
 }

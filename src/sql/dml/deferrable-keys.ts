@@ -146,9 +146,12 @@ async function duplicateOf(check: KeyCheck, entry: Uint8Array, context: KeyConte
   const table = context.plan.catalog.tableOf(check.table.oid) ?? check.table; // names may have changed
   const index = table.indexes.find(({ oid }) => oid === check.index.oid) ?? check.index;
   const writer = new TableWriter(context.plan, table);
-  const [stored] = await context.statement(check.values !== undefined).get([rowOfEntry(table.rows, entry)]);
+  const reads = context.statement(check.values !== undefined);
+  const [stored] = await reads.get([rowOfEntry(table.rows, entry)]);
+  const source = { reads, environment: context.plan.environment, pause: () => context.pause() };
+  const row = stored && (await writer.loader("entries").values(stored, source));
   const columns = index.key.map(({ column }) => column ?? 0);
-  const values = stored === undefined ? [] : columnValues(table, columns, writer.reader().open(stored).values());
+  const values = row === undefined ? [] : columnValues(table, columns, row);
   if (values.includes(null) && !index.nullsAreEqual) return undefined;
   const error = context.work.duplicate({ table, index, values });
   return check.isNew === true ? couldNotCreate(index, error) : error;

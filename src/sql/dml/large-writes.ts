@@ -1,8 +1,10 @@
 /** Keeps the memory of a statement's writes and pending checks bounded, and reports the duplicates found meanwhile. */
+
 import { rowOfEntry } from "../catalog/table-entries.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import { concurrentUpdate, type SqlError } from "../sql-error.ts";
 import { storageOfKey } from "../storage/row-keys.ts";
+import type { StoredValues } from "../storage/statement-reads.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { columnValues, type UniqueEntry } from "./change-work.ts";
 import type { TableWriter } from "./table-writer.ts";
@@ -82,7 +84,12 @@ async function uniqueEntry(
   const rowKey = isRow || value === undefined ? key : rowOfEntry(table.rows, value);
   const stored = rowKey === key ? value : await read(rowKey);
   if (stored === undefined) return { table, index, values: [] }; // another transaction has deleted it meanwhile
-  const row = writer.reader().open(stored).values();
+  const get = async (keys: readonly Uint8Array[]): Promise<StoredValues> => {
+    const chunks: (Uint8Array | undefined)[] = [];
+    for (const at of keys) chunks.push(await read(at));
+    return chunks;
+  };
+  const row = await writer.loader("entries").values(stored, { ...execution, reads: { get } });
   const numbers = index.key.map(({ column }) => column ?? 0);
   const values = isRow
     ? columnValues(table, numbers, row)

@@ -7,14 +7,14 @@
  */
 
 import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
-import { equalBytes } from "../../base/bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { Index, Table } from "../catalog/relation.ts";
 import { rowOfEntry } from "../catalog/table-entries.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
-import type { RowReader } from "../values/row-codec.ts";
+import { newestChunks, type RowLoader } from "../storage/large-values.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { AffectedRows, affectedTwice } from "./affected-rows.ts";
 import type { ChangeExecution } from "./change-execution.ts";
@@ -51,7 +51,7 @@ export function planConflict(
   const update = change.conflict(clause, relation, table);
   const assign = assignments(writer, update.assigned, context);
   const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
-  const target: ConflictTarget = { writer, reader: writer.reader(), strength };
+  const target: ConflictTarget = { writer, loader: writer.loader("all"), strength };
   return async (rows, execution) => {
     const written: SqlRow[] = [];
     const affected = (execution.work.affected ??= new AffectedRows());
@@ -63,13 +63,13 @@ export function planConflict(
         written.push(row);
         continue;
       }
-      const { key, before } = found;
+      const { key, stored, before } = found;
       affected.found(key);
       if ((await execution.work.changedRows?.has(key)) === true) throw affectedTwice();
       const values = await update.evaluate([...before, ...row], execution);
       if (values === undefined) continue; // rejected by WHERE
       const after = await assign(before, values, execution);
-      await writer.update(key, before, after, execution);
+      await writer.update(key, stored, before, after, execution);
       affected.written(table.rows.key.length === 0 ? key : writer.keyOf(after, execution));
       written.push([...after, transactionId(execution)]);
     }
@@ -96,7 +96,7 @@ async function arbiterEntries(
       constraint: deferrable.name,
     });
   }
-  const entries = await writer.allEntries(row, execution);
+  const entries = await writer.allEntries(row, execution, EMPTY_BYTES); // only their keys are used
   const matching = entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
   return matching.some(({ key }) => execution.work.hasInserted(key)) ? "own" : matching;
 }
@@ -118,19 +118,19 @@ async function findConflict(
 
 interface ConflictTarget {
   readonly writer: TableWriter;
-  readonly reader: RowReader;
+  readonly loader: RowLoader;
   readonly strength: LockStrength;
 }
 
 /** Locks the row that has one of the entries. undefined: there is none, and the entries are locked instead. */
 async function lockExisting(
   entries: readonly TableEntry[] | "own",
-  { writer, reader, strength }: ConflictTarget,
+  { writer, loader, strength }: ConflictTarget,
   execution: ChangeExecution,
-): Promise<{ readonly key: Uint8Array; readonly before: SqlRow } | undefined> {
+): Promise<{ readonly key: Uint8Array; readonly stored: Uint8Array; readonly before: SqlRow } | undefined> {
   if (entries === "own") throw affectedTwice();
   const { table } = writer;
-  const { writes } = execution;
+  const { writes, statement, environment, pause } = execution;
   const [first] = entries;
   // The entry of the primary key is the row, so one lock is enough whether it exists or not.
   const isRow = entries.length === 1 && first?.index.storage === table.rows.storage && !writes.hasRemoved(first.key);
@@ -142,11 +142,13 @@ async function lockExisting(
     // A row changes its entries only under its lock, which this transaction must have lost.
     if (last !== undefined && equalBytes(last, key)) throw concurrentUpdate();
     const [stored] = await writes.getLocked([key], strength);
-    const before = stored && reader.open(stored).values();
-    if (isRow) return before && { key, before };
+    const loaded = stored && loader.values(stored, { environment, pause, reads: newestChunks(statement) });
+    const before = loaded instanceof Promise ? await loaded : loaded;
+    const found = stored && before && { key, stored, before };
+    if (isRow) return found;
     const now = before === undefined ? [] : await writer.entriesOf(before, key, execution);
     const hasEntry = equalBytes(entry, key) || now.some((one) => equalBytes(one.key, entry));
-    if (before !== undefined && hasEntry) return { key, before };
+    if (found !== undefined && hasEntry) return found;
     last = key;
   }
 }

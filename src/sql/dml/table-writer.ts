@@ -11,20 +11,26 @@
  * index/moved-row. A row without an entry gets one when its primary key changes, because the backfill may already have
  *     passed its new position.
  */
+
 import { equalBytes } from "../../base/bytes.ts";
+import { BATCH_BYTES } from "../budget/budget.ts";
 import type { Column, Constraint, Index, Table } from "../catalog/relation.ts";
 import { type EncodedEntry, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../catalog/table-entries.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
+import { RowLoader } from "../storage/large-values.ts";
 import { moveMarkerOf } from "../storage/row-keys.ts";
+import { isLargeRow } from "../values/large-row.ts";
 import { decodeConstant, encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { sizeOf } from "../values/value-size.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf, tableFields } from "./change-work.ts";
+import { NOT_LOADED, RowEncoder, removeChunks } from "./large-rows.ts";
 import { areIdentical, isSame } from "./same-value.ts";
 
 interface IndexPartWriter {
@@ -57,6 +63,7 @@ export class TableWriter {
   readonly storedColumns: readonly StoredColumn[];
   /** Positions of the columns that a foreign key could refer to. Changing one takes the row lock `update`. */
   readonly referablePositions: readonly number[];
+  readonly encoder: RowEncoder;
   readonly #types: SqlTypes;
   readonly #keyPositions: readonly number[];
   readonly #primary: Index;
@@ -77,6 +84,7 @@ export class TableWriter {
       const missing = column.missing === undefined ? null : decodeConstant(column.missing, type, this.#types);
       return { id: column.number, type, missing };
     });
+    this.encoder = new RowEncoder(table.rows.storage, this.storedColumns, this.#types);
     const positions = new Map(table.columns.map(({ number }, i) => [number, i]));
     const positionOf = (number: number): number => positions.get(number) ?? -1;
     this.#keyPositions = table.rows.key.map((part) => positionOf(part.column ?? 0));
@@ -123,9 +131,28 @@ export class TableWriter {
     );
   }
 
-  /** Returns a reader for decoding rows one at a time. */
+  /** Returns a reader for rows that are not large. */
   reader(): RowReader {
     return new RowReader(this.storedColumns, this.#types);
+  }
+
+  /** Returns a reader for all rows. `entries`: it loads only the large values that keys and index entries need. */
+  loader(use: "entries" | "all"): RowLoader {
+    const unused = this.storedColumns.filter((_, position) => !this.#usedPositions.includes(position));
+    const skipped = use === "all" || this.#hasExpressions ? undefined : new Set(unused.map(({ id }) => id));
+    return new RowLoader(this.storedColumns, this.#types, skipped);
+  }
+
+  /** large-value/kept: completes the values of a large target row, in which those that nothing has read are NULL. */
+  async loadTarget(
+    stored: Uint8Array,
+    values: SqlValue[],
+    execution: ChangeExecution,
+    isUpdate: boolean,
+  ): Promise<void> {
+    const isEvaluated = isUpdate && this.#checks.length + this.#generated.length > 0;
+    await this.loader(isEvaluated ? "all" : "entries").load(stored, values, execution);
+    for (const { position } of this.loader("all").missing(stored)) values[position] ??= NOT_LOADED;
   }
 
   /** Computes generated columns in place, and checks the row. Fails with 23502 or 23514. Usually synchronous. */
@@ -180,7 +207,9 @@ export class TableWriter {
   #textOf(values: SqlRow, { environment }: ChangeExecution): string {
     const strings = this.columnTypes.map((type, i) => {
       const value = values[i] ?? null;
-      const text = value === null ? "null" : type.textOf(value, environment);
+      if (value === NOT_LOADED) return "...";
+      const start = value instanceof Uint8Array ? value.subarray(0, 65) : value;
+      const text = start === null ? "null" : type.textOf(start, environment);
       return text.length > 64 ? `${text.slice(0, 64)}...` : text;
     });
     return `(${strings.join(", ")})`;
@@ -197,11 +226,16 @@ export class TableWriter {
     return this.#keyPositions.map((at) => values[at] ?? null);
   }
 
-  /** The row must be complete. Returns its key. A promise only if an expression of an index needs one. */
-  insert(values: SqlRow, execution: ChangeExecution): Uint8Array | Promise<Uint8Array> {
+  /** The row must be complete. Returns its key. A promise only for a large row, or for an expression of an index. */
+  insert(values: SqlRow, execution: ChangeExecution): MaybePromise<Uint8Array> {
+    const bytes = this.encoder.encode(values, execution);
+    if (bytes !== undefined) return this.#insert(values, bytes, execution);
+    return this.encoder.write(values, execution).then((large) => this.#insert(values, large, execution));
+  }
+
+  #insert(values: SqlRow, bytes: Uint8Array, execution: ChangeExecution): MaybePromise<Uint8Array> {
     const { writes, work } = execution;
     const key = this.keyOf(values, execution);
-    const bytes = encodeRow(values, this.storedColumns, this.#types);
     if (this.table.rows.key.length === 0) writes.add(key, bytes);
     else {
       this.#recordUnique(key, this.#primary, values, execution);
@@ -237,15 +271,34 @@ export class TableWriter {
     return equalBytes(key, newKey) ? key : newKey;
   }
 
-  /** `before`: the stored row, which is locked. `isWritten`: its own key has been written. Usually synchronous. */
+  /**
+   * `before`: the values of the row `stored`, which is locked. Without `stored`, its own key has been written, and the
+   * row is not large before or after. Usually synchronous.
+   */
   update(
     key: Uint8Array,
+    stored: Uint8Array | undefined,
     before: SqlRow,
     after: SqlRow,
     execution: ChangeExecution,
-    isWritten = false,
+  ): MaybePromise<void> {
+    if (stored === undefined) return this.#update(key, undefined, before, after, execution);
+    const bytes = isLargeRow(stored) ? undefined : this.encoder.encode(after, execution);
+    if (bytes !== undefined) return this.#update(key, bytes, before, after, execution);
+    const written = this.encoder.write(after, execution, { stored, values: before });
+    return written.then((large) => this.#update(key, large, before, after, execution));
+  }
+
+  /** `bytes`: the new row, unless the old key has been written. */
+  #update(
+    key: Uint8Array,
+    bytes: Uint8Array | undefined,
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
   ): MaybePromise<void> {
     const { writes, work } = execution;
+    const isWritten = bytes === undefined;
     const newKey = this.#newKey(key, before, after);
     const isMoved = newKey !== key;
     work.changedRows?.add(key);
@@ -253,11 +306,11 @@ export class TableWriter {
       this.#recordUnique(newKey, this.#primary, after, execution);
       if (!isWritten) writes.remove(key, true);
       writes.remove(moveMarkerOf(key), true);
-      if (!writes.insert(newKey, encodeRow(after, this.storedColumns, this.#types))) throw work.duplicateOf(newKey);
+      if (!writes.insert(newKey, bytes ?? encodeRow(after, this.storedColumns, this.#types)))
+        throw work.duplicateOf(newKey);
     } else if (!isWritten) {
       // The row's lock is too weak if a generated column has changed a key.
       const changesKeys = this.#changesKeys(before, after);
-      const bytes = encodeRow(after, this.storedColumns, this.#types);
       if (!writes.update(key, bytes, changesKeys ? "update" : "no-key-update", changesKeys))
         throw work.duplicateOf(key);
     }
@@ -300,9 +353,15 @@ export class TableWriter {
     work.recordUpdate(this.table, before, after, this);
   }
 
-  /** `isWritten`: the row itself has been deleted. */
-  remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution, isWritten = false): MaybePromise<void> {
-    if (!isWritten) execution.writes.remove(key);
+  /** Without `stored`, the row itself has been deleted, and was not large. */
+  remove(
+    key: Uint8Array,
+    stored: Uint8Array | undefined,
+    values: SqlRow,
+    execution: ChangeExecution,
+  ): MaybePromise<void> {
+    if (stored !== undefined) execution.writes.remove(key);
+    if (stored !== undefined && isLargeRow(stored)) removeChunks(stored, execution);
     execution.work.changedRows?.add(key);
     this.#log(key, execution);
     if (this.#indexes.length === 0) return execution.work.recordDelete(this.table, values);
@@ -330,10 +389,9 @@ export class TableWriter {
     return (await this.entriesOf(values, key, execution)).find((entry) => entry.index.oid === index.oid);
   }
 
-  /** All entries and the row itself, for a copy of the table. `stored`: the row as bytes, if the caller has them. */
-  allEntries(values: SqlRow, execution: ChangeExecution, stored?: Uint8Array): MaybePromise<readonly TableEntry[]> {
+  /** All entries of a new row, and first the row itself, whose stored form is `value`. */
+  allEntries(values: SqlRow, execution: ChangeExecution, value: Uint8Array): MaybePromise<readonly TableEntry[]> {
     const key = this.keyOf(values, execution);
-    const value = stored ?? encodeRow(values, this.storedColumns, this.#types);
     // Hidden row numbers never collide, so they need no existence check.
     const isUnique = this.table.rows.key.length > 0;
     const row = { key, value, isUnique, index: this.#primary, values: this.#keyValues(values) };
@@ -413,6 +471,7 @@ export class TableWriter {
     values: SqlRow,
     key: Uint8Array,
   ): TableEntry {
+    for (const at of included) checkIncludedSize(values[at]);
     const more =
       included.length === 0
         ? undefined
@@ -427,6 +486,11 @@ export class TableWriter {
 
 /** Whether no two committed rows can have the same values in the index. */
 export const isKey = ({ isUnique, isDeferrable }: Index): boolean => isUnique || isDeferrable === true;
+
+/** An entry stores nothing out of line. Encoding a far too long value would block the event loop. */
+function checkIncludedSize(value: SqlValue | undefined): void {
+  if (sizeOf(value) > BATCH_BYTES) throw new SqlError("54000", "index row is too large for its INCLUDE columns");
+}
 
 const NO_ENTRIES: readonly TableEntry[] = [];
 

@@ -1,6 +1,8 @@
 /** What UPDATE or DELETE does with one of its target rows. */
+
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { TargetRows } from "../query/query-plan.ts";
+import { isLargeRow } from "../values/large-row.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import type { TableWriter } from "./table-writer.ts";
@@ -22,12 +24,21 @@ export interface RowChange {
 
 export const keyOfTarget = (row: SqlRow): Uint8Array => row[0] as Uint8Array; // the first column of target rows
 
-export function changeOf(
+export const storedOfTarget = (row: SqlRow): Uint8Array => row[1] as Uint8Array; // their second column
+
+export function changeOf(plan: TargetChange, row: SqlRow, execution: ChangeExecution): MaybePromise<RowChange> {
+  const before = row.slice(2, 2 + plan.targets.table.columns.length);
+  if (!isLargeRow(storedOfTarget(row))) return assigned(plan, row, before, execution);
+  const loaded = plan.writer.loadTarget(storedOfTarget(row), before, execution, plan.assign !== undefined);
+  return loaded.then(() => assigned(plan, row, before, execution));
+}
+
+function assigned(
   { targets, assign }: TargetChange,
   row: SqlRow,
+  before: SqlRow,
   execution: ChangeExecution,
 ): MaybePromise<RowChange> {
-  const before = row.slice(2, 2 + targets.table.columns.length);
   const after = assign?.(before, row.slice(targets.assignedAt), execution);
   return after instanceof Promise ? after.then((values) => ({ row, before, after: values })) : { row, before, after };
 }
@@ -40,10 +51,11 @@ export function applyChange(
   isWritten: boolean,
 ): MaybePromise<SqlRow | undefined> {
   const key = keyOfTarget(row);
+  const stored = isWritten ? undefined : storedOfTarget(row);
   const written =
     after === undefined
-      ? writer.remove(key, before, execution, isWritten)
-      : writer.update(key, before, after, execution, isWritten);
+      ? writer.remove(key, stored, before, execution)
+      : writer.update(key, stored, before, after, execution);
   if (returning === undefined) return written instanceof Promise ? written.then(() => undefined) : undefined;
   const input = after === undefined ? row : [key, row[1] ?? null, ...after, ...row.slice(2 + before.length)];
   return andThen(written, () => returning.evaluate(input, execution));

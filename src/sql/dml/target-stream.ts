@@ -13,7 +13,8 @@
  *     T1 runs `UPDATE t SET n = n + 1 WHERE n < 9`, and reads row 7 with n = 5. T2 sets n = 8 in row 7, and commits.
  *     T1 sends n = 6. The tablet locks row 7 and reports it as changed. T1 reads n = 8, and writes n = 9.
  *
- * Rows that arrive out of key order are sorted first. Otherwise each batch would overlap all earlier ones.
+ * Rows that arrive out of key order are sorted first. Otherwise each batch would overlap all earlier ones. A row that
+ * is large before or after the change is locked first, so that no chunks are written for a version that is rejected.
  */
 
 import { ByteWriter, compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -23,16 +24,25 @@ import { type QueryRows, rowChanged, type TargetRows } from "../query/query-plan
 import { RowFormat } from "../query/run/row-file.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { ExternalSort } from "../storage/external-sort.ts";
-import { moveMarkerOf } from "../storage/row-keys.ts";
+import { newestChunks } from "../storage/large-values.ts";
+import { isChunkKey, moveMarkerOf } from "../storage/row-keys.ts";
 import { SortBuffer } from "../storage/sort-buffer.ts";
-import type { StoredRow } from "../storage/statement-reads.ts";
+import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
 import { checkWrite } from "../storage/write-stream.ts";
-import { encodeRow } from "../values/row-codec.ts";
+import { isLargeRow } from "../values/large-row.ts";
+import { isLongRow } from "../values/long-output.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { spillWrites } from "./large-writes.ts";
 import type { ChangeRun } from "./planned-change.ts";
-import { applyChange, changeOf, keyOfTarget, type RowChange, type TargetChange } from "./target-change.ts";
+import {
+  applyChange,
+  changeOf,
+  keyOfTarget,
+  type RowChange,
+  storedOfTarget,
+  type TargetChange,
+} from "./target-change.ts";
 
 const RULES = {
   update: rowRule({ strength: "update", isUnchanged: true }),
@@ -95,7 +105,12 @@ export class TargetStream {
       for (let rows: readonly SqlRow[] | undefined = first; rows !== undefined; rows = await source.next()) {
         for (const row of rows) {
           const key = keyOfTarget(row);
-          last = last !== undefined && compareBytes(last, key) < 0 ? key : undefined;
+          const isInOrder: boolean = last !== undefined && compareBytes(last, key) < 0;
+          if (isLargeRow(storedOfTarget(row)) || (!isInOrder && isLongRow(row))) {
+            await this.#changeAlone(await changeOf(this.#plan, row, this.#execution));
+            continue;
+          }
+          last = isInOrder ? key : undefined;
           if (last === undefined) {
             format.write(out.clear(), row);
             scattered.buffer.add(0, key, 0, key.length, out.finish(), 0, out.length);
@@ -135,11 +150,11 @@ export class TargetStream {
   #push(change: RowChange): Promise<void> | undefined {
     const { row, before, after } = change;
     const { writer, targets } = this.#plan;
-    const { statement, environment } = this.#execution;
-    const { kernels, limits, batchSizes } = statement.large;
+    const value = after === undefined ? EMPTY_BYTES : writer.encoder.encode(after, this.#execution);
+    if (value === undefined) return this.#changeAlone(change);
+    const { kernels, limits, batchSizes } = this.#execution.statement.large;
     const batch = (this.#batch ??= new Batch(new IngestWriter(kernels)));
     const key = keyOfTarget(row);
-    const value = after === undefined ? EMPTY_BYTES : encodeRow(after, writer.storedColumns, environment.types);
     const strength = after && writer.strengthOf(key, before, after);
     checkWrite(key.length, value.length, limits);
     if (strength === undefined) batch.segment.delete(key, 0, key.length, RULES.update);
@@ -149,13 +164,25 @@ export class TargetStream {
       batch.changes.push(change);
       batch.keptBytes += bytesOf(row) + value.length;
     } else if (!(after === undefined ? this.#isRowAlone : writer.changesOnlyRow(before, after))) {
-      const stored = row[1] as Uint8Array; // the second column of target rows
+      const stored = storedOfTarget(row);
       batch.before.add(0, key, 0, key.length, stored, 0, stored.length);
       if (after !== undefined) batch.after.add(0, key, 0, 0, value, 0, value.length);
       batch.keptBytes = batch.before.length + batch.after.length;
     }
     const isFull = Math.max(batch.segment.bytes, batch.keptBytes / MEMORY_FACTOR) >= batchSizes.segmentBytes;
     return isFull || batch.segment.rows >= batchSizes.segmentRows ? this.#send() : this.#pause();
+  }
+
+  async #changeAlone(change: RowChange): Promise<void> {
+    const { writer, targets } = this.#plan;
+    const key = keyOfTarget(change.row);
+    const strength = (change.after && writer.strengthOf(key, change.before, change.after)) ?? "update";
+    const [state] = await this.#execution.session.lockRows(targets.table, [key], strength);
+    if (state === "changed") this.#mustRestart ||= await this.#hasMoved([key]);
+    if (this.#mustRestart) return;
+    if (state === "changed") return await this.#evaluateAgain([key]);
+    await this.#apply([change], false);
+    this.#count++;
   }
 
   #pause(): Promise<void> | undefined {
@@ -209,7 +236,7 @@ export class TargetStream {
 
   /** target-stream/recheck */
   async #evaluateAgain(keys: readonly Uint8Array[]): Promise<void> {
-    const execution = this.#execution;
+    const execution = { ...this.#execution, reads: withNewestChunks(this.#execution) };
     const values = await execution.statement.getNewest(keys);
     const newest = keys.flatMap((key, i): StoredRow[] => (values[i] === undefined ? [] : [[key, values[i]]]));
     if (newest.length === 0) return;
@@ -238,4 +265,16 @@ export class TargetStream {
     }
     if (results.length > 0) await this.#emit(results);
   }
+}
+
+/** target-stream/recheck: a chunk that the snapshot lacks belongs to the newest version (large-value/immutable). */
+function withNewestChunks({ reads, statement }: ChangeExecution): StatementReads {
+  return {
+    get: async (keys) => {
+      const values = await reads.get(keys);
+      return keys.every(isChunkKey) && values.includes(undefined) ? await newestChunks(statement).get(keys) : values;
+    },
+    scan: (range, options) => reads.scan(range, options),
+    firstPages: (scans) => reads.firstPages(scans),
+  };
 }

@@ -10,6 +10,7 @@
  *
  * If the node has a lease on the version (`catalog/catalog-lease.ts`), neither check sends a request.
  */
+
 import { equalBytes } from "../../base/bytes.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import { strengthCovers } from "../../txn/lock-strength.ts";
@@ -30,6 +31,7 @@ import type {
   StoredRow,
   StoredValues,
 } from "../storage/statement-reads.ts";
+import { isLargeRow } from "../values/large-row.ts";
 import type { CatalogHeaderRow } from "./catalog-header.ts";
 
 /** The statement has had no effect yet, and is retried with the newest catalog. */
@@ -123,6 +125,12 @@ export class CheckedStatement implements StatementWrites {
       if (found === undefined) return undefined;
       // locked-read/precondition. The statement continues with a snapshot, which shows whether the catalog has changed.
       if (found.at !== undefined && lease?.covers(found.at) !== true) return undefined;
+      // This lock lets others replace a value, so its chunks have to be read at the snapshot of the row.
+      if (
+        readOptions.lock?.strength === "key-share" &&
+        found.values.some((row) => row !== undefined && isLargeRow(row))
+      )
+        return undefined;
       this.#guarded = readOptions;
       return found.values;
     });

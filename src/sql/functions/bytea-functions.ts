@@ -2,7 +2,8 @@
 
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { BytesError, concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
-import { mapChunks, replaceEach } from "../budget/long-strings.ts";
+import { chunksOf, mapChunks, replaceEach } from "../budget/long-strings.ts";
+import { PIECE_LENGTH } from "../budget/steps.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { asciiLower } from "../values/ascii.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -89,11 +90,15 @@ function randomUuid(bytes: Uint8Array): string {
   return uuidOfHex(hexOf(uuid));
 }
 
-export function md5({ kernels }: SqlEnvironment, bytes: Uint8Array): string {
-  const digest = kernels.md5();
-  digest.update(bytes);
-  return hexOf(digest.digest());
+/** In pieces, because the watchdog cannot interrupt one call of the kernel. */
+function digestOf(digest: ReturnType<SqlEnvironment["kernels"]["md5"]>, data: string | Uint8Array): Uint8Array {
+  if (typeof data === "string") for (const chunk of chunksOf(data)) digest.update(utf8(chunk));
+  else for (let at = 0; at < data.length; at += PIECE_LENGTH) digest.update(data.subarray(at, at + PIECE_LENGTH));
+  return digest.digest();
 }
+
+export const md5 = ({ kernels }: SqlEnvironment, data: string | Uint8Array): string =>
+  hexOf(digestOf(kernels.md5(), data));
 
 export const byteaFunctions: readonly FunctionDefinition[] = [
   operator("bytea || bytea bytea", (_, a: Uint8Array, b: Uint8Array) => concatBytes([a, b])),
@@ -102,11 +107,7 @@ export const byteaFunctions: readonly FunctionDefinition[] = [
   fn("encode(bytea, text) text", (_, bytes: Uint8Array, encoding: string) => encode(bytes, encoding)),
   fn("decode(text, text) bytea", (_, text: string, encoding: string) => decode(text, encoding)),
   fn("md5(bytea) text", md5),
-  fn("sha256(bytea) bytea", ({ kernels }, bytes: Uint8Array) => {
-    const digest = kernels.sha256();
-    digest.update(bytes);
-    return digest.digest();
-  }),
+  fn("sha256(bytea) bytea", ({ kernels }, bytes: Uint8Array) => digestOf(kernels.sha256(), bytes)),
   ...["substr", "substring"].map((name) =>
     fn(
       `${name}(bytea, int4, int4=) bytea`,

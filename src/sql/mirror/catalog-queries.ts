@@ -12,7 +12,7 @@ import type { SessionContext } from "../execution/session-context.ts";
 import type { StatementSetup } from "../execution/statement-setup.ts";
 import { knownSetting } from "../execution/transaction-settings.ts";
 import { quotedName } from "../functions/quote.ts";
-import { SIZE_PROGRAM, sizeOfPage } from "../query/programs/size-program.ts";
+import { SIZE_PROGRAM, sizeOfPage, TABLE_SIZE_PROGRAM } from "../query/programs/size-program.ts";
 import { SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
@@ -166,9 +166,10 @@ export class CatalogQueries {
     const stored = relation?.kind === "table" ? relation.rows : own;
     if (stored === undefined) return 0;
     let sum = 0;
-    const options = { program: () => SIZE_PROGRAM };
+    const isTable = relation?.kind === "table";
+    const options = { program: () => (isTable ? TABLE_SIZE_PROGRAM : SIZE_PROGRAM) };
     for await (const page of block.transaction.statement().scan(tableRange(stored.storage), options)) {
-      sum += sizeOfPage(page);
+      sum += sizeOfPage(page, isTable);
       await this.#session.services.pause?.();
     }
     return sum;

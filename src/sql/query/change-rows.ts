@@ -27,7 +27,7 @@ import { bindQuery } from "./bind/select.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
 import { bindWith, referencesName } from "./bind/with.ts";
 import type { Computed, Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
-import { conjunctsOf, constantOf, keyOf, passThrough, some, variableOf } from "./bound/expression.ts";
+import { conjunctsOf, constantOf, keyOf, passThrough, some, variableOf, variablesInAll } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
 import { givenRowsTable, runOnGivenRows } from "./given-rows.ts";
 import { implies } from "./plan/implies.ts";
@@ -134,7 +134,8 @@ export class ChangeBinding {
     const target = bindTable(binding, scope, range);
     scope.ctes = ctes;
     if (target.node.type !== "scan") throw new TypeError("the target of a DML statement must be a table");
-    const scan = this.#isRecheck ? { ...target.node, table: givenRowsTable(table) } : target.node;
+    const unread = new Set<number>();
+    const scan = { ...target.node, table: this.#isRecheck ? givenRowsTable(table) : target.node.table, unread };
     binding.updatedTables.push(table.oid);
     const { identity } = scan;
     // FROM does not see the target, but everything after it does
@@ -171,11 +172,16 @@ export class ChangeBinding {
     if (others !== undefined) node = { type: "distinct", input: node, on: [variableOf(identity.key)] };
     const variables = outputs.map(({ variable }) => variable);
     const operator = planNode(binding, this.#finish(node), variables);
+    const returned = returning && returningRows(binding, scope, returning, row);
+    const computed = [...shared, ...assignments].map(({ expression }) => expression);
+    const read = variablesInAll(condition === undefined ? computed : [condition, ...computed]);
+    for (const { id, columnNumber } of scan.columns)
+      if (!read.has(id) && returned?.variables.has(id) !== true) unread.add(columnNumber);
     return {
       table,
       assignedAt: row.length,
       assigned: assignments.map(({ assigned }) => assigned),
-      returning: returning && returningRows(binding, scope, returning, row),
+      returning: returned,
       isByKey: operator.isByKey === true,
       mayStream: !binding.locksRows && operator.isByKey !== true,
       types: variables.map(({ type }) => type),

@@ -195,6 +195,7 @@ export interface Assigned {
  *
  *     key · stored value · the table's columns · columns of FROM or USING · one value for each of `assigned`
  *
+ * A value that is stored out of line is NULL unless the statement reads it (large-value/kept).
  * RETURNING takes the same row, with the new values of the table's columns in place of the old ones.
  */
 export interface TargetRows {

@@ -6,6 +6,7 @@ import { resolveUnknown } from "./bind/coercion.ts";
 import type { NameScope } from "./bind/scope.ts";
 import { bindTargets, outputVariable } from "./bind/select.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
+import { variablesInAll } from "./bound/expression.ts";
 import { expressionPlanner, resultColumn } from "./plan-query.ts";
 import type { ReturningRows, RowExpression } from "./query-plan.ts";
 import { compileAsync } from "./run/compile-expression.ts";
@@ -28,18 +29,20 @@ export function rowExpression(binding: Binding, e: Expression, variables: readon
   };
 }
 
+/** The result also has the ids of the variables that the list reads. */
 export function returningRows(
   binding: Binding,
   scope: NameScope,
   list: readonly Node[],
   variables: readonly Variable[],
-): ReturningRows {
+): ReturningRows & { readonly variables: ReadonlySet<number> } {
   const targets = bindTargets(binding, scope, list, "RETURNING").map(({ name, expression }) => ({
     name,
     expression: resolveUnknown(binding, expression),
   }));
   const computes = targets.map(({ expression }) => rowExpression(binding, expression, variables));
   return {
+    variables: variablesInAll(targets.map(({ expression }) => expression)),
     columns: targets.map(({ name, expression }) => resultColumn(outputVariable(binding, name, expression))),
     evaluate: (row, execution) => mapInOrder(computes, ({ evaluate }) => evaluate(row, execution)),
   };

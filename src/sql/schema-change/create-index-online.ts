@@ -16,6 +16,7 @@
  * backfill/no-hold-and-wait. A batch never waits while it holds a row or entry lock, so it cannot deadlock with a
  *     writer. It ends before the first busy key, and the next batch begins by waiting for that key.
  */
+
 import type { IndexStmt } from "@pgsql/types";
 import { equalBytes } from "../../base/bytes.ts";
 import { successor } from "../../keyspace/key-range.ts";
@@ -26,6 +27,7 @@ import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { hasState, SqlError } from "../sql-error.ts";
+import { newestChunks } from "../storage/large-values.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { duplicateInIndex } from "./stored-rows.ts";
@@ -108,11 +110,11 @@ async function fill(
   const locked = keys.slice(0, await lockPrefix(keys, "share"));
   const rows = await writes.getLocked(locked, "share"); // they may have changed since the scan
   const writer = new TableWriter(context, table);
-  const reader = writer.reader();
+  const [loader, source] = [writer.loader("entries"), { ...execution, reads: newestChunks(execution.statement) }];
   const entries: (TableEntry & { readonly row: number })[] = [];
   for (const [row, key] of locked.entries()) {
     const stored = rows[row];
-    const entry = stored && (await writer.entryFor(index, reader.open(stored).values(), key, execution));
+    const entry = stored && (await writer.entryFor(index, await loader.values(stored, source), key, execution));
     if (entry !== undefined) entries.push({ ...entry, row });
   }
   const entryKeys = entries.map(({ key }) => key);

@@ -44,6 +44,12 @@ export class NewEntries {
     await spillWrites(this.#writer, this.#execution)?.catch(rethrow);
   }
 
+  /** Unlike DML, this sends no chunk before the entries, because catch-up may roll back to a savepoint meanwhile. */
+  addChunk(key: Uint8Array, chunk: Uint8Array): Promise<void> {
+    this.#execution.statement.add(key, chunk);
+    return this.add([]);
+  }
+
   /** Replaces the entries of changed rows, and records the checks of their deferrable keys. */
   async replace(removed: readonly Uint8Array[], added: readonly TableEntry[]): Promise<void> {
     const { statement, work } = this.#execution;

@@ -16,6 +16,7 @@ import type { BatchSizes } from "../storage/batch-sizes.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
+import { isLargeRow } from "../values/large-row.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { CatchUpTarget, RoundReads } from "./catch-up.ts";
 import { NewEntries } from "./new-entries.ts";
@@ -42,11 +43,12 @@ export interface CatchUpHooks {
   scratchStorage(): Promise<number>;
 }
 
-/** Returns the entries to remove and to add for changed rows. The parameters are those of `TargetRound.replace`. */
+/** Returns the entries to remove and to add for changed rows. It adds chunks to `sink` itself. */
 type EntryChanges = (
   keys: readonly Uint8Array[],
   rows: readonly StoredRow[],
   reads: RoundReads,
+  sink: NewEntries,
 ) => Promise<{ readonly removed: readonly Uint8Array[]; readonly added: readonly TableEntry[] }>;
 
 const isReference = (constraint: Constraint): constraint is Reference => constraint.type === "foreign-key";
@@ -72,7 +74,7 @@ export class StoredRows implements RowChanges {
     return remaining < 0;
   }
 
-  /** Yields to the event loop between pages. `sink` decides their size. */
+  /** Yields to the event loop between pages. `sink` decides their size. A large row is alone in its page. */
   async *#pages(
     table: Table,
     { reads = this.#reads(), sink, ...options }: { reads?: StatementReads; sink?: NewEntries; limit?: number },
@@ -81,7 +83,7 @@ export class StoredRows implements RowChanges {
     const program = options.limit === undefined ? () => PACKING_PROGRAM : undefined;
     for await (const page of reads.scan(tableRange(table.rows.storage), { ...options, program })) {
       for (const rows of unpackedRows(page, () => sink?.pageRows ?? this.#sizes.storedRows)) {
-        yield rows;
+        yield* withLargeRowsAlone(rows);
         await execution.pause?.();
         execution.check?.();
       }
@@ -95,30 +97,34 @@ export class StoredRows implements RowChanges {
   async fillIndex(table: Table, index: Index): Promise<void> {
     const { execution } = this.#options;
     const writer = new TableWriter(this.#options.context(), { ...table, indexes: [index] });
-    const reader = writer.reader();
-    const entriesOf = async (rows: readonly StoredRow[]): Promise<readonly TableEntry[]> => {
+    const loader = writer.loader("entries");
+    const entriesOf = async (rows: readonly StoredRow[], reads: StatementReads): Promise<readonly TableEntry[]> => {
+      const source = { ...execution, reads };
       const entries: TableEntry[] = [];
       for (const [key, stored] of rows) {
-        const found = writer.entriesOf(reader.open(stored).values(), key, execution);
+        const values = loader.values(stored, source);
+        const found = writer.entriesOf(values instanceof Promise ? await values : values, key, execution);
         entries.push(...(found instanceof Promise ? await found : found));
       }
       return entries;
     };
     const sink = this.#newEntries(writer, "early");
-    for await (const page of this.#pages(table, { sink })) {
-      const packed = isPackable(index) ? sink.packed() : undefined;
+    const reads = this.#reads();
+    for await (const page of this.#pages(table, { reads, sink })) {
+      const packed = isPackable(index) && !isLargePage(page) ? sink.packed() : undefined;
       if (packed !== undefined) for (const row of page) packed.addEntries(row[0], row[1]);
-      await sink.add(packed === undefined ? await entriesOf(page) : []);
+      await sink.add(packed === undefined ? await entriesOf(page, reads) : []);
     }
     await sink.finish();
     execution.work.recordDeferrable(table, index, { values: undefined, isNew: true });
     // An entry depends only on its row, so the row at the previous snapshot determines which entry to remove.
-    this.#follow(writer, async (keys, rows, { before }) => {
+    this.#follow(writer, async (keys, rows, { before, now }) => {
       const values = await before.get(keys);
       const old = await entriesOf(
         keys.flatMap((key, i): StoredRow[] => (values[i] === undefined ? [] : [[key, values[i]]])),
+        before,
       );
-      return { removed: old.map(({ key }) => key), added: await entriesOf(rows) };
+      return { removed: old.map(({ key }) => key), added: await entriesOf(rows, now) };
     });
   }
 
@@ -129,7 +135,7 @@ export class StoredRows implements RowChanges {
       const sink = this.#newEntries(writer, "sorted");
       return {
         replace: async (keys, rows) => {
-          const { removed, added } = await changesOf(keys, rows, reads);
+          const { removed, added } = await changesOf(keys, rows, reads, sink);
           await sink.replace(removed, added);
         },
         finish: async () => {
@@ -170,11 +176,23 @@ export class StoredRows implements RowChanges {
 
   async #checkEachRow(table: Table, checks: RowChecks, reads: StatementReads, parents?: StatementReads): Promise<void> {
     const check = this.#checksOf(table, checks, parents);
-    const reader = new TableWriter(this.#options.context(), table).reader();
-    const add = (page: readonly StoredRow[]): Promise<void> =>
-      check(page.map(([, stored]) => reader.open(stored).values()));
-    for await (const page of this.#pages(table, { reads })) await add(page);
-    this.#options.hooks?.follow(() => ({ replace: (_, rows) => add(rows), finish: () => Promise.resolve() }));
+    const loader = new TableWriter(this.#options.context(), table).loader("all");
+    const add = async (page: readonly StoredRow[], from: StatementReads): Promise<void> => {
+      const source = { ...this.#options.execution, reads: from };
+      const rows: SqlRow[] = [];
+      for (const [, stored] of page) {
+        const values = loader.values(stored, source);
+        rows.push(values instanceof Promise ? await values : values);
+      }
+      await check(rows);
+    };
+    for await (const page of this.#pages(table, { reads })) await add(page, reads);
+    this.#options.hooks?.follow(({ now }) => ({
+      replace: async (_, rows) => {
+        for (const page of withLargeRowsAlone(rows)) await add(page, now);
+      },
+      finish: () => Promise.resolve(),
+    }));
   }
 
   /** Returns a validator that throws 23502, 23514 or 23503 for the first violating row. */
@@ -225,10 +243,13 @@ export class StoredRows implements RowChanges {
     const map = hasDerivedKeys(shape) ? undefined : await hooks?.scratchStorage();
     const copy = new TableCopy(this.#options.context(), shape, execution, map);
     const check = this.#checksOf(to, checks);
-    const entriesOf = async (...[page, earlier]: Parameters<TableCopy["convert"]>): Promise<readonly TableEntry[]> => {
-      const rows = await copy.convert(page, earlier);
+    const entriesOf = async (
+      target: NewEntries,
+      ...[page, source, earlier]: Parameters<TableCopy["convert"]>
+    ): Promise<readonly TableEntry[]> => {
+      const rows = await copy.convert(page, source, earlier);
       await check(rows);
-      return await copy.entries(page, rows);
+      return await copy.entries(page, rows, (key, chunk) => target.addChunk(key, chunk));
     };
     // Garbage even if the statement commits
     if (map !== undefined) execution.writes.update(garbageKey(map), encodeCatalogValue({}));
@@ -236,27 +257,49 @@ export class StoredRows implements RowChanges {
     const isVerbatim =
       copy.isSame && map === undefined && checks.constraints.length === 0 && to.indexes.every(isPackable);
     const notNull = checks.notNull.map((number) => to.columns.findIndex((column) => column.number === number));
-    for await (const page of this.#pages(from, { sink })) {
-      const packed = isVerbatim ? sink.packed() : undefined;
+    const first = this.#reads();
+    for await (const page of this.#pages(from, { reads: first, sink })) {
+      const packed = isVerbatim && !isLargePage(page) ? sink.packed() : undefined;
       for (const row of packed === undefined ? [] : page) {
         packed?.addRow(row[1], row[1].length);
-        if (packed?.hasValues(notNull) === false) await check(await copy.convert([row]));
+        if (packed?.hasValues(notNull) === false) await check(await copy.convert([row], first));
       }
-      await sink.add(packed === undefined ? await entriesOf(page) : []);
+      await sink.add(packed === undefined ? await entriesOf(sink, page, first) : []);
     }
     await sink.finish();
     for (const index of to.indexes) execution.work.recordDeferrable(to, index, { values: undefined, isNew: true });
-    this.#follow(copy.writer, async (keys, rows, reads) => {
+    this.#follow(copy.writer, async (keys, rows, reads, target) => {
       const copies = await copy.copiesOf(keys, reads);
       const earlier = new Map(keys.map((key, i) => [key, copies[i]]));
-      const added = await entriesOf(
-        rows,
-        rows.map(([key]) => earlier.get(key)),
-      );
-      return { removed: await copy.writtenFor(keys, copies), added };
+      const added: TableEntry[] = [];
+      for (const page of withLargeRowsAlone(rows))
+        added.push(
+          ...(await entriesOf(
+            target,
+            page,
+            reads.now,
+            page.map(([key]) => earlier.get(key)),
+          )),
+        );
+      return { removed: await copy.writtenFor(keys, copies, reads.now), added };
     });
   }
 }
+
+/** Splits a page, so that only one large row is in memory at a time. */
+function* withLargeRowsAlone(rows: readonly StoredRow[]): Generator<readonly StoredRow[]> {
+  let from = 0;
+  for (let at = 0; at < rows.length; at++) {
+    const row = rows[at] as StoredRow; // in bounds
+    if (!isLargeRow(row[1])) continue;
+    if (from < at) yield rows.slice(from, at);
+    yield [row];
+    from = at + 1;
+  }
+  if (from < rows.length) yield from === 0 ? rows : rows.slice(from);
+}
+
+const isLargePage = ([first]: readonly StoredRow[]): boolean => first !== undefined && isLargeRow(first[1]);
 
 /** 23505 for an index that cannot be created. */
 export function duplicateInIndex(entry: TableEntry, table: Table, { work }: ChangeExecution): SqlError {

@@ -10,13 +10,15 @@
 
 import type { IndexPart, Table } from "../catalog/relation.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
+import { type ChunkSink, chunkKeysOf } from "../dml/large-rows.ts";
 import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
+import type { RowLoader } from "../storage/large-values.ts";
 import { columnsOf, entryKey, storagePrefix } from "../storage/row-keys.ts";
-import type { StoredRow } from "../storage/statement-reads.ts";
-import type { RowReader } from "../values/row-codec.ts";
+import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
+import { isLargeRow } from "../values/large-row.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -45,7 +47,7 @@ export function hasDerivedKeys({ to, values }: CopyShape): boolean {
 
 export class TableCopy {
   readonly writer: TableWriter;
-  readonly #oldReader: RowReader;
+  readonly #oldRows: RowLoader;
   readonly #sources: readonly Source[];
   /** True if the columns are unchanged. Rows are then copied verbatim under new keys. */
   readonly isSame: boolean;
@@ -55,7 +57,7 @@ export class TableCopy {
   /** `map`: the storage for the key map, if one is needed. */
   constructor(context: PlanContext, { from, to, values }: CopyShape, execution: ChangeExecution, map?: number) {
     this.writer = new TableWriter(context, to);
-    this.#oldReader = new TableWriter(context, from).reader();
+    this.#oldRows = new TableWriter(context, from).loader("all");
     this.#sources = to.columns.map((column, i) => {
       const sql = values.get(column.number);
       const position = from.columns.findIndex(({ number }) => number === column.number);
@@ -73,20 +75,27 @@ export class TableCopy {
 
   /**
    * Computes the new values of rows. `earlier`: their previous copies. A new column keeps its value from there, so a
-   * frequently updated row does not exhaust a sequence.
+   * frequently updated row does not exhaust a sequence. `reads` sees both.
    */
-  async convert(page: readonly StoredRow[], earlier: readonly (StoredRow | undefined)[] = []): Promise<SqlRow[]> {
-    const [execution, sources, reader] = [this.#execution, this.#sources, this.writer.reader()];
+  async convert(
+    page: readonly StoredRow[],
+    reads: StatementReads,
+    earlier: readonly (StoredRow | undefined)[] = [],
+  ): Promise<SqlRow[]> {
+    const [execution, sources, loader] = [this.#execution, this.#sources, this.writer.loader("all")];
+    const source = { ...execution, reads };
+    const hasNewColumns = sources.some(({ position }) => position < 0);
     const rows: SqlRow[] = [];
     let bytes = 0;
     for (const [, stored] of page) {
-      const before = this.#oldReader.open(stored).values();
+      const loaded = this.#oldRows.values(stored, source);
+      const before = loaded instanceof Promise ? await loaded : loaded;
       if (this.isSame) {
         rows.push(before);
         continue;
       }
       const copy = earlier[rows.length];
-      const previous = copy === undefined ? undefined : reader.open(copy[1]).values();
+      const previous = copy === undefined || !hasNewColumns ? undefined : await loader.values(copy[1], source);
       const row: SqlValue[] = [];
       for (const { position, expression, isGenerated } of sources) {
         if (expression === undefined || isGenerated) row.push(before[position] ?? null);
@@ -106,12 +115,16 @@ export class TableCopy {
     return rows;
   }
 
-  /** Returns all entries to write for the rows of `page`, whose new values are `rows`. */
-  async entries(page: readonly StoredRow[], rows: readonly SqlRow[]): Promise<readonly TableEntry[]> {
+  /** Returns all entries to write for the rows of `page`, whose new values are `rows`. Chunks go to `sink`. */
+  async entries(page: readonly StoredRow[], rows: readonly SqlRow[], sink: ChunkSink): Promise<readonly TableEntry[]> {
+    const { encoder } = this.writer;
     const all: TableEntry[] = [];
     for (const [i, [key, stored]] of page.entries()) {
-      // `rows` and `page` have the same length
-      const created = this.writer.allEntries(rows[i] as SqlRow, this.#execution, this.isSame ? stored : undefined);
+      const values = rows[i] as SqlRow; // `rows` and `page` have the same length
+      // large-value/no-orphans: the old chunks are cleared with the old storage, so the copy needs its own.
+      const inline = this.isSame && !isLargeRow(stored) ? stored : encoder.encode(values, this.#execution);
+      const value = inline ?? (await encoder.store(values, this.#execution, sink));
+      const created = this.writer.allEntries(values, this.#execution, value);
       const entries = created instanceof Promise ? await created : created;
       all.push(...entries);
       const [row] = entries;
@@ -130,7 +143,7 @@ export class TableCopy {
     const map = this.#map;
     const newKeys =
       map === undefined
-        ? (await before.get(keys)).map((stored) => stored && this.#derivedKey(stored))
+        ? await this.#derivedKeys(keys, before)
         : await now.get(keys.map((key) => withPrefix(map, key)));
     const values = await now.get(newKeys.filter((key) => key !== undefined));
     let next = 0;
@@ -140,25 +153,32 @@ export class TableCopy {
     });
   }
 
-  #derivedKey(stored: Uint8Array): Uint8Array {
-    const before = this.#oldReader.open(stored).values();
-    const row = this.#sources.map(({ position }) => before[position] ?? null);
-    return this.writer.keyOf(row, this.#execution);
+  async #derivedKeys(keys: readonly Uint8Array[], reads: StatementReads): Promise<readonly (Uint8Array | undefined)[]> {
+    const source = { ...this.#execution, reads };
+    const derived: (Uint8Array | undefined)[] = [];
+    for (const stored of await reads.get(keys)) {
+      const before = stored && (await this.#oldRows.values(stored, source));
+      const row = before && this.#sources.map(({ position }) => before[position] ?? null);
+      derived.push(row && this.writer.keyOf(row, this.#execution));
+    }
+    return derived;
   }
 
-  /** Returns the keys of all entries written for the old rows with these keys and copies. */
+  /** Returns the keys of all entries and chunks written for the old rows with these keys and copies. */
   async writtenFor(
     keys: readonly Uint8Array[],
     copies: readonly (StoredRow | undefined)[],
+    reads: StatementReads,
   ): Promise<readonly Uint8Array[]> {
     const map = this.#map;
     const written =
       map === undefined ? [] : keys.filter((_, i) => copies[i] !== undefined).map((key) => withPrefix(map, key));
-    const reader = this.writer.reader();
+    const [loader, source] = [this.writer.loader("entries"), { ...this.#execution, reads }];
     for (const copy of copies) {
       if (copy === undefined) continue;
-      const entries = await this.writer.entriesOf(reader.open(copy[1]).values(), copy[0], this.#execution);
+      const entries = await this.writer.entriesOf(await loader.values(copy[1], source), copy[0], this.#execution);
       written.push(copy[0], ...entries.map(({ key }) => key));
+      for (const key of chunkKeysOf(copy[1])) written.push(key);
     }
     return written;
   }

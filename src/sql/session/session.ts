@@ -6,6 +6,7 @@
  * Source  section 55.2 of PostgreSQL's documentation (message flow); exec_simple_query(), exec_bind_message() and
  *         related functions in src/backend/tcop/postgres.c, for the order of checks and the messages.
  */
+
 import { isCoreError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
@@ -36,6 +37,7 @@ import { storageError } from "../storage/storage-errors.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { PreparedStatements, portalBytes, refreshParameters, storePrepared } from "../utility/prepared-statements.ts";
 import { describe, resultColumnsOf, runUtility } from "../utility/utility.ts";
+import { isLongRow } from "../values/long-output.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -378,8 +380,9 @@ export class Session implements SqlSession, SessionContext {
     formats?: readonly number[],
   ): Promise<void> | undefined {
     const before = this.portals.get(portal);
-    // Decoding the parameters has already counted the long ones.
-    const isCharged = portal !== "" || this.budget.stepBytes + 64 * parameters.length > FREE_PARAMETER_BYTES;
+    // Decoding the parameters has already counted the long ones, unless it has paused.
+    const isCharged =
+      portal !== "" || this.budget.stepBytes + 64 * parameters.length > FREE_PARAMETER_BYTES || isLongRow(parameters);
     this.#callSync(() => {
       const prepared = this.preparedStatement(statement);
       const { length } = prepared.description.parameterTypes;
@@ -490,6 +493,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   sync(): MaybePromise<void> {
+    this.budget.strings.clear();
     if (this.#block !== undefined && !this.#block.isExplicit) return this.#call(() => this.#endImplicit());
     if (this.#block === undefined && this.portals.size > 0) this.#closeUnheld();
     return this.#callSync(() => undefined);

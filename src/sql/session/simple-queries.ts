@@ -183,6 +183,7 @@ export class SimpleQueries {
   #end(): void {
     this.isRunning = false;
     this.isInScript = false;
+    this.#session.budget.strings.clear();
     this.#calls.end();
   }
 }

@@ -4,12 +4,14 @@
  * Source  compute_scalar_stats() in src/backend/commands/analyze.c of PostgreSQL 15: most common values, a histogram of
  *         the rest, and the Haas and Stokes estimator for the number of distinct values.
  */
+
 import { Prng } from "../../base/prng.ts";
 import { SliceMeter, sortInSlices } from "../../base/slices.ts";
 import type { ColumnStatistics, Table, TableStatistics } from "../catalog/relation.ts";
 import { type SampledPage, sampledPage, sampleProgram } from "../query/programs/sample-program.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { StatementReads, StoredRow } from "../storage/statement-reads.ts";
+import { inlineRow, isLargeRow, pointersOf } from "../values/large-row.ts";
 import { decodeConstant, RowReader, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -19,6 +21,8 @@ const SAMPLE_BYTES = 16 * 1024 * 1024;
 const STATISTICS_TARGET = 100;
 /** Longer values count as distinct and are omitted, as in PostgreSQL (WIDTH_THRESHOLD). */
 const VALUE_LENGTH_MAX = 1_024;
+/** Stands for a value that is stored out of line, which is not read. */
+const TOO_LONG = new Uint8Array(VALUE_LENGTH_MAX + 1);
 /** Every node that uses a database keeps the statistics of all its tables in memory. */
 const STATISTICS_LENGTH_MAX = 100_000;
 /** The rows and bytes that are decoded between two pauses. */
@@ -94,7 +98,8 @@ async function valuesOf(
   const values: SqlValue[] = [];
   let bytes = 0;
   for (const [i, [, stored]] of rows.entries()) {
-    const value = reader.open(stored).value(0);
+    const isOutOfLine = isLargeRow(stored) && pointersOf(stored).some((pointer) => pointer.column === column.id);
+    const value = isOutOfLine ? TOO_LONG : reader.open(inlineRow(stored)).value(0);
     if (value !== null) values.push(value);
     bytes += sizeOf(value);
     if (bytes < DECODED_BYTES && (i + 1) % DECODED_ROWS !== 0) continue;

@@ -26,6 +26,9 @@ export interface BatchSizes {
   readonly sortFanIn: number;
   /** Pending checks of constraints that stay in memory. */
   readonly checks: number;
+  /** A row with more bytes stores its longest values out of line, in chunks of `chunkBytes` (ADR 101). */
+  readonly rowBytes: number;
+  readonly chunkBytes: number;
 }
 
 export const defaultBatchSizes: BatchSizes = {
@@ -44,4 +47,6 @@ export const defaultBatchSizes: BatchSizes = {
   sortBytes: 4 * 1024 * 1024,
   sortFanIn: 128,
   checks: 4_096,
+  rowBytes: 1024 * 1024,
+  chunkBytes: 256 * 1024,
 };

@@ -3,6 +3,7 @@
  *
  *     60  00 00 00 00  …     the catalog, its sequences, and other per-database data (`catalog/`)
  *     60  00 00 00 2a  …     the entries of the index with storage id 42, ordered by its columns
+ *     60  40 00 00 2a  …     the chunks of the large values in the rows of storage 42, by value and position
  *     60  80 00 00 2a  …     no values: deletions that record which rows of storage 42 have moved to another key
  *
  * The rows of a table are the entries of its primary key, or of a hidden row number. No other layer uses keys that
@@ -44,6 +45,26 @@ export function tableRange(storage: number): KeyRange {
   const prefix = storagePrefix(storage);
   return { from: successor(prefix), to: prefixRange(prefix).to };
 }
+
+/** Storage ids count up from 1, and stay below this. */
+const CHUNK_STORAGES = 0x4000_0000;
+
+/** All chunks of the rows in a storage. */
+export const chunkRange = (storage: number): KeyRange => storageRange(CHUNK_STORAGES + storage);
+
+export const isChunkKey = (key: Uint8Array): boolean => storageOfKey(key) >>> 30 === 1;
+
+/** The key prefix of the chunks of one value. `number` is unique within the storage. */
+export function chunkPrefix(storage: number, number: bigint): Uint8Array {
+  assert(storage < CHUNK_STORAGES, "a storage id leaves room for its chunks", { storage });
+  const prefix = new Uint8Array(PREFIX_BYTES + 8);
+  putPrefix(prefix, CHUNK_STORAGES + storage);
+  for (let i = 0; i < 8; i++) prefix[PREFIX_BYTES + i] = Number((number >> BigInt(56 - 8 * i)) & 0xffn);
+  return prefix;
+}
+
+export const chunkKey = (prefix: Uint8Array, position: number): Uint8Array =>
+  entryKey(prefix, Uint8Array.of(position >>> 24, position >>> 16, position >>> 8, position));
 
 /** The key of an entry: the prefix followed by the encoded columns. */
 export function entryKey(prefix: Uint8Array, columns: Uint8Array): Uint8Array {

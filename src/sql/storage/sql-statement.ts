@@ -49,6 +49,7 @@ interface StatementContext extends WriteContext {
     readonly validatesReads: boolean;
   };
   readonly keyBytesMax: number;
+  readonly valueBytesMax: number;
   readonly isReadCommitted: boolean;
   readonly plainRows: number;
 }
@@ -197,6 +198,17 @@ export class SqlStatement implements StatementWrites {
   /** `lock_timeout`, or a very long time. */
   get lockMs(): number {
     return this.#context.lockMs;
+  }
+
+  /** The limit of the keyspace. */
+  get valueBytesMax(): number {
+    return this.#context.valueBytesMax;
+  }
+
+  /** A longer row stores values out of line. */
+  get rowBytesMax(): number {
+    const { batchSizes, valueBytesMax } = this.#context;
+    return Math.min(batchSizes.rowBytes, valueBytesMax);
   }
 
   /** The timestamp of the statement's snapshot, which is taken if there is none yet. */

@@ -179,6 +179,7 @@ export class SqlTransaction {
       locks: this,
       leases: this,
       keyBytesMax: this.#service.limits.keyBytesMax,
+      valueBytesMax: this.#service.limits.valueBytesMax,
       isLatest,
       isReadCommitted: this.#level === "read-committed",
       pause: this.#pause,

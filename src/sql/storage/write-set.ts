@@ -2,6 +2,7 @@
  * The writes of one statement. A small statement keeps them in a map until it ends. A large one continues with a
  * `write-stream.ts`. The methods that write are described in `statement-reads.ts`.
  */
+
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
@@ -14,6 +15,7 @@ import type {
   WriteStatement,
 } from "../../txn/transaction-service.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
+import { concurrentUpdate } from "../sql-error.ts";
 import { type StreamContext, WriteKind, WriteStream } from "./write-stream.ts";
 
 /** The approximate memory of a buffered write and its lock, in addition to the key and the value. */
@@ -177,6 +179,12 @@ export class WriteSet {
     const result = await this.#ingest(batch, await this.#beforeWrites(key));
     assert(result.type === "ingested", "rows without an existence check are ingested", { type: result.type });
     return result.changed;
+  }
+
+  /** Writes generated keys at once, in any mode. Fails with 40001 if another node has generated one of them too. */
+  async writeNew(batch: IngestBatch, key: Uint8Array): Promise<void> {
+    await this.#beforeWrites(key);
+    if ((await this.#ingest(batch, undefined)).type === "exists") throw concurrentUpdate();
   }
 
   /** sql-txn/statement-snapshot: a snapshot that was taken later would include the statement's own writes. */

@@ -44,7 +44,9 @@ export async function loadParser(): Promise<void> {
 export function parseStatements(text: string): readonly ParsedStatement[] {
   if (!/[^ \t-\r]/.test(text)) return [];
   if (text.length > statementCharactersMax) {
-    throw new SqlError("54000", `statement is longer than ${statementCharactersMax} characters`);
+    throw new SqlError("54000", `statement is longer than ${statementCharactersMax} characters`, {
+      hint: "Send long values as parameters, and rows in several statements or with COPY.",
+    });
   }
   if (text.includes("\0")) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
   let statements: readonly { stmt?: Node }[] | undefined;

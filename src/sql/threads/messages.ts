@@ -80,6 +80,8 @@ export type Call =
   | { readonly type: "remove"; readonly file: number }
   /** Result rows. The reply is sent when the client is ready for more. */
   | { readonly type: "rows" }
+  /** One row in the format of spill files. The reply is sent when it is decoded. */
+  | { readonly type: "long-row" }
   /** Reports the memory of a query that has made no other call for a while. */
   | { readonly type: "progress" };
 

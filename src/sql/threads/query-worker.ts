@@ -5,6 +5,7 @@
  * query-thread/back-pressure. At most one chunk of result rows is unacknowledged. The thread computes the next chunk
  *     meanwhile, and then waits for the client.
  */
+
 import type { Node } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -13,6 +14,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Watchdog } from "../../ports/watchdog.ts";
 import { Budget, limitErrorOf } from "../budget/budget.ts";
 import { MemoryPool } from "../budget/memory-pool.ts";
+import { runSteps } from "../budget/steps.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { CatalogObject, Oid } from "../catalog/relation.ts";
 import type { ThreadMessage } from "../contract/query-threads.ts";
@@ -23,6 +25,7 @@ import { planStatement } from "../execution/planned-statement.ts";
 import { wallMicros } from "../execution/wall-micros.ts";
 import type { QueryPlan, QueryRows } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
+import { isLongRow } from "../values/long-output.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { Call, FromThread, Outcome, QueryRequest, ToThread } from "./messages.ts";
 import { type Calls, remoteFiles, remoteReads } from "./remote-storage.ts";
@@ -129,6 +132,7 @@ class WorkerQuery implements Calls {
   ): Promise<{ readonly outcome: Outcome; readonly rows: Uint8Array }> {
     const outcome = await this.#execute(catalog, plans, parameters).catch((error: unknown) => this.#outcomeOf(error));
     this.abort(); // an operator may still be reading ahead
+    this.#budget.strings.clear(); // a cached plan may refer to the budget
     return { outcome, rows: this.#out.finish().subarray(0, this.#completeBytes) };
   }
 
@@ -198,16 +202,25 @@ class WorkerQuery implements Calls {
     const { formats, chunkBytes } = this.#request;
     const format = resultFormat(columns, formats, environment);
     let acknowledged: Promise<unknown> | undefined;
+    const send = async (): Promise<void> => {
+      await acknowledged; // query-thread/back-pressure
+      acknowledged = this.call({ type: "rows" }, this.#out.finish());
+      this.#out = new ByteWriter(2 * chunkBytes);
+      this.#completeBytes = 0;
+    };
     for (let batch = await rows.next(); batch !== undefined; batch = await rows.next()) {
       for (const row of batch) {
         if (this.#budget.isDue) await this.#budget.pause();
+        if (isLongRow(row)) {
+          if (this.#completeBytes > 0) await send();
+          const bytes = await runSteps(format.values.writeSteps(row, environment), { environment, check: this.#check });
+          await acknowledged;
+          await this.call({ type: "long-row" }, bytes); // so only one of them is in memory
+          continue;
+        }
         format.write(this.#out, row);
         this.#completeBytes = this.#out.length;
-        if (this.#completeBytes < chunkBytes) continue;
-        await acknowledged; // query-thread/back-pressure
-        acknowledged = this.call({ type: "rows" }, this.#out.finish());
-        this.#out = new ByteWriter(2 * chunkBytes);
-        this.#completeBytes = 0;
+        if (this.#completeBytes >= chunkBytes) await send();
       }
     }
   }

@@ -1,6 +1,6 @@
 /**
  * The two encodings in which a query thread returns rows. A client of the wire protocol gets finished DataRow messages.
- * Every other caller needs values, and gets the format of spill files.
+ * Every other caller needs values, and gets the format of spill files. A long row always has that format.
  * Source  PostgreSQL's documentation, section 55.7 (DataRow).
  */
 import type { ByteWriter } from "../../base/bytes.ts";
@@ -20,6 +20,8 @@ const swapped = (value: number): number =>
 export interface ResultFormat {
   write(out: ByteWriter, row: SqlRow): void;
   readAll(bytes: Uint8Array): readonly SqlRow[];
+  /** For long rows. */
+  readonly values: RowFormat;
 }
 
 /** `formats`: as in the Bind message. undefined: the caller needs values. */
@@ -29,9 +31,10 @@ export function resultFormat(
   environment: SqlEnvironment,
 ): ResultFormat {
   const types = columns.map(({ type }) => type);
+  const format = new RowFormat(types, environment.types);
   if (formats === undefined) {
-    const format = new RowFormat(types, environment.types);
     return {
+      values: format,
       write: (out, row) => format.write(out, row),
       readAll: (bytes) => format.readRows(bytes, Number.POSITIVE_INFINITY).rows,
     };
@@ -56,7 +59,7 @@ export function resultFormat(
     out.patchU32(start, swapped(out.length - start));
     environment.budget.spend((out.length - start) * BYTE_WORK);
   };
-  return { write, readAll: dataRowsOf };
+  return { write, readAll: dataRowsOf, values: format };
 }
 
 function dataRowsOf(bytes: Uint8Array): readonly SqlRow[] {

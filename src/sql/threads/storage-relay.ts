@@ -23,7 +23,7 @@ import {
   type Reply,
 } from "./messages.ts";
 
-export type StorageCall = Exclude<Call, { readonly type: "rows" | "progress" }>;
+export type StorageCall = Exclude<Call, { readonly type: "rows" | "long-row" | "progress" }>;
 
 /** The bytes of a `done` reply, if any. */
 export type StorageResult = Uint8Array | undefined | Extract<Reply, "needs-program">;

@@ -7,9 +7,11 @@
  * query-thread/charged. The memory that the thread reports is charged to the session's budget, so the limits of the
  *     statement and of the node cover all threads (sql-budget/memory-limit).
  */
+
 import { Deferred } from "../../base/deferred.ts";
 import type { ThreadPool } from "../../ports/thread-pool.ts";
 import type { BudgetLimit } from "../budget/memory-pool.ts";
+import { runSteps } from "../budget/steps.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -35,7 +37,7 @@ export class ThreadRun implements ThreadUser {
   readonly #format: ResultFormat;
   readonly #storage: StorageRelay;
   /** `id`: the call to acknowledge when the chunk is taken (query-thread/back-pressure). */
-  #chunks: { readonly bytes: Uint8Array; readonly id: number | undefined }[] = [];
+  #chunks: { readonly bytes: Uint8Array; readonly id: number | undefined; readonly isLong?: boolean }[] = [];
   #changed: Deferred<void> | undefined;
   #threadBytes = 0;
   #chargedBytes = 0;
@@ -67,6 +69,7 @@ export class ThreadRun implements ThreadUser {
       this.#execution.check?.();
       while (this.#chunks.length === 0 && this.end === undefined) await this.#wait();
       const chunk = this.#chunks.shift();
+      if (chunk?.isLong === true) return [await this.#readLong(chunk.bytes, chunk.id ?? 0)];
       if (chunk?.id !== undefined) this.#reply(chunk.id, "done", undefined);
       this.#charge();
       if (chunk !== undefined) return this.#format.readAll(chunk.bytes);
@@ -77,6 +80,14 @@ export class ThreadRun implements ThreadUser {
     await this.ended;
     if (this.end?.type === "failed") throw this.end.error;
     return undefined;
+  }
+
+  /** The thread waits meanwhile. */
+  async #readLong(bytes: Uint8Array, id: number): Promise<SqlRow> {
+    this.#charge();
+    const row = await runSteps(this.#format.values.readSteps(bytes, this.#execution.environment), this.#execution);
+    this.#reply(id, "done", undefined);
+    return row;
   }
 
   /** Valid at any time. */
@@ -94,15 +105,17 @@ export class ThreadRun implements ThreadUser {
       return this.#onEnd(message.outcome);
     }
     const { id, call } = message;
-    if (call.type === "rows" && bytes !== undefined) this.#chunks.push({ bytes, id });
-    this.#threadBytes = message.heldBytes;
+    const isLong = call.type === "long-row";
+    if ((call.type === "rows" || isLong) && bytes !== undefined) this.#chunks.push({ bytes, id, isLong });
+    // The thread's memory includes the long row, which is charged here from now on.
+    this.#threadBytes = Math.max(0, message.heldBytes - (isLong ? (bytes?.length ?? 0) : 0));
     try {
       this.#charge();
       this.#execution.check?.();
     } catch (error) {
       return this.#abort(error);
     }
-    if (call.type === "rows") return this.#changed?.resolve();
+    if (call.type === "rows" || isLong) return this.#changed?.resolve();
     if (call.type === "progress") return this.#reply(id, "done", undefined);
     this.#storage.serve(call, bytes).then(
       (result) => (result === "needs-program" ? this.#reply(id, result, undefined) : this.#reply(id, "done", result)),

@@ -1,6 +1,12 @@
 /** Lines of COPY that arrive in pieces. Their meaning in general is compared with PostgreSQL in `test/sql`. */
+
 import { describe, expect, test } from "vitest";
-import { type CopyFormat, CopyParser, formatLine } from "./copy-format.ts";
+import { chunksOf } from "../budget/long-strings.ts";
+import { runToEnd } from "../budget/steps.ts";
+import { LongInput } from "../values/long-input.ts";
+import { testEnvironment } from "../values/testing/test-environment.ts";
+import type { CopyField, CopyFormat } from "./copy-fields.ts";
+import { CopyParser, formatLine, linePieces } from "./copy-format.ts";
 
 const text: CopyFormat = {
   isCsv: false,
@@ -17,10 +23,12 @@ const csv: CopyFormat = { ...text, isCsv: true, delimiter: ",", null: "" };
 
 /** Cut after `size` characters, again and again. */
 function rowsOf(format: CopyFormat, data: string, size: number) {
-  const parser = new CopyParser(format, ["a", "b"]);
+  const parser = new CopyParser(format, ["a", "b"], [], size);
   const rows = [];
   for (let at = 0; at < data.length; at += size) rows.push(...parser.push(data.slice(at, at + size), false));
-  return [...rows, ...parser.push("", true)];
+  const textOf = (field: CopyField) =>
+    field instanceof LongInput ? runToEnd(field.finish(-1, testEnvironment(), size)) : field;
+  return [...rows, ...parser.push("", true)].map((row) => row.map(textOf));
 }
 
 describe("pieces of any size give the same rows", () => {
@@ -70,4 +78,26 @@ test("an empty line is a row of a table without columns", () => {
 
 test("nothing behind the end of the data is read", () => {
   expect(rowsOf(text, "a\tb\n\\.\nmore\n", 3)).toEqual([["a", "b"]]);
+});
+
+describe.each([1, 2, 3, 7, 50])("long-value/same-result: fields in pieces of %d", (size) => {
+  const long = 'é😀\\\t"a,b"\r\n\\N'.repeat(9);
+  test.each([text, csv, { ...csv, escape: "\\", null: "plain" }])("written and read again, format %#", (format) => {
+    for (const row of [
+      [long, null],
+      [null, "\\".repeat(99)],
+      ["plain", `${"x".repeat(99)}\r`],
+      ["", "x".repeat(99)],
+    ]) {
+      const line = formatLine(row, ["a", "b"], format);
+      const pieces = row.map((value) => (value === null ? null : () => chunksOf(value, size)));
+      expect([...linePieces(pieces, ["a", "b"], format)].join("")).toBe(line);
+      expect(rowsOf(format, `${line}${line.slice(0, -1)}\r\n${line.slice(0, -1)}`, size)).toEqual([row, row, row]);
+    }
+  });
+
+  test("the escaped bytes of a character stay together", () => {
+    const escaped = String.raw`\360\237\230\200\xc3\xa9\101\\\x4z`;
+    expect(rowsOf(text, `${escaped.repeat(9)}\t\\N\n`, size)).toEqual([["😀éA\\\x04z".repeat(9), null]]);
+  });
 });

@@ -1,36 +1,18 @@
 /**
  * The text and CSV formats of COPY, in both directions.
- * Source  PostgreSQL's documentation of COPY, section "File Formats"; CopyReadAttributesText() and
- *         CopyReadAttributesCSV() in copyfromparse.c.
+ * Source  PostgreSQL's documentation of COPY, section "File Formats".
  *
- * Input arrives in chunks of any size. A value is a string or null.
+ * Input arrives in chunks of any size. `copy-fields.ts` splits its lines.
  */
-import { mapChunks, replaceEach, TextBuilder } from "../budget/long-strings.ts";
+import { mapChunks, replaceEach } from "../budget/long-strings.ts";
+import { PIECE_LENGTH } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
-import { textOfBytes } from "../values/text-types.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import { type CopyField, type CopyFormat, FIELDS_MAX, isEscaped, LineFields } from "./copy-fields.ts";
 
-export interface CopyFormat {
-  readonly isCsv: boolean;
-  readonly delimiter: string;
-  readonly null: string;
-  readonly quote: string;
-  readonly escape: string;
-  readonly hasHeader: boolean;
-  /** HEADER MATCH: the header must match the column names. */
-  readonly isHeaderMatched?: boolean;
-  /** CSV: the columns of FORCE_QUOTE, FORCE_NOT_NULL, and FORCE_NULL (a quoted null string is still null). */
-  readonly forceQuote: ReadonlySet<string> | "all";
-  readonly forceNotNull: ReadonlySet<string>;
-  readonly forceNull: ReadonlySet<string>;
-}
+/** In characters. Only the header has to be one string, so a longer one indicates an unclosed quote. */
+const HEADER_MAX = 8 * 1024 * 1024;
 
-/** In characters. A fully escaped 1 MiB row needs half of this, so a longer line indicates an unclosed quote. */
-const LINE_MAX = 8 * 1024 * 1024;
-
-/** More columns than any table has. The rest of a longer line is not split, because the line is an error anyway. */
-const FIELDS_MAX = 2_000;
-
-const escapes: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" };
 const written: Readonly<Record<string, string>> = {
   "\b": "\\b",
   "\f": "\\f",
@@ -42,47 +24,78 @@ const written: Readonly<Record<string, string>> = {
 };
 
 const NEEDS_ESCAPE = /[\b\f\n\r\t\v\\]/;
+const ESCAPED = new RegExp(NEEDS_ESCAPE, "g");
 
 export function formatLine(values: readonly (string | null)[], names: readonly string[], format: CopyFormat): string {
   const { delimiter } = format;
   return `${values.map((value, i) => (format.isCsv ? csvField(value, names[i] ?? "", format, values.length) : textField(value, format))).join(delimiter)}\n`;
 }
 
+/** `formatLine` for long values, each of which is a function that returns its pieces. */
+export function* linePieces(
+  values: readonly ((() => Iterable<string>) | null)[],
+  names: readonly string[],
+  format: CopyFormat,
+): Iterable<string> {
+  for (const [i, pieces] of values.entries()) {
+    if (i > 0) yield format.delimiter;
+    if (pieces === null) yield format.null;
+    else if (!format.isCsv) for (const piece of pieces()) yield textField(piece, format);
+    else {
+      let [start, isQuoted] = ["", false];
+      for (const piece of pieces()) {
+        if (start.length <= format.null.length + 2) start += piece;
+        if ((isQuoted = hasSpecial(piece, format))) break;
+        yield ""; // lets the caller pause
+      }
+      isQuoted ||= needsQuotes(start, names[i] ?? "", format, values.length);
+      if (isQuoted) yield format.quote;
+      for (const piece of pieces()) yield isQuoted ? csvEscaped(piece, format) : piece;
+      if (isQuoted) yield format.quote;
+    }
+  }
+  yield "\n";
+}
+
 function textField(value: string | null, format: CopyFormat): string {
   if (value === null) return format.null;
   const { delimiter } = format;
-  if (!NEEDS_ESCAPE.test(value) && !value.includes(delimiter)) return value;
-  const out = new TextBuilder();
-  for (const character of value)
-    out.add(written[character] ?? (character === delimiter ? `\\${character}` : character));
-  return out.finish();
+  const escaped = NEEDS_ESCAPE.test(value) ? replaceEach(value, ESCAPED, (found) => written[found] ?? found) : value;
+  if (!escaped.includes(delimiter)) return escaped;
+  return mapChunks(escaped, (chunk) => chunk.split(delimiter).join(`\\${delimiter}`));
+}
+
+const hasSpecial = (text: string, { delimiter, quote }: CopyFormat): boolean =>
+  text.includes(delimiter) || text.includes(quote) || /[\n\r]/.test(text);
+
+const needsQuotes = (value: string, name: string, format: CopyFormat, count: number): boolean =>
+  format.forceQuote === "all" ||
+  format.forceQuote.has(name) ||
+  value === format.null ||
+  // A line that is only `\.` ends the data in old clients.
+  (count === 1 && value === "\\.") ||
+  hasSpecial(value, format);
+
+function csvEscaped(text: string, { quote, escape }: CopyFormat): string {
+  // Not `replaceAll`, which treats `$` in the replacement specially.
+  const inner = text.split(escape).join(escape + escape);
+  return quote === escape ? inner : inner.split(quote).join(escape + quote);
 }
 
 function csvField(value: string | null, name: string, format: CopyFormat, count: number): string {
-  const { quote, escape, delimiter, forceQuote } = format;
   if (value === null) return format.null;
-  const needs =
-    forceQuote === "all" ||
-    forceQuote.has(name) ||
-    value === format.null ||
-    // A line that is only `\.` ends the data in old clients.
-    (count === 1 && value === "\\.") ||
-    value.includes(delimiter) ||
-    value.includes(quote) ||
-    /[\n\r]/.test(value);
-  if (!needs) return value;
-  const escaped = (chunk: string): string => {
-    // Not `replaceAll`, which treats `$` in the replacement specially.
-    const inner = chunk.split(escape).join(escape + escape);
-    return quote === escape ? inner : inner.split(quote).join(escape + quote);
-  };
-  return quote + mapChunks(value, escaped) + quote;
+  if (!needsQuotes(value, name, format, count)) return value;
+  return format.quote + mapChunks(value, (chunk) => csvEscaped(chunk, format)) + format.quote;
 }
 
 /** Splits a text stream into rows. */
 export class CopyParser {
   readonly #format: CopyFormat;
   readonly #names: readonly string[];
+  readonly #types: readonly SqlType[];
+  readonly #pieceLength: number;
+  /** Set once the incomplete line is long. It has the text before `#head`. */
+  #long: LineFields | undefined;
   /** The scanned start of the incomplete line. Reading from it would copy all of it again for each new chunk. */
   #head = "";
   #rest = "";
@@ -94,31 +107,43 @@ export class CopyParser {
   /** The number of complete lines. After an error, it includes the line that has failed. */
   line = 0;
 
-  constructor(format: CopyFormat, names: readonly string[]) {
+  /** A line is split into fields while it arrives, whenever `pieceLength` more characters are pending. */
+  constructor(
+    format: CopyFormat,
+    names: readonly string[],
+    types: readonly SqlType[] = [],
+    pieceLength: number = PIECE_LENGTH,
+  ) {
+    this.#types = types;
+    this.#pieceLength = pieceLength;
     this.#format = format;
     this.#names = names;
     this.#isHeaderRead = !format.hasHeader;
   }
 
-  /** The length of the incomplete line. */
-  get pendingLength(): number {
+  get #pendingLength(): number {
     return this.#head.length + this.#rest.length;
+  }
+
+  /** The memory of the incomplete line. */
+  get pendingBytes(): number {
+    return 2 * this.#pendingLength + (this.#long?.bytes ?? 0);
   }
 
   /** True if the next character begins the line of a row. */
   get expectsRow(): boolean {
-    return this.#isHeaderRead && !this.#isEnded && this.pendingLength === 0;
+    return this.#isHeaderRead && !this.#isEnded && this.#pendingLength === 0 && this.#long === undefined;
   }
 
   /** Returns the rows of the complete lines. `isLast`: this is the last chunk. */
-  push(text: string, isLast: boolean): (readonly (string | null)[])[] {
-    const rows: (readonly (string | null)[])[] = [];
+  push(text: string, isLast: boolean): (readonly CopyField[])[] {
+    const rows: (readonly CopyField[])[] = [];
     if (this.#isEnded) return rows;
     this.#rest += text;
     let at = 0;
     while (!this.#isEnded) {
       const end = this.#lineEnd();
-      if (end < 0 && (!isLast || at >= this.pendingLength)) break;
+      if (end < 0 && (!isLast || (at >= this.#pendingLength && this.#long === undefined))) break;
       this.line++;
       if (end < 0 && this.#isQuoted) throw new SqlError("22P04", "unterminated CSV quoted field");
       const stop = end < 0 ? this.#rest.length : end;
@@ -126,10 +151,13 @@ export class CopyParser {
       const line = rawLine.endsWith("\r") ? rawLine.slice(0, -1) : rawLine;
       this.#head = "";
       at = stop + 1;
-      if (line === "\\.") this.#isEnded = true;
-      else if (!this.#isHeaderRead) this.#readHeader(line);
+      const long = this.#long;
+      this.#long = undefined;
+      if (long !== undefined) rows.push(long.finish(rawLine));
+      else if (line === "\\.") this.#isEnded = true;
+      else if (!this.#isHeaderRead) this.#readHeader(rawLine, line);
       else if (line === "" && this.#names.length === 0) rows.push([]);
-      else rows.push(this.#format.isCsv ? this.#csvFields(line) : this.#textFields(line));
+      else rows.push(this.#fields(rawLine, line));
       if (end < 0) break;
     }
     // Keep a trailing backslash, because it escapes the first character of the next chunk.
@@ -137,17 +165,24 @@ export class CopyParser {
     this.#head += this.#rest.slice(at, cut);
     this.#rest = this.#rest.slice(cut);
     this.#scanned = Math.max(0, this.#scanned - cut);
-    if (this.#isEnded || this.pendingLength <= LINE_MAX) return rows;
-    this.line++;
-    throw new SqlError("54000", `a line of COPY is longer than ${LINE_MAX} characters`);
+    this.line++; // for an error in the incomplete line
+    if (!this.#isHeaderRead && this.#pendingLength > HEADER_MAX)
+      throw new SqlError("54000", `the header line of COPY is longer than ${HEADER_MAX} characters`);
+    // The end marker with a carriage return has three characters.
+    if (this.#isHeaderRead && !this.#isEnded && this.#head.length > Math.max(3, this.#pieceLength)) {
+      (this.#long ??= this.#newLine()).add(this.#head);
+      this.#head = "";
+    }
+    this.line--;
+    return rows;
   }
 
-  #readHeader(line: string): void {
+  #readHeader(rawLine: string, line: string): void {
     this.#isHeaderRead = true;
-    const { isCsv, isHeaderMatched } = this.#format;
+    const { isHeaderMatched } = this.#format;
     // If lines end with a carriage return alone, this one has all the data, which must not be skipped.
     if (isHeaderMatched !== true && !line.includes("\r")) return;
-    const fields = isCsv ? this.#csvFields(line) : this.#textFields(line);
+    const fields = this.#fields(rawLine, line) as readonly (string | null)[]; // only a line in parts has others
     if (isHeaderMatched !== true) return;
     const { length } = this.#names;
     if (fields.length !== length)
@@ -184,86 +219,13 @@ export class CopyParser {
     return -1;
   }
 
-  #textFields(line: string): readonly (string | null)[] {
-    const { delimiter } = this.#format;
-    if (!line.includes("\\") && !line.includes("\r"))
-      return line.split(delimiter, FIELDS_MAX).map((field) => (field === this.#format.null ? null : field));
-    const fields: string[] = [];
-    let from = 0;
-    for (let i = 0; i < line.length && fields.length < FIELDS_MAX; i++) {
-      if (line[i] === "\\") {
-        if (line[++i] === ".") throw new SqlError("22P04", "end-of-copy marker corrupt");
-      } else if (line[i] === "\r") throw carriageReturn("literal", 'Use "\\r" to represent a carriage return.');
-      else if (line[i] === delimiter) {
-        fields.push(line.slice(from, i));
-        from = i + 1;
-      }
-    }
-    fields.push(line.slice(from));
-    return fields.map((field) => (field === this.#format.null ? null : unescaped(field)));
+  #fields(rawLine: string, line: string): readonly CopyField[] {
+    const { isCsv, delimiter } = this.#format;
+    if (isCsv || line.includes("\\") || line.includes("\r")) return this.#newLine().finish(rawLine);
+    return line.split(delimiter, FIELDS_MAX).map((field) => (field === this.#format.null ? null : field));
   }
 
-  #csvFields(line: string): readonly (string | null)[] {
-    const { delimiter, quote, escape, forceNotNull, forceNull } = this.#format;
-    const fields: (string | null)[] = [];
-    let value = "";
-    let isQuoted = false;
-    let wasQuoted = false;
-    const push = (): void => {
-      const name = this.#names[fields.length] ?? "";
-      const isNull = value === this.#format.null && (wasQuoted ? forceNull.has(name) : !forceNotNull.has(name));
-      fields.push(isNull ? null : value);
-      value = "";
-      wasQuoted = false;
-    };
-    // Data is appended in runs. A string built character by character takes 32 bytes for each.
-    let from = 0;
-    const skip = (at: number): void => {
-      value += line.slice(from, at);
-      from = at + 1;
-    };
-    for (let i = 0; i < line.length && fields.length < FIELDS_MAX; i++) {
-      const character = line[i];
-      if (isQuoted && character === escape && (line[i + 1] === quote || line[i + 1] === escape)) skip(i++);
-      else if (character === quote) {
-        skip(i);
-        isQuoted = !isQuoted;
-        wasQuoted = true;
-      } else if (!isQuoted && character === delimiter) {
-        skip(i);
-        push();
-      } else if (!isQuoted && character === "\r") throw carriageReturn("unquoted", "Quote a value that has one.");
-    }
-    skip(line.length);
-    push();
-    return fields;
+  #newLine(): LineFields {
+    return new LineFields(this.#format, this.#names, this.#types);
   }
-}
-
-const carriageReturn = (kind: string, hint: string): SqlError =>
-  new SqlError("22P04", `${kind} carriage return found in data`, { hint: `${hint} End lines with LF or CRLF.` });
-
-/** A line break after a backslash belongs to the value. Two backslashes are one literal backslash. */
-function isEscaped(text: string, at: number): boolean {
-  let from = at;
-  while (text[from - 1] === "\\") from--;
-  return (at - from) % 2 === 1;
-}
-
-/** Decodes `\t`, `\\`, and octal and hexadecimal byte escapes: `\303\251` is é. */
-export function unescaped(field: string): string {
-  if (!field.includes("\\")) return field;
-  return replaceEach(
-    field,
-    /((?:\\(?:x[0-9a-fA-F]{1,2}|[0-7]{1,3}))+)|\\([^]?)/g,
-    (_, bytes: string | undefined, code: string) => {
-      if (bytes === undefined) return escapes[code] ?? code;
-      const numbers = bytes.slice(1).split("\\");
-      return textOfBytes(
-        Uint8Array.from(numbers, (number) =>
-          number.startsWith("x") ? Number.parseInt(number.slice(1), 16) : Number.parseInt(number, 8),
-        ),
-      );
-    },
-  );
 }

@@ -15,7 +15,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import { DECLINED, type TextConverter, textConverter } from "../values/stored-text.ts";
 import { writeStored } from "../values/stored-value.ts";
 import { textOfBytes } from "../values/text-types.ts";
-import { type CopyFormat, unescaped } from "./copy-format.ts";
+import { type CopyFormat, unescaped } from "./copy-fields.ts";
 
 /** Longer rows are left to the loader. */
 const ROW_BYTES_MAX = 60_000;

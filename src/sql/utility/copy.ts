@@ -6,7 +6,8 @@
 import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
 import { LONG_WORK } from "../budget/budget.ts";
 import { checkRowLength } from "../budget/size-limits.ts";
-import type { CopyInResult, CopyOutResult } from "../contract/sql-session.ts";
+import { PIECE_LENGTH, runSteps } from "../budget/steps.ts";
+import type { CopyInResult, CopyOutResult, LongLine } from "../contract/sql-session.ts";
 import { copiedColumns, TableLoader } from "../dml/table-loader.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
@@ -16,9 +17,13 @@ import type { StatementRun } from "../state/portal.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { booleanOption } from "../syntax/option-value.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import { LongInput } from "../values/long-input.ts";
+import { isLongRow, textPieces } from "../values/long-output.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
 import type { SqlRow } from "../values/sql-row.ts";
-import { type CopyFormat, CopyParser, formatLine } from "./copy-format.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import type { CopyFormat } from "./copy-fields.ts";
+import { CopyParser, formatLine, linePieces } from "./copy-format.ts";
 import { CopyLines } from "./copy-lines.ts";
 import { Utf8Decoder } from "./utf8-decoder.ts";
 
@@ -47,7 +52,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
   const { columns, types } = loader;
   const names = columns.map(({ name }) => name);
   checkForced(format, names);
-  const parser = new CopyParser(format, names);
+  const parser = new CopyParser(format, names, types);
   const decoder = new Utf8Decoder();
   const whereOf = (line: number): string => `COPY ${loader.table.name}, line ${line + 1}`;
   /** The size of the incomplete line, which stays in memory until the client sends more. */
@@ -76,6 +81,20 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
       return await add(bytes?.subarray(cut));
     }
     const first = parser.line - lines.length;
+    const whereIn = (error: unknown, r: number, i: number, shown: string): unknown =>
+      error instanceof SqlError
+        ? error.with({ where: `${whereOf(first + r)}, column ${columns[i]?.name ?? ""}${shown}` })
+        : error;
+    // Only the first line can have begun in an earlier call.
+    const long: SqlValue[] = [];
+    for (const [i, field] of lines[0]?.length === columns.length ? lines[0].entries() : []) {
+      if (!(field instanceof LongInput)) continue;
+      charge(heldBytes + field.bytes);
+      const steps = field.finish(columns[i]?.typmod ?? -1, environment, PIECE_LENGTH);
+      long[i] = await runSteps(steps, { environment, check: () => session.check() }).catch((error: unknown) => {
+        throw whereIn(error, 0, i, "");
+      });
+    }
     const rows = lines.map((fields, r): SqlRow => {
       if (fields.length !== columns.length) {
         const where = whereOf(first + r);
@@ -84,18 +103,16 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
         throw new SqlError("22P04", `missing data for column "${columns[fields.length]?.name ?? ""}"`, { where });
       }
       return fields.map((field, i) => {
-        if (field === null) return null;
+        if (typeof field !== "string") return field && (long[i] ?? null);
         try {
           return types[i]?.parse(field, columns[i]?.typmod ?? -1, environment) ?? null;
         } catch (error) {
-          if (!(error instanceof SqlError)) throw error;
-          const where = `${whereOf(first + r)}, column ${columns[i]?.name ?? ""}: "${field.slice(0, 100)}"`;
-          throw error.with({ where });
+          throw whereIn(error, r, i, `: "${field.slice(0, 100)}"`);
         }
       });
     });
     await loader.add(rows, (r) => whereOf(first + r));
-    charge(2 * parser.pendingLength);
+    charge(parser.pendingBytes);
   };
   const lines = CopyLines.supports(format, loader) ? new CopyLines(format, loader) : undefined;
   const write = async (bytes: Uint8Array): Promise<void> => {
@@ -162,6 +179,15 @@ async function copyOut(
   /** Rows of a batch that did not fit into one step. */
   let rest: readonly SqlRow[] | undefined;
   let header = format.hasHeader ? formatLine(names, names, { ...format, forceQuote: new Set() }) : "";
+  const longLine =
+    (row: SqlRow): LongLine =>
+    (environment) => {
+      const values = columns.map(({ type }, i) => {
+        const value = row[i] ?? null;
+        return value === null ? null : () => textPieces(value, type, environment, PIECE_LENGTH);
+      });
+      return linePieces(values, names, format);
+    };
   return {
     type: "copy-out",
     isBinary: false,
@@ -172,11 +198,16 @@ async function copyOut(
         const batch = next instanceof Promise ? await next : next;
         if (batch === undefined && header === "") return undefined;
         const { environment } = session;
-        const lines = header === "" ? [] : [header];
+        const lines: (string | LongLine)[] = header === "" ? [] : [header];
         header = "";
         const { budget } = environment;
         let used = 0;
         for (const row of batch ?? []) {
+          if (isLongRow(row)) {
+            lines.push(longLine(row));
+            used++;
+            break;
+          }
           const values = row.map((value, i) =>
             value === null ? null : (columns[i]?.type.textOf(value, environment) ?? null),
           );

@@ -2,20 +2,25 @@
  * The text of arrays: `{1,NULL,"a b"}`, `{{1,2},{3,4}}`, `[2:3]={5,6}`.
  * Source  PostgreSQL 15, src/backend/utils/adt/arrayfuncs.c, array_in() and array_out().
  */
+import type { Budget } from "../budget/budget.ts";
 import { mapChunks, unescaped } from "../budget/long-strings.ts";
 import { checkItemCount, joinChecked } from "../budget/size-limits.ts";
+import { runToEnd, type Steps } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { skipSpaces, trimSpacesEnd } from "./ascii.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";
 import { trimTrailing } from "./text-order.ts";
+import { ELEMENT_BYTES } from "./value-size.ts";
 
 const DIMENSIONS_MAX = 6;
 
-const needsQuotes = (text: string): boolean =>
-  text === "" || /[{}",\\ \t-\r]/.test(text) || (text.length === 4 && text.toLowerCase() === "null");
+const SPECIAL = /[{}",\\ \t-\r]/;
 
-const quoted = (text: string): string =>
-  needsQuotes(text) ? `"${mapChunks(text, (piece) => piece.replace(/["\\]/g, "\\$&"))}"` : text;
+const needsQuotes = (text: string): boolean =>
+  text === "" || SPECIAL.test(text) || (text.length === 4 && text.toLowerCase() === "null");
+
+const escaped = (piece: string): string => piece.replace(/["\\]/g, "\\$&");
+const quoted = (text: string): string => (needsQuotes(text) ? `"${mapChunks(text, escaped)}"` : text);
 
 export function arrayText(array: SqlArray, itemText: (item: SqlValue) => string): string {
   if (array.lengths.length === 0) return "{}";
@@ -26,13 +31,43 @@ export function arrayText(array: SqlArray, itemText: (item: SqlValue) => string)
     for (let i = 0; i < parts.length; i += length) lists.push(`{${joinChecked(parts.slice(i, i + length), ",")}}`);
     parts = lists;
   }
-  const hasDefaultBounds = array.lowerBounds.every((bound) => bound === 1);
-  if (hasDefaultBounds) return parts.join("");
+  return boundsText(array) + parts.join("");
+}
+
+/** `arrayText` for a long array. An empty piece marks work without output. */
+export function* arrayPieces(array: SqlArray, itemPieces: (item: SqlValue) => Iterable<string>): Iterable<string> {
+  const strides = array.lengths.map((_, i) => array.lengths.slice(i).reduce((product, length) => product * length));
+  const levelsAt = (position: number): number => strides.filter((stride) => position % stride === 0).length;
+  for (const [i, item] of array.items.entries()) {
+    const levels = levelsAt(i);
+    yield (i === 0 ? boundsText(array) : `${"}".repeat(levels)},`) + "{".repeat(levels);
+    const [first = "", second] = item === null ? [] : itemPieces(item);
+    if (second === undefined) {
+      yield item === null ? "NULL" : quoted(first);
+      continue;
+    }
+    let isQuoted = false;
+    let start = "";
+    for (const piece of itemPieces(item)) {
+      if (start.length < 5) start += piece;
+      if ((isQuoted = SPECIAL.test(piece))) break;
+      yield "";
+    }
+    isQuoted ||= needsQuotes(start);
+    if (isQuoted) yield '"';
+    for (const piece of itemPieces(item)) yield isQuoted ? escaped(piece) : piece;
+    if (isQuoted) yield '"';
+  }
+  yield array.items.length === 0 ? "{}" : "}".repeat(strides.length);
+}
+
+function boundsText(array: SqlArray): string {
+  if (array.lowerBounds.every((bound) => bound === 1)) return "";
   const bounds = array.lengths.map((length, i) => {
     const from = array.lowerBounds[i] ?? 1;
     return `[${from}:${from + length - 1}]`;
   });
-  return `${bounds.join("")}=${parts.join("")}`;
+  return `${bounds.join("")}=`;
 }
 
 interface Item {
@@ -40,8 +75,19 @@ interface Item {
   readonly isQuoted: boolean;
 }
 
+/** How a long array is parsed: in pieces of about `size` characters. */
+interface Pieces {
+  readonly budget: Budget | undefined;
+  readonly size: number;
+}
+
+const ONE_PIECE: Pieces = { budget: undefined, size: Number.POSITIVE_INFINITY };
+
 /** Reads the items as text first. `parseItem` is called for all but NULL. */
-export function parseArray(text: string, parseItem: (text: string) => SqlValue): SqlArray {
+export const parseArray = (text: string, parseItem: (text: string) => SqlValue): SqlArray =>
+  runToEnd(arraySteps(text, parseItem, ONE_PIECE));
+
+export function* arraySteps(text: string, parseItem: (text: string) => SqlValue, pieces: Pieces): Steps<SqlArray> {
   const malformed = (detail: string): SqlError =>
     new SqlError("22P02", `malformed array literal: "${text}"`, { detail });
   let at = skipSpaces(text);
@@ -54,16 +100,21 @@ export function parseArray(text: string, parseItem: (text: string) => SqlValue):
         : 'Array value must start with "{" or dimension information.',
     );
   }
-  const { items, lengths, end } = new ArrayReader(text, at, malformed).read();
+  const { items, lengths, end } = yield* new ArrayReader(text, at, malformed, pieces).read();
   if (skipSpaces(text, end) < text.length) throw malformed("Junk after closing right brace.");
   if (bounds.length > 0) {
     const isSame =
       lengths.length === bounds.lengths.length && lengths.every((length, i) => length === bounds.lengths[i]);
     if (!isSame) throw malformed("Specified array dimensions do not match array contents.");
   }
-  const values = items.map((item) =>
-    !item.isQuoted && item.text.length === 4 && item.text.toLowerCase() === "null" ? null : parseItem(item.text),
-  );
+  const values: SqlValue[] = [];
+  let work = 0;
+  for (const { text: item, isQuoted } of items) {
+    values.push(!isQuoted && item.length === 4 && item.toLowerCase() === "null" ? null : parseItem(item));
+    if ((work += item.length + 1) < pieces.size) continue;
+    work = 0;
+    yield 0;
+  }
   return new SqlArray(values, lengths, bounds.length > 0 ? bounds.lowerBounds : undefined);
 }
 
@@ -108,22 +159,28 @@ export function checkDimensions(count: number): void {
 class ArrayReader {
   readonly #text: string;
   readonly #malformed: (detail: string) => SqlError;
+  readonly #pieces: Pieces;
   #at: number;
 
-  constructor(text: string, at: number, malformed: (detail: string) => SqlError) {
+  constructor(text: string, at: number, malformed: (detail: string) => SqlError, pieces: Pieces) {
+    this.#pieces = pieces;
     this.#text = text;
     this.#at = at;
     this.#malformed = malformed;
   }
 
   /** Not recursive: `counts` has the member count so far of each open list, `lengths` that of closed lists. */
-  read(): { readonly items: readonly Item[]; readonly lengths: readonly number[]; readonly end: number } {
+  *read(): Steps<{ readonly items: readonly Item[]; readonly lengths: readonly number[]; readonly end: number }> {
     const items: Item[] = [];
     const counts: number[] = [];
     const lengths: (number | undefined)[] = [];
     let itemDepth: number | undefined;
     let last: "start" | "open" | "member" | "comma" = "start";
-    for (;;) {
+    for (let pausedAt = 0, charged = 0; ; ) {
+      if (this.#at - pausedAt >= this.#pieces.size) {
+        yield (items.length - charged) * ELEMENT_BYTES;
+        [pausedAt, charged] = [this.#at, items.length];
+      }
       this.#at = skipSpaces(this.#text, this.#at);
       const character = this.#text[this.#at];
       if (character === undefined) throw this.#malformed("Unexpected end of input.");
@@ -171,7 +228,10 @@ class ArrayReader {
   }
 
   #item(): Item {
-    const pattern = this.#text[this.#at] === '"' ? /"([^"\\]*(?:\\[^][^"\\]*)*)"/y : /((?:[^"\\{},]|\\[^])+)/y;
+    const pattern =
+      this.#text[this.#at] === '"'
+        ? /"([^"\\]*(?:\\[^][^"\\]*)*)"/y
+        : /((?:[^"\\{},]|\\[^])[^"\\{},]*(?:\\[^][^"\\{},]*)*)/y;
     pattern.lastIndex = this.#at;
     const match = pattern.exec(this.#text);
     const isQuoted = this.#text[this.#at] === '"';
@@ -184,6 +244,8 @@ class ArrayReader {
     const backslashes = end - trimTrailing(raw.slice(0, end), "\\").length;
     if (backslashes % 2 === 1) end++; // an escaped space belongs to the element
     const text = raw.slice(0, end);
-    return { text: unescaped(text), isQuoted: true };
+    const { budget, size } = this.#pieces;
+    const isLong = budget !== undefined && text.length > size;
+    return { text: isLong ? budget.watched(0, () => unescaped(text), text.length) : unescaped(text), isQuoted: true };
   }
 }

@@ -1,11 +1,14 @@
 /** Builds the array type of an element type. */
+
 import { ByteReader } from "../../base/bytes.ts";
 import { checkItemCount } from "../budget/size-limits.ts";
+import { runToEnd, type Steps } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { arrayText, boundTooLarge, checkDimensions, parseArray } from "./array-text.ts";
 import { defineType, invalidBinary } from "./define-type.ts";
 import type { SqlType } from "./sql-type.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";
+import { ELEMENT_BYTES } from "./value-size.ts";
 
 export function arrayTypeOf(element: SqlType): SqlType {
   const type = defineType({
@@ -27,7 +30,7 @@ export function arrayTypeOf(element: SqlType): SqlType {
         value.items.map((item) => (item === null ? null : element.binaryOf(item, environment))),
       ),
     readBinary: (bytes, typmod, environment) =>
-      readArray(bytes, element.oid, (item) => element.readBinary(item, typmod, environment)),
+      runToEnd(binaryArraySteps(bytes, element.oid, (item) => element.readBinary(item, typmod, environment))),
     compare: (a: SqlArray, b: SqlArray) => compareArrays(a, b, element),
     keyOf: (value: SqlArray) => keyOfArray(value, element),
     coerce: (value: SqlArray, typmod, isExplicit) =>
@@ -108,13 +111,13 @@ function keyOfArray(value: SqlArray, element: SqlType): string {
 
 const HEADER_BYTES = 12;
 
-function arrayBytes(value: SqlArray, elementOid: number, items: readonly (Uint8Array | null)[]): Uint8Array {
+/** The binary format before the first element, followed by `room` more bytes. */
+export function arrayHeader(value: SqlArray, elementOid: number, room = 0): Uint8Array {
   const dimensions = value.lengths.length;
-  const size = items.reduce((sum, item) => sum + 4 + (item?.length ?? 0), HEADER_BYTES + 8 * dimensions);
-  const bytes = new Uint8Array(size);
+  const bytes = new Uint8Array(HEADER_BYTES + 8 * dimensions + room);
   const view = new DataView(bytes.buffer);
   view.setInt32(0, dimensions);
-  view.setInt32(4, items.includes(null) ? 1 : 0);
+  view.setInt32(4, value.items.includes(null) ? 1 : 0);
   view.setUint32(8, elementOid);
   let at = HEADER_BYTES;
   for (const [i, length] of value.lengths.entries()) {
@@ -122,6 +125,14 @@ function arrayBytes(value: SqlArray, elementOid: number, items: readonly (Uint8A
     view.setInt32(at + 4, value.lowerBounds[i] ?? 1);
     at += 8;
   }
+  return bytes;
+}
+
+function arrayBytes(value: SqlArray, elementOid: number, items: readonly (Uint8Array | null)[]): Uint8Array {
+  const size = items.reduce((sum, item) => sum + 4 + (item?.length ?? 0), 0);
+  const bytes = arrayHeader(value, elementOid, size);
+  const view = new DataView(bytes.buffer);
+  let at = bytes.length - size;
   for (const item of items) {
     view.setInt32(at, item?.length ?? -1);
     at += 4;
@@ -132,7 +143,13 @@ function arrayBytes(value: SqlArray, elementOid: number, items: readonly (Uint8A
   return bytes;
 }
 
-function readArray(bytes: Uint8Array, elementOid: number, readItem: (bytes: Uint8Array) => SqlValue): SqlArray {
+/** Reads the binary format, in pieces of about `size` bytes. */
+export function* binaryArraySteps(
+  bytes: Uint8Array,
+  elementOid: number,
+  readItem: (bytes: Uint8Array) => SqlValue,
+  size: number = Number.POSITIVE_INFINITY,
+): Steps<SqlArray> {
   const reader = new ByteReader(bytes);
   const int32 = (): number => {
     if (reader.remaining < 4) throw new SqlError("08P01", "insufficient data left in message");
@@ -161,7 +178,11 @@ function readArray(bytes: Uint8Array, elementOid: number, readItem: (bytes: Uint
   for (const [i, from] of lowerBounds.entries())
     if (from + (lengths[i] ?? 0) > 2_147_483_647) throw boundTooLarge(from);
   const items: SqlValue[] = [];
-  for (let i = 0; i < count; i++) {
+  for (let i = 0, pausedAt = 0, charged = 0; i < count; i++) {
+    if (reader.offset - pausedAt >= size) {
+      yield reader.offset - pausedAt + (i - charged) * ELEMENT_BYTES;
+      [pausedAt, charged] = [reader.offset, i];
+    }
     const length = int32();
     if (length < -1 || length > reader.remaining) throw invalidBinary("insufficient data left in message");
     items.push(length === -1 ? null : readItem(reader.raw(length)));

@@ -2,12 +2,14 @@
  * Parses JSON for json and jsonb. Numbers stay exact, and errors match PostgreSQL's.
  * Source  RFC 8259; PostgreSQL 15, src/common/jsonapi.c, for what is rejected and how.
  */
+import type { Budget } from "../budget/budget.ts";
+import type { Steps } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { jsonObject } from "./jsonb-order.ts";
 import { parseNumeric } from "./numeric-text.ts";
 import type { JsonNode } from "./sql-value.ts";
 
-/** Each level uses a few stack frames. PostgreSQL fails at about the same depth with the same error. */
+/** Functions on the tree are recursive. PostgreSQL fails at about the same depth with the same error. */
 const DEPTH_MAX = 3_000;
 /** The budget estimates work from the length of the input, but expanding `1e131071` takes milliseconds. */
 const CHEAP_EXPONENT_MAX = 400;
@@ -32,11 +34,24 @@ const escapes: Readonly<Record<string, string>> = {
   t: "\t",
 };
 
+/** The average memory of a value in a tree, with its key, and without the characters of its strings. */
+export const JSON_NODE_BYTES = 100;
+
+/** An array or an object that has not ended yet. */
+interface Container {
+  /** That of the member being read. undefined in an array. */
+  key: string | undefined;
+  readonly items: JsonNode[];
+  readonly members: (readonly [string, JsonNode])[];
+}
+
 class JsonParser {
+  /** The number of values so far. */
+  nodes = 0;
   readonly #text: string;
   readonly #keepsEscapes: boolean;
   #at = 0;
-  #depth = 0;
+  #open: Container[] = [];
   #exponents = 0;
 
   /** `keepsEscapes`: only the form of `\u` escapes and of numbers is checked. */
@@ -45,11 +60,55 @@ class JsonParser {
     this.#text = text;
   }
 
+  /** Continues for at least `length` characters. Returns undefined until it has reached the end. */
+  advance(length: number): JsonNode | undefined {
+    const text = this.#text;
+    const open = this.#open;
+    for (const end = this.#at + length; this.#at < end; ) {
+      let value = this.#begin();
+      this.nodes++;
+      while (value !== undefined) {
+        this.#skip();
+        const container = open[open.length - 1];
+        if (container === undefined) {
+          if (this.#at < text.length) throw this.#expected("Expected end of input");
+          return value;
+        }
+        const { key, items, members } = container;
+        if (!this.#keepsEscapes) {
+          if (key === undefined) items.push(value);
+          else members.push([key, value]);
+        }
+        const next = text[this.#at];
+        const close = key === undefined ? "]" : "}";
+        if (next !== "," && next !== close) throw this.#expected(`Expected "," or "${close}"`);
+        this.#at++;
+        if (next === ",") {
+          if (key !== undefined) container.key = this.#key("Expected string");
+          break;
+        }
+        open.pop();
+        value = key === undefined ? items : jsonObject(members);
+      }
+    }
+    return undefined;
+  }
+
   parse(): JsonNode {
-    const value = this.#value("Expected JSON value");
-    this.#skip();
-    if (this.#at < this.#text.length) throw this.#expected("Expected end of input");
-    return value;
+    return this.advance(Number.POSITIVE_INFINITY) ?? null; // it does not stop before the end
+  }
+
+  /** Returns a function that restores the current state, because an interrupted `advance` may be retried. */
+  checkpoint(): () => void {
+    const [at, exponents, nodes] = [this.#at, this.#exponents, this.nodes];
+    const saved = this.#open.map((it) => ({ ...it, count: it.items.length + it.members.length }));
+    return () => {
+      [this.#at, this.#exponents, this.nodes] = [at, exponents, nodes];
+      this.#open = saved.map(({ key, items, members, count }) => {
+        (key === undefined ? items : members).length = count;
+        return { key, items, members };
+      });
+    };
   }
 
   #skip(): void {
@@ -59,14 +118,15 @@ class JsonParser {
     this.#at += space.exec(this.#text)?.[0].length ?? 0;
   }
 
-  #value(expectation: string): JsonNode {
+  /** Reads a value, or returns undefined after the start of a container that has members. */
+  #begin(): JsonNode | undefined {
     this.#skip();
-    const text = this.#text;
-    switch (text[this.#at]) {
+    const expectation = "Expected JSON value";
+    switch (this.#text[this.#at]) {
       case "{":
-        return this.#object();
+        return this.#enter("}");
       case "[":
-        return this.#array();
+        return this.#enter("]");
       case '"':
         return this.#string();
       case "t":
@@ -106,55 +166,26 @@ class JsonParser {
     return value;
   }
 
-  #enter(): void {
-    if (++this.#depth > DEPTH_MAX) throw new SqlError("54001", "stack depth limit exceeded");
+  #enter(close: "]" | "}"): JsonNode | undefined {
+    if (this.#open.length >= DEPTH_MAX) throw new SqlError("54001", "stack depth limit exceeded");
     this.#at++;
+    this.#skip();
+    if (this.#text[this.#at] === close) {
+      this.#at++;
+      return close === "]" ? [] : jsonObject([]);
+    }
+    this.#open.push({ key: close === "]" ? undefined : this.#key('Expected string or "}"'), items: [], members: [] });
+    return undefined;
   }
 
-  #object(): JsonNode {
-    this.#enter();
-    const members: (readonly [string, JsonNode])[] = [];
+  #key(expectation: string): string {
     this.#skip();
-    if (this.#text[this.#at] === "}") this.#at++;
-    else {
-      for (;;) {
-        this.#skip();
-        if (this.#text[this.#at] !== '"') {
-          throw this.#expected(members.length === 0 ? 'Expected string or "}"' : "Expected string");
-        }
-        const key = this.#string();
-        this.#skip();
-        if (this.#text[this.#at] !== ":") throw this.#expected('Expected ":"');
-        this.#at++;
-        members.push([key, this.#value("Expected JSON value")]);
-        this.#skip();
-        const next = this.#text[this.#at];
-        if (next !== "," && next !== "}") throw this.#expected('Expected "," or "}"');
-        this.#at++;
-        if (next === "}") break;
-      }
-    }
-    this.#depth--;
-    return jsonObject(members);
-  }
-
-  #array(): JsonNode {
-    this.#enter();
-    const items: JsonNode[] = [];
+    if (this.#text[this.#at] !== '"') throw this.#expected(expectation);
+    const key = this.#string();
     this.#skip();
-    if (this.#text[this.#at] === "]") this.#at++;
-    else {
-      for (;;) {
-        items.push(this.#value("Expected JSON value"));
-        this.#skip();
-        const next = this.#text[this.#at];
-        if (next !== "," && next !== "]") throw this.#expected('Expected "," or "]"');
-        this.#at++;
-        if (next === "]") break;
-      }
-    }
-    this.#depth--;
-    return items;
+    if (this.#text[this.#at] !== ":") throw this.#expected('Expected ":"');
+    this.#at++;
+    return key;
   }
 
   #string(): string {
@@ -267,6 +298,24 @@ function context(text: string, end: number): string {
 
 export function parseJson(text: string): JsonNode {
   return new JsonParser(text).parse();
+}
+
+/** `parseJson` or `checkJson` in pieces of about `size` characters. One string or number has to fit in a step. */
+export function* jsonSteps(text: string, type: "json" | "jsonb", budget: Budget, size: number): Steps<JsonNode> {
+  const parser = new JsonParser(text, type === "json");
+  for (;;) {
+    const [restore, before] = [parser.checkpoint(), parser.nodes];
+    const root = budget.watched(
+      0,
+      () => {
+        restore();
+        return parser.advance(size);
+      },
+      size,
+    );
+    if (root !== undefined) return root;
+    yield type === "json" ? 0 : (parser.nodes - before) * JSON_NODE_BYTES;
+  }
 }
 
 /** Validates a json value, which stores its text. `JSON.parse` is fastest, and our parser produces the error. */

@@ -68,6 +68,16 @@ export function writeKey(out: ByteWriter, value: SqlValue, column: KeyColumn, ty
 let scratch = new ByteWriter(256);
 const SCRATCH_BYTES_MAX = 64 * 1024;
 
+/** Far above the longest key that can be stored. */
+const VALUE_LENGTH_MAX = 1024 * 1024;
+
+/** The rest of a longer value cannot change its order among stored keys, and encoding it would block the event loop. */
+function truncated(value: SqlValue, { type }: KeyColumn): SqlValue {
+  if (typeof value === "string")
+    return value.length > VALUE_LENGTH_MAX && type.representation === "text" ? value.slice(0, VALUE_LENGTH_MAX) : value;
+  return value instanceof Uint8Array && value.length > VALUE_LENGTH_MAX ? value.subarray(0, VALUE_LENGTH_MAX) : value;
+}
+
 /** Encodes the leading columns of an index key after `prefix`. More columns may follow. */
 export function encodeKey(
   values: readonly SqlValue[],
@@ -77,7 +87,10 @@ export function encodeKey(
 ): Uint8Array {
   const out = scratch.clear().raw(prefix);
   // i is below both lengths
-  for (let i = 0; i < values.length; i++) writeKey(out, values[i] as SqlValue, columns[i] as KeyColumn, types);
+  for (let i = 0; i < values.length; i++) {
+    const column = columns[i] as KeyColumn;
+    writeKey(out, truncated(values[i] as SqlValue, column), column, types);
+  }
   const bytes = new Uint8Array(out.length);
   out.copyTo(bytes, 0);
   if (out.length > SCRATCH_BYTES_MAX) scratch = new ByteWriter(256);

@@ -2,6 +2,7 @@
 
 import { BYTE_WORK, LONG_WORK, limitErrorOf } from "../budget/budget.ts";
 import { checkLength } from "../budget/size-limits.ts";
+import { LONG_VALUE_LENGTH } from "../budget/steps.ts";
 import type { SqlType } from "./sql-type.ts";
 import type { SqlValue } from "./sql-value.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
@@ -33,6 +34,7 @@ export function meteredFormats(type: Formats & Pick<SqlType, "representation" | 
         work < LONG_WORK
           ? read(input, typmod, environment)
           : budget.watched(length, () => checked(read(input, typmod, environment)), work);
+      if (value === input && length > LONG_VALUE_LENGTH) return value; // its owner has charged it
       const size = sizeOf(value); // 1e100000 is short
       budget.created(size, work < LONG_WORK ? work + size * byteWork : 0);
       return value;

@@ -115,7 +115,7 @@ function wideBytes(value: bigint): Uint8Array {
   return parseHex(hex.padStart(Math.max(18, hex.length + (hex.length % 2)), "0"));
 }
 
-function writePart(out: ByteWriter, item: SqlValue, type: SqlType, types: SqlTypes): void {
+export function writePart(out: ByteWriter, item: SqlValue, type: SqlType, types: SqlTypes): void {
   if (item === null) {
     out.varint(0);
     return;
@@ -146,9 +146,9 @@ function writeRecord(out: ByteWriter, record: SqlRecord, declared: SqlType, type
   }
 }
 
-const NODE = { null: 0, false: 1, true: 2, string: 3, number: 4, list: 5, object: 6 } as const;
+export const NODE = { null: 0, false: 1, true: 2, string: 3, number: 4, list: 5, object: 6 } as const;
 
-function writeNode(out: ByteWriter, node: JsonNode): void {
+export function writeNode(out: ByteWriter, node: JsonNode): void {
   if (node === null) out.u8(NODE.null);
   else if (typeof node === "boolean") out.u8(node ? NODE.true : NODE.false);
   else if (typeof node === "string") out.u8(NODE.string).text(node);
@@ -307,7 +307,7 @@ function readRecord(reader: ByteReader, declared: readonly CompositeField[] | un
   return new SqlRecord(fields, typeOids, names.length === 0 ? undefined : names);
 }
 
-function readNode(reader: ByteReader): JsonNode {
+export function readNode(reader: ByteReader): JsonNode {
   const kind = reader.u8();
   switch (kind) {
     case NODE.null:

@@ -35,6 +35,13 @@ function longText(bytes: Uint8Array): string {
   }
 }
 
+/** The start of the first character at or after `from`, or the end. Invalid UTF-8 is split anywhere. */
+export function characterBoundary(bytes: Uint8Array, from: number): number {
+  let at = Math.min(from, bytes.length);
+  while (at < from + 3 && (bytes[at] ?? 0) >> 6 === 2) at++;
+  return at;
+}
+
 /** The length of a valid prefix that ends shortly before the first error. Decoding one character at a time is slow. */
 function validPrefix(bytes: Uint8Array): number {
   for (let at = 0, end = 4_096; ; at = end, end += 4_096) {

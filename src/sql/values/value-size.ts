@@ -9,6 +9,9 @@ import { checkItemCount, checkLength, ITEM_BYTES, VALUE_BYTES_MAX } from "../bud
 import { Numeric } from "./numeric.ts";
 import { Jsonb, type JsonNode, SqlArray, SqlRecord, type SqlValue } from "./sql-value.ts";
 
+/** The memory of an array element in addition to its size. */
+export const ELEMENT_BYTES = 32;
+
 /** Returns a value that was just built, unless it is too large. */
 export function checked<T extends SqlValue>(value: T): T {
   if (value instanceof SqlArray) checkItemCount(value.items.length);

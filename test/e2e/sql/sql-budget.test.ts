@@ -34,13 +34,13 @@ test("no statement ends a node, blocks it, or keeps the catalog from other sessi
   const run = await connect(leader);
   const before = await leader.status(30_000);
 
-  expect(await run("SELECT cardinality(string_to_array(repeat(',', 150000000), ','))")).toBe("54000");
+  expect(await run("SELECT cardinality(string_to_array(repeat(',', 300000000), ','))")).toBe("54000");
   expect(await run("SELECT repeat('a', 5000000) LIKE '%' || repeat('a_', 2000) || 'b%'")).toBe("54000");
   expect(
     await run("SELECT array_agg(repeat('é', 1000000) || g) FROM generate_series(1, 10000) g GROUP BY g % 50"),
   ).toBe("53200");
   expect(
-    await run(`SELECT ${new Array(20).fill("v").join(", ")} FROM (SELECT repeat('x', 10000000) v OFFSET 0) s`),
+    await run(`SELECT ${new Array(120).fill("v").join(", ")} FROM (SELECT repeat('x', 10000000) v OFFSET 0) s`),
   ).toBe("54000");
   await run("SET statement_timeout = 300");
   expect(await run("SELECT md5(repeat('x', 1000000) || g) FROM generate_series(1, 100000) g")).toBe("57014");

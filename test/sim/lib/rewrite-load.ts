@@ -2,14 +2,16 @@
  * Rewrites and new indexes beside writers (ADR 49), while tablets split at the table's storages. Each writer has rows of its own, and a model of them.
  *
  * What must hold: a writer finds exactly the rows of its model, by a scan and by an index. No statement fails for a duplicate, because there never is one. In the
- * end each index has one entry for each row, and no change log is left.
+ * end each index has one entry for each row, and no change log or orphaned chunk is left.
  */
+
 import { assert } from "../../../src/base/assert.ts";
 import { AlthingError } from "../../../src/base/errors.ts";
 import { containsKey } from "../../../src/keyspace/key-range.ts";
 import { CatalogStore, storageIdsOf } from "../../../src/sql/catalog/catalog-store.ts";
 import type { Table } from "../../../src/sql/catalog/relation.ts";
 import type { SqlSession } from "../../../src/sql/contract/sql-session.ts";
+import { auditChunks } from "../../../src/sql/session/testing/chunk-audit.ts";
 import { SqlError } from "../../../src/sql/sql-error.ts";
 import { entryKey, storagePrefix, tableRange } from "../../../src/sql/storage/row-keys.ts";
 import { SqlTransaction } from "../../../src/sql/storage/sql-transaction.ts";
@@ -23,7 +25,7 @@ const IDS = 6;
 const SPLITS_MAX = 4;
 
 const TABLES = `create table if not exists turns (writer int primary key, turn int);
-  create table if not exists stock (id int primary key, code int unique, n int);
+  create table if not exists stock (id int primary key, code int unique, n int, note text);
   create index if not exists by_n on stock ((n + 1))`;
 
 const definitions = [
@@ -39,6 +41,9 @@ const definitions = [
   "create unique index if not exists by_code on stock ((code + 1)) include (n)",
   "drop index if exists by_code",
 ];
+
+/** From none to several chunks, if those have a few bytes. */
+const noteOf = (n: number): string => `é${n}`.repeat(n % 5);
 
 /** By id. */
 type Rows = Map<number, { readonly code: number; readonly n: number }>;
@@ -97,10 +102,10 @@ async function checked(session: SqlSession, writer: number, models: readonly Row
   const fence = `insert into turns values (${writer}, 0) on conflict (writer) do update set turn = turns.turn returning turn`;
   const model = models[Number((await rowsOf(session, fence))[0]?.[0])];
   assert(model !== undefined, "a turn has its model");
-  const wanted = [...model].sort(([a], [b]) => a - b).map(([id, { code, n }]) => [id, code, n]);
+  const wanted = [...model].sort(([a], [b]) => a - b).map(([id, { code, n }]) => [id, code, n, noteOf(n)]);
   for (const by of ["id + 0", "code"]) {
     const own = `${by} >= ${writer * OWN} and ${by} < ${(writer + 1) * OWN}`;
-    const found = await rowsOf(session, `select id::int, code::int, n from stock where ${own} order by 1`);
+    const found = await rowsOf(session, `select id::int, code::int, n, note from stock where ${own} order by 1`);
     assert(
       JSON.stringify(found) === JSON.stringify(wanted),
       "catch-up/exact-snapshot: the rows are those of the model",
@@ -122,7 +127,7 @@ function change({ random, number }: Client, rows: Rows): string {
   if (row === undefined) {
     const code = random.pick(all.filter((one) => ![...rows.values()].some((it) => it.code === one)));
     rows.set(id, { code, n });
-    return `insert into stock (id, code, n) values (${id}, ${code}, ${n})`;
+    return `insert into stock (id, code, n, note) values (${id}, ${code}, ${n}, '${noteOf(n)}')`;
   }
   const way = random.below(4);
   if (way === 0) {
@@ -131,9 +136,10 @@ function change({ random, number }: Client, rows: Rows): string {
   }
   if (way === 1 || id === other) {
     rows.set(id, { ...row, n });
+    const assigned = `n = ${n}, note = '${noteOf(n)}'`;
     return random.chance(0.5)
-      ? `update stock set n = ${n} where id = ${id}`
-      : `insert into stock (id, code) values (-${id}, ${row.code}) on conflict (code) do update set n = ${n}`;
+      ? `update stock set ${assigned} where id = ${id}`
+      : `insert into stock (id, code) values (-${id}, ${row.code}) on conflict (code) do update set ${assigned}`;
   }
   if (otherRow === undefined) {
     rows.set(other, row).delete(id);
@@ -182,6 +188,7 @@ async function isTidy(node: KeyspaceNode): Promise<boolean> {
       for await (const page of reads.scan(tableRange(storage))) count += page.length;
       counts.push(count);
     }
+    await auditChunks(reads, table.rows.storage);
   } finally {
     transaction.rollBack();
   }

@@ -218,6 +218,8 @@ export type QueryNode =
       readonly columns: readonly Variable[];
       /** The row's key and stored bytes, for statements that change or lock it. */
       readonly identity: { readonly key: Variable; readonly stored: Variable };
+      /** The numbers of the columns that UPDATE or DELETE only passes on. Complete once the statement is planned. */
+      readonly unread?: ReadonlySet<number>;
     }
   | {
       readonly type: "values";

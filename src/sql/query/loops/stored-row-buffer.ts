@@ -1,5 +1,7 @@
 /** Turns stored rows (`values/row-codec.ts`) into typed batches: it locates the columns in use, and decodes nothing. */
-import { BytesError, ByteWriter, EMPTY_BYTES } from "../../../base/bytes.ts";
+
+import { ByteWriter, EMPTY_BYTES } from "../../../base/bytes.ts";
+import { inlineOffset } from "../../values/large-row.ts";
 import { END_WIDTH_SHIFT, HEADER, type StoredColumn, VERSION, WIDE_IDS } from "../../values/row-codec.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { writeStored } from "../../values/stored-value.ts";
@@ -122,8 +124,8 @@ export class StoredRowBuffer {
     const lastId = ids.reduce((a, b) => Math.max(a, b));
     const stride = 2 * this.count;
     for (let out = 0; out < stride; out += 2) {
-      const row = starts[out >> 1] as number; // in bounds, here and below
-      if (bytes[row] !== VERSION) throw new BytesError(`a row with the unknown version ${bytes[row] ?? "none"}`);
+      let row = starts[out >> 1] as number; // in bounds, here and below
+      if (bytes[row] !== VERSION) row = inlineOffset(bytes, row, ids);
       const flags = bytes[row + 1] as number;
       const count = (bytes[row + 2] as number) | ((bytes[row + 3] as number) << 8);
       const idsAt = row + HEADER;

@@ -2,7 +2,9 @@
 
 import type { KeyRange } from "../../../keyspace/key-range.ts";
 import type { MaybePromise } from "../../maybe-promise.ts";
+import { loadBytes, RowLoader } from "../../storage/large-values.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
+import { inlineRow } from "../../values/large-row.ts";
 import type { StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import type { PlannedProgram } from "../programs/plan-program.ts";
@@ -14,7 +16,7 @@ import { KeyFilterRun } from "./key-filter.ts";
 import { isPacked, unpack } from "./packed-page.ts";
 import { StoredRowBuffer } from "./stored-row-buffer.ts";
 import type { KeyFilter } from "./typed-batch.ts";
-import { nullColumn, type TypedBatch } from "./typed-batch.ts";
+import { columnOf, nullColumn, type TypedBatch } from "./typed-batch.ts";
 import { decoded, spendOn } from "./typed-source.ts";
 
 export interface TypedScanSpec {
@@ -69,14 +71,17 @@ export class TypedScan {
     const [storedFilter, packedFilter] = this.#filters.map((loop) => loop && new FilterRun(loop, runtime));
     const keyFilters = filters.map((filter) => new KeyFilterRun(filter));
     const buffer = new StoredRowBuffer(columns, runtime.environment.types, batchRows);
+    const loader = new RowLoader(columns, runtime.environment.types);
     for await (const page of pages) {
       for (let at = 0; at < page.length; ) {
         const first = page[at] as StoredRow; // in bounds
         const isStored = !isPacked(first);
-        at = isStored ? fill(buffer, page, at) : at + 1;
+        const large =
+          isStored && loader.needsChunks(first[1]) ? await load(first[1], loader, buffer, runtime) : undefined;
+        at = isStored && large === undefined ? fill(buffer, page, at, loader) : at + 1;
         const filter = isStored ? storedFilter : packedFilter;
         const batches = isStored
-          ? [widened(buffer.take(), variables.length)]
+          ? [widened(large ?? buffer.take(), variables.length)]
           : unpack(first[1], variables.length, batchRows);
         for (const batch of batches) {
           runtime.budget.spend(batch.columns[0]?.longest ?? 0);
@@ -93,11 +98,32 @@ export class TypedScan {
 }
 
 /** Adds stored rows from `from` on, and returns the position of the next row. */
-function fill(buffer: StoredRowBuffer, page: readonly StoredRow[], from: number): number {
+function fill(buffer: StoredRowBuffer, page: readonly StoredRow[], from: number, loader: RowLoader): number {
   let at = from;
-  for (; at < page.length && !buffer.isFull && !isPacked(page[at] as StoredRow); at++)
-    buffer.addRow((page[at] as StoredRow)[1]);
+  for (; at < page.length && !buffer.isFull; at++) {
+    const row = page[at] as StoredRow; // in bounds
+    if (isPacked(row) || loader.needsChunks(row[1])) break;
+    buffer.addRow(row[1]);
+  }
   return at;
+}
+
+/** A batch of one large row. Each value that was out of line has its own bytes. */
+async function load(
+  stored: Uint8Array,
+  loader: RowLoader,
+  buffer: StoredRowBuffer,
+  runtime: Runtime,
+): Promise<TypedBatch> {
+  buffer.addRow(inlineRow(stored));
+  const columns = [...buffer.take().columns];
+  const missing = loader.missing(stored);
+  runtime.budget.checkCapacity(missing.reduce((sum, { pointer }) => sum + pointer.length, 0));
+  for (const { pointer, position } of missing) {
+    const bytes = await loadBytes(pointer, runtime.execution);
+    columns[position] = columnOf({ bytes, spans: Int32Array.of(0, bytes.length), longest: bytes.length });
+  }
+  return { length: 1, columns };
 }
 
 /** Stored rows have no partial states. */

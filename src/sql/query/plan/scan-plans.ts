@@ -120,6 +120,7 @@ export function planScan(
     hasKey,
     hasStored,
     types: planner.types,
+    unread: node.unread,
   };
   const variables = [
     ...projected,

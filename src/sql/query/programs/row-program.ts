@@ -46,7 +46,7 @@ import { deserialize } from "./expression-codec.ts";
 import { openPackingProgram, PACKING_PROGRAM } from "./packing-program.ts";
 import { encodeStates } from "./partial-states.ts";
 import { openSampleProgram } from "./sample-program.ts";
-import { openSizeProgram, SIZE_PROGRAM } from "./size-program.ts";
+import { openSizeProgram, SIZE_PROGRAM, TABLE_SIZE_PROGRAM } from "./size-program.ts";
 
 export interface RowProgram {
   /** Changes whenever a node of another version would interpret a program differently. */
@@ -107,7 +107,8 @@ function decodeFilters(input: ByteReader): readonly KeyFilter[] {
 
 /** Throws if this node cannot run the program. `limit`: the size of a response, in stored rows. */
 export function openRowProgram(bytes: Uint8Array, kernels: Kernels, limit: number): ProgramRun {
-  if (equalBytes(bytes, SIZE_PROGRAM)) return openSizeProgram();
+  if (equalBytes(bytes, SIZE_PROGRAM)) return openSizeProgram(false);
+  if (equalBytes(bytes, TABLE_SIZE_PROGRAM)) return openSizeProgram(true);
   if (equalBytes(bytes, PACKING_PROGRAM)) return openPackingProgram(limit);
   const sample = openSampleProgram(bytes, limit);
   if (sample !== undefined) return sample;

@@ -44,12 +44,15 @@ export class Output {
   #number: SqlValue = null;
   #fullRows: number;
   #bytes = 0;
+  /** `createdBytes` of the budget at the last flush. The inputs may load or compute a large value for each row. */
+  #createdBytes: number;
   /**
    * `isNumbered`: left rows have a sequence number as their last column, which is copied to the joined rows.
    * `firstRows`: the size of the first batch; it doubles with each batch, up to the normal size.
    */
   constructor(runtime: Runtime, isNumbered = false, firstRows: number = batchRows) {
     this.#fullRows = firstRows;
+    this.#createdBytes = runtime.budget.createdBytes;
     this.#runtime = runtime;
     this.#isNumbered = isNumbered;
   }
@@ -68,13 +71,15 @@ export class Output {
   }
   get isFull(): boolean {
     const { length } = this.#rows;
+    const bytes = Math.max(this.#bytes, this.#runtime.budget.createdBytes - this.#createdBytes);
     // operator/effects-row-by-row
-    return length >= this.#fullRows || (length > 0 && (this.#bytes >= BATCH_BYTES || this.#runtime.isRowByRow));
+    return length >= this.#fullRows || (length > 0 && (bytes >= BATCH_BYTES || this.#runtime.isRowByRow));
   }
   flush(): Batch {
     const rows = this.#rows;
     this.#rows = [];
     this.#bytes = 0;
+    this.#createdBytes = this.#runtime.budget.createdBytes;
     this.#fullRows = Math.min(batchRows, 2 * this.#fullRows);
     return rows;
   }
@@ -227,7 +232,7 @@ async function lookupMatches(
   keyed: KeyedRows,
   fill: (row: SqlRow, runtime: Runtime) => void,
   runtime: Runtime,
-): Promise<Iterable<readonly [SqlRow, readonly Batch[]]>> {
+): Promise<Iterable<readonly [SqlRow, AsyncIterable<Batch> | readonly Batch[]]>> {
   const keys: Uint8Array[] = [];
   const ends: number[] = [];
   let deferred: { readonly error: unknown } | undefined;
@@ -250,7 +255,7 @@ async function lookupMatches(
       fill(row, runtime);
       const found = keyed.decodeRows(keys.slice(start, end), values.slice(start, end), runtime);
       start = end;
-      yield [row, found === undefined ? [] : [found]] as const;
+      yield [row, found] as const;
     }
     if (deferred !== undefined) throw deferred.error;
   })();

@@ -86,7 +86,7 @@ export interface KeyedRows {
     keys: readonly Uint8Array[],
     values: readonly (Uint8Array | undefined)[],
     runtime: Runtime,
-  ): Batch | undefined;
+  ): AsyncIterable<Batch> | readonly Batch[];
 }
 
 export type ExplainDetail = readonly [name: string, value: string | readonly Expression[] | readonly SortKey[]];
@@ -137,6 +137,7 @@ export function start(operator: Operator, execution: Execution): QueryRows {
   return {
     next: (maxRows = batchRows) => {
       try {
+        runtime.releaseBatch();
         const batch = isAtEnd ? undefined : cursor.next();
         return batch instanceof Promise
           ? batch.then((rows) => deliver(rows, maxRows), failed)

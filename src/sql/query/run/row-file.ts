@@ -3,14 +3,19 @@
  *
  *     length of the row · for each column: length + 1, or 0 for null · value
  */
-import { ByteReader, ByteWriter, concatBytes } from "../../../base/bytes.ts";
+
+import { ByteReader, ByteWriter, concatBytes, varintSize } from "../../../base/bytes.ts";
 import { BYTE_WORK } from "../../budget/budget.ts";
-import { checkRowLength } from "../../budget/size-limits.ts";
+import { checkLongRowLength, checkRowLength } from "../../budget/size-limits.ts";
+import { LONG_VALUE_LENGTH, PIECE_LENGTH, runSteps, type Steps } from "../../budget/steps.ts";
 import { hashOf } from "../../values/comparison.ts";
+import { isLongRow } from "../../values/long-output.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
+import { appendSteps, decodeSteps, encodeSteps, type StoredContext } from "../../values/stored-steps.ts";
 import { type StoredReader, storedReader, writeStored } from "../../values/stored-value.ts";
+import { sizeOf } from "../../values/value-size.ts";
 import { type Batch, batchRows, type Operator } from "./operator.ts";
 import type { RowKey } from "./row-map.ts";
 import type { Runtime } from "./runtime.ts";
@@ -49,6 +54,39 @@ export class RowFormat {
     out.patchU32(start, out.length - start - 4);
   }
 
+  /** `write` for a long row. */
+  *writeSteps(row: SqlRow, context: StoredContext): Steps<Uint8Array> {
+    const size = row.reduce<number>((sum, value) => sum + sizeOf(value), 0); // many columns may share one value
+    checkLongRowLength(size);
+    context.budget.checkCapacity(size);
+    const values: (Uint8Array | undefined)[] = [];
+    let length = 4;
+    for (const [i, type] of this.#types.entries()) {
+      const value = row[i] ?? null;
+      const bytes = value === null ? undefined : yield* encodeSteps(value, type, context, PIECE_LENGTH);
+      values.push(bytes);
+      length += bytes === undefined ? 1 : varintSize(bytes.length + 1) + bytes.length;
+      checkLongRowLength(length);
+    }
+    const out = new ByteWriter(length + 8).u32(length - 4);
+    for (const bytes of values) {
+      if (bytes === undefined) out.varint(0);
+      else yield* appendSteps(out.varint(bytes.length + 1), bytes, PIECE_LENGTH);
+    }
+    return out.finish();
+  }
+
+  /** Decodes one long row. */
+  *readSteps(bytes: Uint8Array, context: StoredContext): Steps<SqlRow> {
+    const reader = new ByteReader(bytes, 4);
+    const row: SqlValue[] = [];
+    for (const type of this.#types) {
+      const size = reader.varint();
+      row.push(size === 0 ? null : yield* decodeSteps(reader.raw(size - 1), type, context, PIECE_LENGTH));
+    }
+    return row;
+  }
+
   /** Decodes up to `maxRows` complete rows, and returns the remaining bytes. */
   readRows(bytes: Uint8Array, maxRows: number): { readonly rows: Batch; readonly rest: Uint8Array } {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -83,6 +121,31 @@ export function rowFormat(
   return new RowFormat([...variables.map(({ type }) => type), ...extraTypes], environment.types);
 }
 
+export async function appendLongRow(
+  file: RowsFile,
+  format: RowFormat,
+  row: SqlRow,
+  { execution }: Runtime,
+): Promise<void> {
+  const bytes = await runSteps(format.writeSteps(row, execution.environment), execution);
+  // Copies, because a query thread transfers them
+  for (let at = 0; at < bytes.length; at += LONG_VALUE_LENGTH)
+    await file.append(bytes.slice(at, at + LONG_VALUE_LENGTH));
+}
+
+export async function readLongRow(
+  file: RowsFile,
+  format: RowFormat,
+  { at, length }: { readonly at: number; readonly length: number },
+  { execution }: Runtime,
+): Promise<SqlRow> {
+  execution.environment.budget.checkCapacity(length);
+  const out = new ByteWriter(length);
+  for (let done = 0; done < length; done += LONG_VALUE_LENGTH)
+    out.raw(await file.read(at + done, Math.min(LONG_VALUE_LENGTH, length - done)));
+  return await runSteps(format.readSteps(out.finish(), execution.environment), execution);
+}
+
 /** Yields to the event loop between rows (executor/yield-regularly), because one chunk holds thousands of them. */
 export class RowFile {
   readonly #file: RowsFile;
@@ -103,12 +166,19 @@ export class RowFile {
 
   /** The caller must await the promise, if one is returned. */
   add(row: SqlRow): Promise<void> | undefined {
+    if (isLongRow(row)) return this.#addLong(row);
     const { budget } = this.#runtime;
     const before = this.#out.length;
     this.#format.write(this.#out, row);
     budget.spend((this.#out.length - before) * BYTE_WORK);
     this.count++;
     return this.#out.length < chunkBytes ? this.#runtime.spend(1) : this.flush();
+  }
+
+  async #addLong(row: SqlRow): Promise<void> {
+    await this.flush();
+    this.count++;
+    await appendLongRow(this.#file, this.#format, row, this.#runtime);
   }
 
   async flush(): Promise<void> {
@@ -125,6 +195,18 @@ export class RowFile {
     for (let at = 0; ; ) {
       // A long row is read in one call, because appending chunk by chunk would copy it each time.
       const rowBytes = rest.length < 4 ? 0 : new DataView(rest.buffer, rest.byteOffset).getUint32(0, true);
+      if (rowBytes > LONG_VALUE_LENGTH) {
+        const span = { at: at - rest.length, length: 4 + rowBytes };
+        const batch = [await readLongRow(this.#file, this.#format, span, this.#runtime)];
+        [at, rest] = [span.at + span.length, new Uint8Array(0)];
+        this.#runtime.budget.hold(rowBytes); // a merge has such a row from each of its files
+        try {
+          yield batch;
+        } finally {
+          this.#runtime.budget.release(rowBytes);
+        }
+        continue;
+      }
       const chunk = await this.#file.read(at, Math.max(chunkBytes, 4 + rowBytes - rest.length));
       at += chunk.length;
       rest = concatBytes([rest, chunk]);

@@ -2,11 +2,13 @@
  * Materialized rows with random access. The first rows are in memory, and the rest spill to a file in pages.
  * Source  PostgreSQL 15, src/backend/utils/sort/tuplestore.c, for the idea.
  */
+
 import { ByteWriter } from "../../../base/bytes.ts";
 import type { MaybePromise } from "../../maybe-promise.ts";
+import { isLongRow } from "../../values/long-output.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import { type Batch, batchRows } from "./operator.ts";
-import type { RowFormat } from "./row-file.ts";
+import { appendLongRow, type RowFormat, readLongRow } from "./row-file.ts";
 import { bytesOf, type Runtime } from "./runtime.ts";
 import type { RowsFile } from "./temporary-files.ts";
 
@@ -22,6 +24,8 @@ interface Page {
   readonly first: number;
   readonly at: number;
   readonly length: number;
+  /** It has one row, which is converted in pieces. */
+  readonly isLong: boolean;
 }
 
 export class RowStore {
@@ -116,19 +120,27 @@ class PagedRows {
   }
 
   async #write(): Promise<void> {
-    this.#file ??= await this.#runtime.files.create();
-    const start = this.#file.length;
-    const out = new ByteWriter(pageBytes);
+    const file = (this.#file ??= await this.#runtime.files.create());
     const pages: Page[] = [];
+    let out = new ByteWriter(pageBytes);
     let [first, at, bytes] = [0, 0, 0];
     for (const [i, row] of this.#tail.entries()) {
+      if (isLongRow(row)) {
+        if (out.length > 0) await file.append(out.finish());
+        const start = file.length;
+        await appendLongRow(file, this.#format, row, this.#runtime);
+        pages.push({ first: this.#tailFirst + i, at: start, length: file.length - start, isLong: true });
+        [out, first, at] = [new ByteWriter(pageBytes), i + 1, 0];
+        continue;
+      }
       this.#format.write(out, row);
       bytes += bytesOf(row);
-      if (bytes < pageBytes && i < this.#tail.length - 1) continue;
-      pages.push({ first: this.#tailFirst + first, at: start + at, length: out.length - at });
+      const next = this.#tail[i + 1];
+      if (bytes < pageBytes && next !== undefined && !isLongRow(next)) continue;
+      pages.push({ first: this.#tailFirst + first, at: file.length + at, length: out.length - at, isLong: false });
       [first, at, bytes] = [i + 1, out.length, 0];
     }
-    await this.#file.append(out.finish());
+    if (out.length > 0) await file.append(out.finish());
     this.#pages.push(...pages);
     this.#tailFirst += this.#tail.length;
     this.#tail = [];
@@ -156,8 +168,11 @@ class PagedRows {
   }
 
   async #load(page: Page, position: number): Promise<Batch> {
-    const bytes = await (this.#file as RowsFile).read(page.at, page.length); // a page is in it
-    const { rows } = this.#format.readRows(bytes, Number.POSITIVE_INFINITY);
+    const file = this.#file as RowsFile; // a page is in it
+    if (page.isLong) this.#loaded.clear(); // the cache is not charged, so it has at most one such page
+    const rows = page.isLong
+      ? [await readLongRow(file, this.#format, page, this.#runtime)]
+      : this.#format.readRows(await file.read(page.at, page.length), Number.POSITIVE_INFINITY).rows;
     for (const oldest of this.#loaded.keys()) {
       if (this.#loaded.size < loadedPagesMax) break;
       this.#loaded.delete(oldest);

@@ -156,8 +156,7 @@ export class Runtime {
   /** Charges a batch that a cursor or a slow client may hold for long (executor/session-budget). */
   chargeBatch(batch: readonly SqlRow[]): void {
     const { budget } = this;
-    budget.release(this.#batchBytes);
-    this.#batchBytes = 0;
+    this.releaseBatch();
     const created = budget.createdBytes - this.#createdBefore;
     this.#createdBefore = budget.createdBytes;
     if (created < BATCH_BYTES / 16) return; // not worth measuring the rows
@@ -169,6 +168,12 @@ export class Runtime {
     budget.stepBytes = 0;
     budget.hold(bytes);
     this.#batchBytes = bytes;
+  }
+
+  /** The consumer has asked for the next batch, which may need the memory of the last one. */
+  releaseBatch(): void {
+    if (this.#batchBytes > 0) this.budget.release(this.#batchBytes);
+    this.#batchBytes = 0;
   }
 
   /** Charges memory, or fails with 53200 (executor/memory-limit). */

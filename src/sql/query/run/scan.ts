@@ -1,11 +1,14 @@
 /** Reads stored rows: table scans, index scans and point lookups. */
+
 import type { KeyRange } from "../../../keyspace/key-range.ts";
 import { BYTE_WORK } from "../../budget/budget.ts";
 import type { Table } from "../../catalog/relation.ts";
 import { rowOfEntry } from "../../catalog/table-entries.ts";
 import { andThen, awaited, type MaybePromise } from "../../maybe-promise.ts";
 import { cursorOf, type Producer } from "../../producer.ts";
-import type { StatementReads, StoredRow } from "../../storage/statement-reads.ts";
+import { RowLoader } from "../../storage/large-values.ts";
+import type { StatementReads, StoredRow, StoredValues } from "../../storage/statement-reads.ts";
+import { inlineRow, isLargeRow } from "../../values/large-row.ts";
 import { RowReader, type StoredColumn } from "../../values/row-codec.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
@@ -16,6 +19,7 @@ import { BatchedKeys, BatchedRanges, type RangeSource } from "./batched-reads.ts
 import type { Compute } from "./compute.ts";
 import {
   type Batch,
+  type BatchCursor,
   batchRows,
   emptyCursor,
   failAfter,
@@ -39,24 +43,54 @@ export interface RowSpec {
   readonly hasKey: boolean;
   readonly hasStored: boolean;
   readonly types: SqlTypes;
+  /** The ids of columns that stay NULL if their values are out of line. */
+  readonly unread?: ReadonlySet<number> | undefined;
 }
 
-export function rowDecoder({
-  columns,
-  hasKey,
-  hasStored,
-  types,
-}: RowSpec): (key: Uint8Array, value: Uint8Array) => SqlRow {
+/** For rows that need no chunks. */
+function rowDecoder({ columns, hasKey, hasStored, types }: RowSpec): (key: Uint8Array, value: Uint8Array) => SqlRow {
   const reader = new RowReader(columns, types);
   const count = columns.length;
   return (key, value) => {
     const row = new Array<SqlValue>(count);
-    if (count > 0) reader.open(value);
+    if (count > 0) reader.open(inlineRow(value));
     for (let i = 0; i < count; i++) row[i] = reader.value(i);
     if (hasKey) row.push(key);
     if (hasStored) row.push(value);
     return row;
   };
+}
+
+/** The rows that have a needed value out of line. Each becomes a batch of its own, which bounds the memory. */
+class LargeRows {
+  readonly #parts: RowSpec;
+  readonly #condition: Compute | undefined;
+  #loader: RowLoader | undefined;
+
+  constructor(parts: RowSpec, condition: Compute | undefined) {
+    this.#parts = parts;
+    this.#condition = condition;
+  }
+
+  get #rows(): RowLoader {
+    const { columns, types, unread } = this.#parts;
+    return (this.#loader ??= new RowLoader(columns, types, unread));
+  }
+
+  includes(stored: Uint8Array | undefined): boolean {
+    // Without columns the value may be a key
+    return (
+      stored !== undefined && isLargeRow(stored) && this.#parts.columns.length > 0 && this.#rows.needsChunks(stored)
+    );
+  }
+
+  /** Empty if the row fails the condition. */
+  async batchOf([key, stored]: StoredRow, runtime: Runtime): Promise<Batch> {
+    const row = await this.#rows.values(stored, runtime.execution);
+    if (this.#parts.hasKey) row.push(key);
+    if (this.#parts.hasStored) row.push(stored);
+    return this.#condition === undefined || this.#condition(row, runtime) === true ? [row] : [];
+  }
 }
 
 export interface ScanSpec {
@@ -101,12 +135,15 @@ export function scan({
 }: ScanSpec): Operator {
   const decode = rowDecoder(parts);
   const needsRow = parts.columns.length > 0 || parts.hasStored;
-  /** Adds the rows from `from` on to `batch`, until the budget is due. Returns the position of the next one. */
+  const large = new LargeRows(parts, condition);
+  /** Adds the rows from `from` on to `batch`, until the budget is due or one is large. Returns the next position. */
   const decodeRows = (rows: readonly StoredRow[], from: number, batch: SqlRow[], runtime: Runtime): number => {
     const { budget } = runtime;
     let at = from;
     while (at < rows.length) {
-      const [key, value] = rows[at++] as StoredRow;
+      const [key, value] = rows[at] as StoredRow;
+      if (large.includes(value)) break;
+      at++;
       const row = decode(key, value);
       if (value.length > LONG_ROW_BYTES) budget.spend(value.length * BYTE_WORK);
       if (condition === undefined || condition(row, runtime) === true) batch.push(row);
@@ -114,6 +151,16 @@ export function scan({
     }
     return at;
   };
+  /** Continues where `decodeRows` has stopped. */
+  function* decodeRest(rows: readonly StoredRow[], from: number, batch: SqlRow[], runtime: Runtime): Producer<Batch> {
+    for (let at = from; at < rows.length; at = decodeRows(rows, at, batch, runtime)) {
+      yield* awaited(runtime.spend(0));
+      if (!large.includes(rows[at]?.[1])) continue;
+      if (batch.length > 0) yield batch.splice(0);
+      const loaded = yield* awaited(large.batchOf(rows[at++] as StoredRow, runtime)); // in bounds
+      if (loaded.length > 0) yield loaded;
+    }
+  }
   const fetch: NonNullable<RangeSource["fetch"]> = (entries, runtime) => {
     const keys = entries.map(([, value]) => rowOfEntry(table.rows, value));
     if (!needsRow) return keys.map((key) => [key, key]);
@@ -150,8 +197,8 @@ export function scan({
         };
         const paused = runtime.spend(first.length);
         if (paused !== undefined) yield* awaited(paused);
-        for (let at = 0; (at = decodeRows(first, at, batch, runtime)) < first.length; )
-          yield* awaited(runtime.spend(0));
+        const stop = decodeRows(first, 0, batch, runtime);
+        if (stop < first.length) yield* decodeRest(first, stop, batch, runtime);
         if (rest === undefined || first.length >= entriesMax) continue;
         if (batch.length > 0) yield batch;
         batch = [];
@@ -177,8 +224,8 @@ export function scan({
             const pause = runtime.spend(page.length);
             if (pause !== undefined) yield* awaited(pause);
             const rows = isIndex ? (yield* awaited(fetch(page, runtime))).filter((row) => row !== undefined) : page;
-            for (let at = 0; (at = decodeRows(rows, at, batch, runtime)) < rows.length; )
-              yield* awaited(runtime.spend(0));
+            const end = decodeRows(rows, 0, batch, runtime);
+            if (end < rows.length) yield* decodeRest(rows, end, batch, runtime);
             if (batch.length > 0) yield batch;
             batch = [];
           }
@@ -214,10 +261,20 @@ export function lookup({ parts, variables, keys, frame, condition, isDirect, inf
     frame === undefined || !runtime.hasEnd
       ? runtime.execution.reads
       : runtime.stateOf(source, () => new BatchedKeys(source, runtime));
-  const read = (requested: readonly Uint8Array[], runtime: Runtime): MaybePromise<Batch | undefined> =>
-    requested.length === 0
-      ? undefined
-      : andThen(readerOf(runtime).get(requested), (values) => decodeInSteps(requested, values, runtime));
+  const large = new LargeRows(parts, condition);
+  const hasLarge = (values: StoredValues): boolean => values.some((value) => large.includes(value));
+  async function* oneByOne(
+    requested: readonly Uint8Array[],
+    values: StoredValues,
+    runtime: Runtime,
+  ): AsyncGenerator<Batch, void> {
+    for (const [i, key] of requested.entries()) {
+      const value = values[i];
+      if (value === undefined) continue;
+      await runtime.spend(1);
+      yield await large.batchOf([key, value], runtime);
+    }
+  }
   const decodeInSteps = (
     requested: readonly Uint8Array[],
     values: readonly (Uint8Array | undefined)[],
@@ -242,17 +299,21 @@ export function lookup({ parts, variables, keys, frame, condition, isDirect, inf
     requested: readonly Uint8Array[],
     values: readonly (Uint8Array | undefined)[],
     runtime: Runtime,
-  ): Batch | undefined => {
+  ): AsyncIterable<Batch> | readonly Batch[] => {
+    if (hasLarge(values)) return oneByOne(requested, values, runtime);
     const rows: SqlRow[] = [];
     for (let i = 0; i < requested.length; i++) addRow(requested[i] as Uint8Array, values[i], rows, runtime);
-    return rows.length === 0 ? undefined : rows;
+    return rows.length === 0 ? [] : [rows];
   };
   /** Reads in batches, because asynchronously computed keys may be numerous, as in `id = any($1)`. */
   async function* inBatches(requested: Promise<readonly Uint8Array[]>, runtime: Runtime): AsyncGenerator<Batch, void> {
     const all = await requested;
     for (let at = 0; at < all.length; at += batchRows) {
       if (at > 0) await runtime.spend(workUnitsMax);
-      yield (await read(all.slice(at, at + batchRows), runtime)) ?? [];
+      const some = all.slice(at, at + batchRows);
+      const values = await readerOf(runtime).get(some);
+      if (hasLarge(values)) yield* oneByOne(some, values, runtime);
+      else yield (await decodeInSteps(some, values, runtime)) ?? [];
     }
   }
   return {
@@ -266,13 +327,18 @@ export function lookup({ parts, variables, keys, frame, condition, isDirect, inf
       if (requested instanceof Promise) return fromGenerator(inBatches(requested, runtime));
       if (requested.length === 0) return emptyCursor;
       let isRead = false;
+      let rest: BatchCursor | undefined;
       return {
         next: () => {
-          if (isRead) return undefined;
+          if (isRead) return rest?.next();
           isRead = true;
-          return read(requested, runtime);
+          return andThen(readerOf(runtime).get(requested), (values) => {
+            if (!hasLarge(values)) return decodeInSteps(requested, values, runtime);
+            runtime.execution.check?.(); // direct-read/one-snapshot: the fast path gives up here
+            return (rest = fromGenerator(oneByOne(requested, values, runtime))).next();
+          });
         },
-        close: () => undefined,
+        close: () => rest?.close(),
       };
     },
   };

@@ -13,12 +13,22 @@ import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { LocalSqlServer } from "../sql-server.ts";
 import { type ExecutionPath, statementCacheOf, transactionsOf } from "./execution-paths.ts";
 
-/** Options for a node on which every batch and page has this size. */
-export function withBatchesOf(size: number): Partial<SqlServerOptions> {
+/** Options for a node on which every batch and page has this size. Rows stay inline, unless `chunkBytes` is given. */
+export function withBatchesOf(size: number, chunkBytes?: number): Partial<SqlServerOptions> {
   const batchSizes = { ...defaultBatchSizes };
   for (const name of Object.keys(batchSizes) as (keyof BatchSizes)[]) batchSizes[name] = size; // these are its keys
-  return { batchSizes, backfillBatchRows: size };
+  return { batchSizes: { ...batchSizes, ...chunkSizes(chunkBytes) }, backfillBatchRows: size };
 }
+
+const chunkSizes = (bytes?: number): Pick<BatchSizes, "rowBytes" | "chunkBytes"> => ({
+  rowBytes: bytes ?? defaultBatchSizes.rowBytes,
+  chunkBytes: bytes ?? defaultBatchSizes.chunkBytes,
+});
+
+/** Options for a node that stores the values of longer rows out of line, in chunks of this size. */
+export const withChunksOf = (bytes: number): Partial<SqlServerOptions> => ({
+  batchSizes: { ...defaultBatchSizes, ...chunkSizes(bytes) },
+});
 
 /** Options for a node that leases the catalog for its first statement. */
 export const eagerLeases: Partial<SqlServerOptions> = { catalogLeases: { checksMin: 1, pauseMs: 0 } };
