@@ -95,8 +95,8 @@ export class Budget {
 
   constructor(options: BudgetOptions = {}) {
     this.#options = options;
-    this.strings = options.strings ?? new JoinedStrings();
     this.#pool = options.pool ?? MemoryPool.unlimited();
+    this.strings = options.strings ?? new JoinedStrings(this.#pool.joinedStrings);
   }
 
   /** Starts a statement. A timeout of 0 means none. */

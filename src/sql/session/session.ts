@@ -669,6 +669,7 @@ export class Session implements SqlSession, SessionContext {
     this.portals.clear();
     if (this.services.threads !== undefined) await this.services.threads.closeQueriesOf(this);
     this.budget.release();
+    this.budget.strings.clear();
     this.#memory.close();
     await this.advisoryLocks.settled();
   }
