@@ -29,7 +29,11 @@ const ESCAPES: Readonly<Record<string, string>> = { "\\": "\\", "'": "'", b: "\b
 /** Replaces the literals that are longer than `size`. Returns undefined if there is none, or too much other text. */
 export function* liftLiterals(text: string, size: number): Steps<LiftedText | undefined> {
   const literals = new Map<string, string>();
+  if (text.includes("\0")) return undefined; // the parser rejects it
+  yield 0;
   let lifted = "";
+  /** Only spaces and line comments have followed a string with escapes. A string that continues it has escapes too. */
+  let isAfterEscapes = false;
   for (let from = 0, at = 0; ; ) {
     const room = REST_LENGTH_MAX - lifted.length - (at - from);
     TOKEN.lastIndex = 0;
@@ -39,6 +43,9 @@ export function* liftLiterals(text: string, size: number): Steps<LiftedText | un
       return { text: lifted + text.slice(from), literals };
     }
     const [start, opening] = [at + token.index, token[0]];
+    if (isAfterEscapes && text.slice(at, start).trim() !== "") isAfterEscapes = false;
+    if (isAfterEscapes && opening === "'") return undefined;
+    if (!opening.startsWith("--")) isAfterEscapes = /^[eE]'$/.test(opening);
     at = start + opening.length;
     if (!/^([eE]?'|\$[^$]*\$)$/.test(opening)) continue;
     const literal = opening.startsWith("$") ? dollarQuoted(text, at, opening) : yield* quoted(text, at, opening, size);
@@ -108,16 +115,20 @@ export function withLiterals(
   if (/[uU]&'/.test(lifted)) return undefined; // such a string has other escapes
   if (lifted.split("\x01").length !== 2 * literals.size + 1) return undefined; // the rest imitates a marker
   const validTo = lifted.indexOf("\x01");
-  let found = 0;
+  const found = new Set<string>(); // the parser repeats the source of `SET (a, b) = …` for each column
   // Not recursive, because the parser allows more nesting than the stack.
   for (const open: object[] = statements.map(({ node }) => node); open.length > 0; ) {
     const fields = open.pop() as { location?: number; A_Const?: { sval?: { sval?: string } } }; // or neither
     if ((fields.location ?? 0) > validTo) fields.location = -1;
     const constant = fields.A_Const?.sval;
-    const value = literals.get(constant?.sval ?? "");
-    if (constant !== undefined && value !== undefined) [constant.sval, found] = [value, found + 1];
+    const marker = constant?.sval ?? "";
+    const value = literals.get(marker);
+    if (constant !== undefined && value !== undefined) {
+      constant.sval = value;
+      found.add(marker);
+    }
     for (const inner of Object.values(fields) as readonly unknown[])
       if (typeof inner === "object" && inner !== null) open.push(inner);
   }
-  return found === literals.size ? statements.map(({ node }) => ({ node, text })) : undefined;
+  return found.size === literals.size ? statements.map(({ node }) => ({ node, text })) : undefined;
 }
