@@ -3,6 +3,7 @@
  * tries its text again and again.
  */
 import { expect, test } from "vitest";
+import { statementCharactersMax } from "../syntax/parse-statement.ts";
 import { MemoryServer } from "./testing/memory-server.ts";
 
 test.each([
@@ -19,4 +20,11 @@ test.each([
   await session.run("create type pair as (a text, b text)");
   const [result = ""] = await session.run(text);
   expect(result.slice(0, 100)).toMatch(wanted);
+});
+
+test("a statement above the limit is not sent to the parser", async () => {
+  const parser = { parse: (): Promise<never> => Promise.reject(new Error("the parser has received the text")) };
+  const session = await new MemoryServer([], { parser }).connect();
+  const [result] = await session.run(`select ${"1".repeat(statementCharactersMax)}`);
+  expect(result).toMatch(/^54000 statement is longer/);
 });

@@ -4,7 +4,7 @@ import type { SessionContext } from "../execution/session-context.ts";
 import { SqlError } from "../sql-error.ts";
 import { liftLiterals, withLiterals } from "../syntax/long-literals.ts";
 import { openStatements, type ParsedText, parsedText } from "../syntax/packed-statements.ts";
-import { parseStatements, statementCharactersMax } from "../syntax/parse-statement.ts";
+import { checkStatementLength, parseStatements, statementCharactersMax } from "../syntax/parse-statement.ts";
 
 /** The number of characters that can be parsed in a few milliseconds. */
 export const LARGE_TEXT: number = 16 * 1024;
@@ -19,6 +19,7 @@ export async function parseText(session: SessionContext, text: string, isShared:
   const { parser, statements } = session.services;
   const withLong = text.length > LONG_VALUE_LENGTH ? await parseWithLongLiterals(session, text) : undefined;
   if (withLong !== undefined) return withLong;
+  checkStatementLength(text); // before it is queued, and copied to the parser's process
   if (parser !== undefined && text.length >= LARGE_TEXT)
     return openStatements(await session.abortable((signal) => parser.parse(text, signal)), text);
   const cached = isShared ? statements.get(text) : undefined;

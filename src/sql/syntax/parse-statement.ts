@@ -43,11 +43,7 @@ export async function loadParser(): Promise<void> {
 /** Returns no statement for an empty text or only comments. Fails with 42601, or 54001 for excessive nesting. */
 export function parseStatements(text: string): readonly ParsedStatement[] {
   if (!/[^ \t-\r]/.test(text)) return [];
-  if (text.length > statementCharactersMax) {
-    throw new SqlError("54000", `statement is longer than ${statementCharactersMax} characters`, {
-      hint: "Send long values as parameters, and rows in several statements or with COPY.",
-    });
-  }
+  checkStatementLength(text);
   if (text.includes("\0")) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
   let statements: readonly { stmt?: Node }[] | undefined;
   try {
@@ -97,4 +93,12 @@ export function positionOf(text: string, location: number | undefined): number |
   let characters = 0;
   for (const _ of text.slice(0, read)) characters++;
   return characters + 1;
+}
+
+/** Fails with 54000. */
+export function checkStatementLength(text: string): void {
+  if (text.length <= statementCharactersMax) return;
+  throw new SqlError("54000", `statement is longer than ${statementCharactersMax} characters`, {
+    hint: "Send long values as parameters, and rows in several statements or with COPY.",
+  });
 }
