@@ -1,6 +1,10 @@
+import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
+import { testEnvironment } from "../../sql/values/testing/test-environment.ts";
 import { type ClientMessage, MessageReader } from "./client-messages.ts";
-import { message, query } from "./testing/raw-client.ts";
+import { ClientStream } from "./client-stream.ts";
+import { PgLoad } from "./pg-load.ts";
+import { message, parse, query } from "./testing/raw-client.ts";
 
 test("MessageReader frees the chunks of a huge message, and not the messages before and behind it", () => {
   const [text, data] = ["x".repeat(2_000_000), Buffer.alloc(1_500_000, 7)];
@@ -21,4 +25,24 @@ test("MessageReader frees the chunks of a huge message, and not the messages bef
   const wanted = ["ab", text, data.toString(), text, "select 1"];
   expect(texts.map((one, i) => one === wanted[i])).toEqual(wanted.map(() => true));
   expect(pieces.filter(({ length }) => length > 0).length).toBeLessThan(4);
+});
+
+test("MessageReader does not decode a huge name", () => {
+  const reader = new MessageReader();
+  reader.isTrusted = true;
+  reader.push(Buffer.concat([parse("select 1", "x".repeat(2_000_000)), query("select 2")]));
+  expect(reader.next()).toMatchObject({ type: "invalid", error: { sqlState: "42622" }, isLast: false });
+  expect(reader.next()).toEqual({ type: "query", text: "select 2" });
+});
+
+test("a long message stays charged while it is processed, even if it was read ahead", async () => {
+  const [socket, load] = [new PassThrough(), new PgLoad(testEnvironment().random)];
+  const stream = new ClientStream(socket, load, () => undefined);
+  stream.trust();
+  socket.emit("data", message("d", Buffer.alloc(4_000_000)));
+  expect(stream.needsMore).toBe(false);
+  expect([(await stream.next())?.type, load.received.used]).toEqual(["copy-data", 4_000_005]);
+  socket.emit("data", message("c"));
+  expect([(await stream.next())?.type, load.received.used]).toEqual(["copy-done", 5]);
+  socket.destroy();
 });

@@ -212,6 +212,8 @@ class Fields {
     while (end - from <= SHORT_TEXT_BYTES && end < this.#end && bytes[end] !== 0) end++;
     if (bytes[end] !== 0) end = bytes.indexOf(0, end);
     if (end < 0 || end >= this.#end) throw protocolError("invalid string in message");
+    // A longer statement goes through `longText`. Decoding such a name would block the event loop.
+    if (end - from > HUGE_BYTES) throw new SqlError("42622", `a name in a message is longer than ${HUGE_BYTES} bytes`);
     this.#at = end + 1;
     return this.#shortText(from, end) ?? textOfBytes(bytes.subarray(from, end));
   }

@@ -66,6 +66,8 @@ export class ClientStream {
   #lookahead: ClientMessage[] = [];
   /** The bytes that this client has charged to the shared budget, including the message in progress. */
   #charged = 0;
+  /** The bytes of long messages in `#lookahead`. They have left the reader, but have not been processed. */
+  #peekedBytes = 0;
   #isDisconnected = false;
   /** pg-stream/bounded-input. The socket may already be paused when it is handed over. */
   #isPaused = true;
@@ -183,16 +185,21 @@ export class ClientStream {
 
   /** Releases the budget of the messages that were processed. */
   #releaseProcessed(): void {
-    const done = this.#charged - this.reader.pendingBytes;
-    if (done > 0) this.#load.received.release(done);
+    if (this.#lookahead.length === 0) this.#peekedBytes = 0;
+    const done = this.#charged - this.reader.pendingBytes - this.#peekedBytes;
+    if (done <= 0) return;
+    this.#load.received.release(done);
     this.#charged -= done;
   }
 
   /** The next message, or the one after `skipped` others, if it has already arrived. */
   peek(skipped = 0): ClientMessage | undefined {
     while (this.#lookahead.length <= skipped) {
+      const before = this.reader.pendingBytes;
       const message = this.reader.next();
       if (message === undefined) return undefined;
+      const bytes = before - this.reader.pendingBytes;
+      if (bytes > UNREAD_BYTES_MAX) this.#peekedBytes += bytes;
       this.#lookahead.push(message);
     }
     return this.#lookahead[skipped];
