@@ -37,7 +37,8 @@ test("a change of one row by a long key finds none", async () => {
   await session.run(`CREATE TABLE t (id text PRIMARY KEY, n int)`);
   expect(await session.run(`UPDATE t SET n = 1 WHERE id = ${LONG}`)).toEqual(["UPDATE 0"]);
   expect(await session.run(`DELETE FROM t WHERE id = ${LONG}`)).toEqual(["DELETE 0"]);
-  expect(await session.run(`INSERT INTO t VALUES (${LONG})`)).toEqual([expect.stringMatching(/^54000 /)]);
+  for (const rows of [`VALUES (${LONG})`, `SELECT repeat('x', n / 3000 * 4000) || n FROM generate_series(1, 3000) n`])
+    expect((await session.run(`INSERT INTO t ${rows}`)).join()).toMatch(/^54000 an index entry is too large/);
 });
 
 test("a scan continues after a key of the greatest length", async () => {

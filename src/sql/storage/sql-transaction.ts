@@ -38,7 +38,7 @@ import { PrefetchReaders, ScanPrefetcher } from "./scan-prefetcher.ts";
 import { callWithDependents, lockWaitOf, type SessionWaits } from "./session-waits.ts";
 import { SpillFiles, type TemporaryDirectory } from "./spill-files.ts";
 import { type Snapshot, SqlStatement } from "./sql-statement.ts";
-import { outcomeError, storageError } from "./storage-errors.ts";
+import { outcomeError, sizeError, storageError } from "./storage-errors.ts";
 import type { StepSuccess } from "./write-set.ts";
 import type { StreamContext } from "./write-stream.ts";
 
@@ -406,7 +406,7 @@ function successOf(result: StepResult): StepSuccess {
     assert(result.outcome.type !== "committed", "a failure is not a commit");
     throw outcomeError(result.outcome);
   }
-  if (result.type === "rejected") throw new SqlError("54000", `the statement is too large: ${result.why}`);
+  if (result.type === "rejected") throw sizeError(result.why);
   return result;
 }
 

@@ -78,3 +78,12 @@ const codes: Readonly<Record<string, string>> = {
 export function storageError(error: AlthingError): SqlError {
   return new SqlError(codes[error.code] ?? "58000", error.message, { cause: error });
 }
+
+/** 54000. `why` is worded as in `txn/gateway/statement-check.ts`. All keys of SQL that can be long are index entries. */
+export function sizeError(why: string): SqlError {
+  if (!why.startsWith("a key ")) return new SqlError("54000", `the statement is too large: ${why}`);
+  return new SqlError("54000", `an index entry is too large: ${why}`, {
+    detail: "The key of an entry has the indexed values, and also the primary key unless the index is unique.",
+    hint: "Index a hash of a long value, such as md5(value), or a prefix of it.",
+  });
+}

@@ -17,11 +17,11 @@ import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { IngestWriter, rowRule } from "../../txn/ingest-writer.ts";
 import type { IngestBatch, TransactionService } from "../../txn/transaction-service.ts";
-import { SqlError } from "../sql-error.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
 import { ExternalSort, type SortContext, SortedRecords } from "./external-sort.ts";
 import { storageOfKey } from "./row-keys.ts";
 import { compareSlices } from "./sort-buffer.ts";
+import { sizeError } from "./storage-errors.ts";
 
 /** `put` and `weakPut` need no existence check. `weakPut` has the strength `no-key-update`. */
 export const WriteKind = { insert: 0, put: 1, weakPut: 2, remove: 3 } as const;
@@ -279,5 +279,5 @@ export function checkWrite(keyBytes: number, valueBytes: number, limits: Transac
     keyBytes > limits.keyBytesMax
       ? `a key is longer than ${limits.keyBytesMax} bytes`
       : `a value is longer than ${limits.valueBytesMax} bytes`;
-  throw new SqlError("54000", `the statement is too large: ${why}`);
+  throw sizeError(why);
 }
