@@ -108,5 +108,6 @@ describe("althing.max_staleness", () => {
   test("is rejected above a minute", async () => {
     const { reader } = await setUp();
     expect(await reader.run("set althing.max_staleness = '2min'")).toEqual([expect.stringMatching(/^22023/)]);
+    expect(await reader.run("set althing.max_stalenes = '1s'")).toEqual([expect.stringMatching(/^42602/)]);
   });
 });

@@ -268,6 +268,13 @@ export class SessionSettings {
     const definition = byName.get(key);
     // Names with a dot are custom application settings: `SET app.tenant = '7'`.
     if (definition === undefined && !key.includes(".")) throw unknownSetting(name);
+    if (definition === undefined && key.startsWith("althing.")) {
+      const known = [...byName.keys()].filter((other) => other.startsWith("althing."));
+      throw new SqlError("42602", `invalid configuration parameter name "${name}"`, {
+        detail: '"althing" is a reserved prefix.',
+        hint: `The settings with this prefix are ${known.join(", ")}.`,
+      });
+    }
     if (definition === undefined && !CUSTOM_NAME.test(name)) {
       throw new SqlError("42602", `invalid configuration parameter name "${name}"`, {
         detail: "Custom parameter names must be two or more simple identifiers separated by dots.",
