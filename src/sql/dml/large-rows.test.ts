@@ -8,7 +8,13 @@ import { tableLines } from "../catalog/table-lines.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { auditChunks } from "../session/testing/chunk-audit.ts";
 import type { ExecutionPath } from "../session/testing/execution-paths.ts";
-import { eightTablets, MemoryServer, withBatchesOf, withChunksOf } from "../session/testing/memory-server.ts";
+import {
+  eagerLeases,
+  eightTablets,
+  MemoryServer,
+  withBatchesOf,
+  withChunksOf,
+} from "../session/testing/memory-server.ts";
 import { chunkRange, isChunkKey } from "../storage/row-keys.ts";
 import { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -181,24 +187,29 @@ describe("large-value/immutable: a value that another transaction replaces", () 
     await chunks();
   });
 
-  test.each(["select s from t where id = 4", "select s from t where id = 4 for key share"])(
-    "between the reads of the row and of its chunks: %s",
-    async (sql) => {
-      const { server, a, b } = await open(withChunksOf(8), "short");
-      await a.run(`${TABLE}; ${sql}`);
-      await a.run(sql);
-      const { get } = Object.getOwnPropertyDescriptors(SqlStatement.prototype);
-      using spy = vi.spyOn(SqlStatement.prototype, "get");
-      let replaced: Promise<readonly string[]> | undefined;
-      spy.mockImplementation(function (this: SqlStatement, keys) {
-        const read = () => get.value?.call(this, keys) ?? [];
-        if (replaced !== undefined || !keys.some(isChunkKey)) return read();
-        return (replaced = b.start("update t set s = 'new value' where id = 4")).then(read);
-      });
-      expect((await a.run(sql))[0]).toMatch(/^(é{20}4|new value)$/);
-      expect(await server.until(replaced)).toEqual(["UPDATE 1"]);
-    },
-  );
+  test.each([
+    ["select s from t where id = 4", "select 1", "short"],
+    ["select s from t where id = 4 for key share", "select 1", "short"],
+    ["select s from t where id = 4 for key share", "begin; update t set n = 1 where id = 1", "short"],
+    ["select s from t where id = 4", "begin; update t set n = 1 where id = 1", "short"],
+    ["select s from t where id = 4", "begin; update t set n = 1 where id = 1", "general"],
+  ] as const)("between the reads of the row and of its chunks: %s, after %s (%s)", async (sql, first, path) => {
+    const { server, a, b } = await open({ ...withChunksOf(8), ...eagerLeases }, path);
+    await a.run(`${TABLE}; ${sql}`);
+    await a.lease(); // with several tablets, a locked read needs one
+    await a.run(sql);
+    await a.run(first);
+    const { get } = Object.getOwnPropertyDescriptors(SqlStatement.prototype);
+    using spy = vi.spyOn(SqlStatement.prototype, "get");
+    let replaced: Promise<readonly string[]> | undefined;
+    spy.mockImplementation(function (this: SqlStatement, keys) {
+      const read = () => get.value?.call(this, keys) ?? [];
+      if (replaced !== undefined || !keys.some(isChunkKey)) return read();
+      return (replaced = b.start("update t set s = 'new value' where id = 4")).then(read);
+    });
+    expect((await a.run(sql))[0]).toMatch(/^(é{20}4|new value)$/);
+    expect(await server.until(replaced)).toEqual(["UPDATE 1"]);
+  });
 });
 
 test("an online rewrite follows the values that change meanwhile", async () => {
