@@ -79,7 +79,7 @@ export function storageError(error: AlthingError): SqlError {
   return new SqlError(codes[error.code] ?? "58000", error.message, { cause: error });
 }
 
-/** 54000. `why` is worded as in `txn/gateway/statement-check.ts`. All keys of SQL that can be long are index entries. */
+/** 54000. `why` is worded as in `txn/gateway/statement-check.ts`. In SQL, only index entries have long keys. */
 export function sizeError(why: string): SqlError {
   if (!why.startsWith("a key ")) return new SqlError("54000", `the statement is too large: ${why}`);
   return new SqlError("54000", `an index entry is too large: ${why}`, {
