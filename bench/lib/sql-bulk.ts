@@ -1,6 +1,6 @@
 /** The parts of `npm run bench sql` about many rows: loads, index builds, large updates, scans and disk space. */
 import { figure, type PartContext, rowCountOf, targetOf } from "./sql-report.ts";
-import { connectTo, copyIn, pgbench, requireSameResults, type System, textRows, timed } from "./sql-system.ts";
+import { connectTo, copyIn, execute, pgbench, requireSameResults, type System, textRows, timed } from "./sql-system.ts";
 
 const LINES_PER_CHUNK = 10_000;
 const SCANS = 3;
@@ -19,11 +19,6 @@ export function* eventLines(from: number, to: number): Generator<string> {
     }
     yield text;
   }
-}
-
-async function execute(system: System, sql: string): Promise<void> {
-  await using client = await connectTo(system);
-  await client.query(sql);
 }
 
 interface Step {

@@ -10,7 +10,7 @@ import { leadersOf, termsOf } from "./sql-servers.ts";
 import { connectTo, copyIn, type System, type Timing, textRows, timed } from "./sql-system.ts";
 import { median } from "./stats.ts";
 
-/** The labels of its metrics. */
+/** The labels of the meta group in the metrics. */
 const META_GROUP = '{group="1"}';
 const STEPS = 50;
 /** The cost at each end is the median of this many steps. */

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { figure, type PartContext, rowCountOf } from "./sql-report.ts";
-import { type Address, connectTo, runProgram, type System, timed } from "./sql-system.ts";
+import { type Address, execute, runProgram, type System, timed } from "./sql-system.ts";
 
 const TABLES = ["customers", "orders", "items"];
 const MIGRATION = `BEGIN; ALTER TABLE items ADD COLUMN total numeric(12, 2); UPDATE items SET total = quantity * price;
@@ -35,11 +35,6 @@ const urlOf = ({ port }: Address, database: string): string => `postgres://althi
 const shell = (command: string): Promise<string> => runProgram("bash", ["-o", "pipefail", "-c", command]);
 const psql = (system: Address, database: string): string => `psql -Xq -v ON_ERROR_STOP=1 ${urlOf(system, database)}`;
 
-async function execute(system: Address, database: string, sql: string): Promise<void> {
-  await using client = await connectTo({ ...system, database });
-  await client.query(sql);
-}
-
 /** A checksum of all rows, of a range of each secondary index, and of the list of constraints. */
 async function checksumOf(system: Address, database: string): Promise<string> {
   const queries = [
@@ -62,14 +57,14 @@ export async function restorePart(context: PartContext): Promise<void> {
     report.compare({ work, unit: "ms", own: ours.ms, peer: theirs.ms, cpu: [ours.cpuMs, theirs.cpuMs] });
   };
   const create = async (database: string): Promise<void> => {
-    for (const system of [own, peer]) await execute(system, system.database, `CREATE DATABASE ${database}`);
+    for (const system of [own, peer]) await execute(system, `CREATE DATABASE ${database}`);
   };
   const verify = async (database: string, expected: string): Promise<void> => {
     for (const system of [own, peer])
       if ((await checksumOf(system, database)) !== expected) throw new Error(`${system.name}: ${database} differs`);
   };
   try {
-    await execute(peer, peer.database, sourceOf(rows));
+    await execute(peer, sourceOf(rows));
     const expected = await checksumOf(peer, peer.database);
 
     await create("piped");
@@ -94,7 +89,7 @@ export async function restorePart(context: PartContext): Promise<void> {
     }
 
     await compare("ADD COLUMN, UPDATE and SET NOT NULL in one transaction", (system) =>
-      execute(system, "piped", MIGRATION),
+      execute({ ...system, database: "piped" }, MIGRATION),
     );
     await verify("piped", await checksumOf(peer, "piped"));
   } finally {

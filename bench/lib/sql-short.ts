@@ -17,6 +17,7 @@ import {
   pgbench,
   requireSameResults,
   runProgram,
+  SETTLE_MS,
   type System,
   textRows,
 } from "./sql-system.ts";
@@ -25,8 +26,6 @@ import { median } from "./stats.ts";
 const TABLETS = 8;
 /** The first warm-up of a workload. V8 optimizes a function only after a thousand calls, which takes many seconds. */
 const WARM_UP_ROUNDS = 6;
-/** PostgreSQL's CPU time includes a backend's only when that has exited. */
-const SETTLE_MS = 200;
 /** Transactions of the seeded run with one client, after which both servers must have the same data. */
 const SEEDED_TRANSACTIONS = 100;
 
@@ -66,7 +65,6 @@ async function compare(
 ): Promise<void> {
   const { own, report, seconds, rounds } = context;
   const ofPeer = new Map<Workload, Measured[]>();
-  let warmed = 0;
   for (const tablets of [1, TABLETS]) {
     await splitInto(own, tablets);
     let isSettled = false;
@@ -77,9 +75,8 @@ async function compare(
         const work = `${workload.name}${where}, transactions`;
         await report.attempt(work, async () => {
           const [ours, theirs]: [Measured[], Measured[]] = [[], ofPeer.get(workload) ?? []];
+          const warmUpSeconds = ofPeer.has(workload) ? seconds : WARM_UP_ROUNDS * seconds;
           ofPeer.set(workload, theirs);
-          const warmUpSeconds = ofPeer.size > warmed ? WARM_UP_ROUNDS * seconds : seconds;
-          warmed = ofPeer.size;
           const warmUp = (): Promise<unknown> => measure({ ...own, port }, workload, warmUpSeconds);
           await (isSettled ? warmUp() : settleLeaders(own, warmUp));
           isSettled = true;

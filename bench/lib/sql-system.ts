@@ -2,6 +2,7 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { Readable } from "node:stream";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Client } from "pg";
 import { treeCpuMs } from "./process-cost.ts";
@@ -23,6 +24,9 @@ export interface System extends Address {
   close(): Promise<void>;
 }
 
+/** PostgreSQL's CPU time includes a backend's only when that has exited. */
+export const SETTLE_MS = 200;
+
 export const cpuMsOfSystem = ({ pids }: System): number => pids.reduce((sum, pid) => sum + treeCpuMs(pid), 0);
 
 export async function connectTo({ port, database }: Address): Promise<Client & AsyncDisposable> {
@@ -30,6 +34,12 @@ export async function connectTo({ port, database }: Address): Promise<Client & A
   client.on("error", () => undefined); // the next query fails too
   await client.connect();
   return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
+}
+
+/** Runs statements on a new connection. */
+export async function execute(address: Address, sql: string): Promise<void> {
+  await using client = await connectTo(address);
+  await client.query(sql);
 }
 
 /** The rows of a query in the server's text format, so that results of two servers can be compared exactly. */
@@ -88,5 +98,7 @@ export async function timed(system: System, action: () => Promise<unknown>): Pro
   const cpuMs = cpuMsOfSystem(system);
   const fromMs = performance.now();
   await action();
-  return { ms: performance.now() - fromMs, cpuMs: cpuMsOfSystem(system) - cpuMs };
+  const ms = performance.now() - fromMs;
+  await sleep(SETTLE_MS);
+  return { ms, cpuMs: cpuMsOfSystem(system) - cpuMs };
 }
