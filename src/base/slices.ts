@@ -60,7 +60,7 @@ export class SliceMeter {
 export const unlimited: SliceMeter = new SliceMeter(Number.POSITIVE_INFINITY);
 
 /** Runs the work to completion synchronously. */
-export function runToEnd<T>(steps: Steps<T>): T {
+export function runToEnd<T>(steps: Generator<unknown, T, void>): T {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

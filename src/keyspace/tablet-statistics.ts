@@ -125,7 +125,7 @@ async function segmentSlices(manifest: Manifest, pause: Pause): Promise<{ from: 
     const blocks = last - first + (last === first || compareBytes(segment.separator(last), to) < 0 ? 1 : 0);
     const count = Math.min(blocks, Math.ceil((SAMPLES_MAX * bytes) / total));
     for (let i = 0; i < count; i++) {
-      // A part may begin just after a key. Such a bound can be longer than any key, so no tablet must begin there.
+      // A part may begin at the successor of a key, which can exceed the key size limit. A split must not use that.
       const start =
         i === 0
           ? from.subarray(0, from.at(-1) === 0 ? -1 : undefined)

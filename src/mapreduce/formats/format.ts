@@ -58,5 +58,5 @@ export const excerptOf = (bytes: Uint8Array): string => String.fromCharCode(...b
 
 /** A longer line or file is a bad record. */
 export const RECORD_BYTES_MAX: number = 64 * 1024 * 1024;
-/** The line of a table's row cannot lack its end, so it may be about as long as a string. */
+/** A table's rows are always terminated, so they are limited only by V8's maximum string length. */
 export const TABLE_RECORD_BYTES_MAX: number = 500 * 1024 * 1024;

@@ -33,7 +33,7 @@ export type ClientMessage =
   | { readonly type: "copy-fail"; readonly message: string }
   /** A response to an authentication request. */
   | { readonly type: "password"; readonly bytes: Uint8Array }
-  /** Query or Parse, with a text that has not been decoded yet. The bytes may be freed after that. */
+  /** Query or Parse whose SQL string is still in `bytes`. Decoding it may free them. */
   | { readonly type: "long-text"; readonly message: TextMessage; readonly bytes: Uint8Array }
   | InvalidMessage;
 

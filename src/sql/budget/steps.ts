@@ -37,11 +37,3 @@ export async function runSteps<T>(steps: Steps<T>, context: StepContext): Promis
     budget.release(heldBytes);
   }
 }
-
-/** For short input. */
-export function runToEnd<T>(steps: Steps<T>): T {
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-  }
-}

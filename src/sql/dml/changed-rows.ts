@@ -4,13 +4,16 @@
  *
  * changed-rows/once. A part of a statement does not change a row that an earlier part has changed.
  */
-import { ByteReader, ByteWriter, compareBytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import { ByteReader, ByteWriter, EMPTY_BYTES } from "../../base/bytes.ts";
+import { successor } from "../../keyspace/key-range.ts";
 import { keyName } from "../../txn/key-name.ts";
+import { lowerBound } from "../../txn/sorted-keys.ts";
 import { ExternalSort } from "../storage/external-sort.ts";
 import type { StreamContext } from "../storage/write-stream.ts";
 
 interface Chunk {
-  readonly first: Uint8Array;
+  /** Its first key. */
+  readonly key: Uint8Array;
   /** The keys, or their chunk number in the transaction's shared file. */
   readonly content: Uint8Array | number;
 }
@@ -56,7 +59,7 @@ export class ChangedRows {
   /** Whether a CTE that has ended has changed the row. */
   async has(key: Uint8Array): Promise<boolean> {
     for (const part of this.#parts) {
-      const chunk = chunkFor(part.chunks, key);
+      const chunk = part.chunks[lowerBound(part.chunks, successor(key)) - 1]; // the last that begins at or before it
       if (chunk === undefined) continue;
       if (part.cached?.chunk !== chunk) part.cached = { chunk, names: await this.#namesIn(chunk) };
       if (part.cached.names.has(keyName(key))) return true;
@@ -69,10 +72,10 @@ export class ChangedRows {
     const chunks: Chunk[] = [];
     const keys = await sort.sorted();
     for (let hasMore = await keys.next(); hasMore; ) {
-      const [first, out] = [keys.key.slice(), new ByteWriter()];
+      const [key, out] = [keys.key.slice(), new ByteWriter()];
       for (let left = context.batchSizes.keys; left > 0 && hasMore; left--, hasMore = await keys.next())
         out.bytes(keys.key);
-      chunks.push({ first, content: sort.hasSpilled ? await context.files.shared.append(out.finish()) : out.finish() });
+      chunks.push({ key, content: sort.hasSpilled ? await context.files.shared.append(out.finish()) : out.finish() });
       if (hasMore) await context.pause();
     }
     return chunks;
@@ -86,16 +89,4 @@ export class ChangedRows {
     while (reader.remaining > 0) names.add(keyName(reader.bytes()));
     return names;
   }
-}
-
-/** The last chunk that begins at or before the key. */
-function chunkFor(chunks: readonly Chunk[], key: Uint8Array): Chunk | undefined {
-  let [low, high] = [0, chunks.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (compareBytes((chunks[middle] as Chunk).first, key) <= 0)
-      low = middle + 1; // in bounds
-    else high = middle;
-  }
-  return chunks[low - 1];
 }

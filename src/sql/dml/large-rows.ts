@@ -15,6 +15,7 @@ import { PIECE_LENGTH, runSteps } from "../budget/steps.ts";
 import { chunkKey, chunkPrefix } from "../storage/row-keys.ts";
 import { INSERT_STRENGTH } from "../storage/write-set.ts";
 import { encodeLargeRow, POINTER_BYTES, pointersOf, type ValuePointer } from "../values/large-row.ts";
+import { bytePieces } from "../values/long-output.ts";
 import { encodeRow, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
@@ -47,7 +48,7 @@ export class RowEncoder {
   readonly #types: SqlTypes;
   /** The positions of the values that may be long. */
   readonly #positions: readonly number[];
-  /** The same without numbers, which are costly to measure and have a few kilobytes at most. */
+  /** `#positions` without `numeric` columns, which are costly to measure and have a few kilobytes at most. */
   readonly #measured: readonly number[];
 
   constructor(storage: number, columns: readonly StoredColumn[], types: SqlTypes) {
@@ -162,10 +163,7 @@ export class RowEncoder {
 
 /** The UTF-8 of a string, or bytes, in chunks of at most `size` bytes. No character is split. */
 function* chunksOf(data: string | Uint8Array, size: number, { strings }: Budget): Generator<Uint8Array> {
-  if (typeof data !== "string") {
-    for (let at = 0; at < data.length; at += size) yield data.subarray(at, at + size);
-    return;
-  }
+  if (typeof data !== "string") return yield* bytePieces(data, size);
   for (const piece of strings.chunksOf(data, size)) {
     for (let rest = piece; rest !== ""; ) {
       const chunk = new Uint8Array(Math.min(size, 3 * rest.length));

@@ -293,7 +293,7 @@ export const textFunctions: readonly FunctionDefinition[] = [
   ),
   fn("hashtextextended(text, int8) int8", (_, text: string, seed: bigint) => hashBytesExtended(utf8(text), seed)),
   fn("hashtext(text) int4", (_, text: string) => hashBytes(utf8(text))),
-  fn("md5(text) text", (env, text: string) => md5(env, text)),
+  fn("md5(text) text", md5),
   generic(
     "concat(variadic any) text",
     ({ typeOf }) =>

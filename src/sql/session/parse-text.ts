@@ -8,7 +8,7 @@ import { checkStatementLength, parseStatements, statementCharactersMax } from ".
 
 /** The number of characters that can be parsed in a few milliseconds. */
 export const LARGE_TEXT: number = 16 * 1024;
-/** In a very long text, longer literals bypass the parser. */
+/** In a SQL string above `LONG_VALUE_LENGTH`, longer literals bypass the parser. */
 const LITERAL_LENGTH = 16 * 1024;
 
 /**

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, test } from "vitest";
-import { runToEnd } from "../budget/steps.ts";
+import { runToEnd } from "../../base/slices.ts";
 import { liftLiterals, withLiterals } from "./long-literals.ts";
 import { loadParser, type ParsedStatement, parseStatements } from "./parse-statement.ts";
 

@@ -1,8 +1,8 @@
 /** Lines of COPY that arrive in pieces. Their meaning in general is compared with PostgreSQL in `test/sql`. */
 
 import { describe, expect, test } from "vitest";
+import { runToEnd } from "../../base/slices.ts";
 import { chunksOf } from "../budget/long-strings.ts";
-import { runToEnd } from "../budget/steps.ts";
 import { LongInput } from "../values/long-input.ts";
 import { testEnvironment } from "../values/testing/test-environment.ts";
 import type { CopyField, CopyFormat } from "./copy-fields.ts";

@@ -2,10 +2,12 @@
  * The text of arrays: `{1,NULL,"a b"}`, `{{1,2},{3,4}}`, `[2:3]={5,6}`.
  * Source  PostgreSQL 15, src/backend/utils/adt/arrayfuncs.c, array_in() and array_out().
  */
+
+import { runToEnd } from "../../base/slices.ts";
 import type { Budget } from "../budget/budget.ts";
 import { mapChunks, unescaped } from "../budget/long-strings.ts";
 import { checkItemCount, joinChecked } from "../budget/size-limits.ts";
-import { runToEnd, type Steps } from "../budget/steps.ts";
+import type { Steps } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { skipSpaces, trimSpacesEnd } from "./ascii.ts";
 import { SqlArray, type SqlValue } from "./sql-value.ts";

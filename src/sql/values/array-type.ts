@@ -1,8 +1,9 @@
 /** Builds the array type of an element type. */
 
 import { ByteReader } from "../../base/bytes.ts";
+import { runToEnd } from "../../base/slices.ts";
 import { checkItemCount } from "../budget/size-limits.ts";
-import { runToEnd, type Steps } from "../budget/steps.ts";
+import type { Steps } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { arrayText, boundTooLarge, checkDimensions, parseArray } from "./array-text.ts";
 import { defineType, invalidBinary } from "./define-type.ts";

@@ -75,7 +75,7 @@ export function* binaryPieces(
   } else yield* bytePieces(value instanceof Uint8Array ? value : type.binaryOf(value, environment), size);
 }
 
-function* bytePieces(bytes: Uint8Array, size: number): Iterable<Uint8Array> {
+export function* bytePieces(bytes: Uint8Array, size: number): Iterable<Uint8Array, void> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }
 

@@ -1,8 +1,8 @@
 /** long-value/same-result, with pieces of a few bytes. */
 import { describe, expect, test } from "vitest";
 import { ByteWriter, concatBytes, utf8 } from "../../base/bytes.ts";
+import { runToEnd } from "../../base/slices.ts";
 import { Budget } from "../budget/budget.ts";
-import { runToEnd } from "../budget/steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { jsonSteps, parseJson } from "./json-parser.ts";
 import { readSteps } from "./long-input.ts";

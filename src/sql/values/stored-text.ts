@@ -120,7 +120,6 @@ function numericConverter(typmod: number): TextConverter {
   };
 }
 
-/** `length` is negative if there is no limit. */
 /** The number of characters, or −1 if the text is not valid UTF-8 (RFC 3629, section 4). */
 function utf8Length(text: Uint8Array, from: number, to: number): number {
   let count = to - from;
@@ -139,6 +138,7 @@ function utf8Length(text: Uint8Array, from: number, to: number): number {
   return count;
 }
 
+/** `length` is negative if there is no limit. */
 const stringConverter =
   (length: number, isPadded: boolean): TextConverter =>
   (text, from, to, out, at) => {
