@@ -91,8 +91,8 @@ export const largeStatementMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/dml/changed-rows.ts",
-        find: "compareBytes((chunks[middle] as Chunk).first, key) <= 0",
-        replace: "compareBytes((chunks[middle] as Chunk).first, key) < 0",
+        find: "lowerBound(part.chunks, successor(key))",
+        replace: "lowerBound(part.chunks, key)",
       },
     ],
     why: "a statement changes a row that its WITH clause has already changed",
