@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Users } from "../src/access/users.ts";
+import { memoryAccess } from "../src/access/testing/memory-access.ts";
 import { groupId, term } from "../src/base/ids.ts";
 import { type Timestamp, timestamp } from "../src/base/timestamp.ts";
 import { openDatabase } from "../src/database/database.ts";
@@ -115,13 +115,10 @@ function storedOf(value: Uint8Array): Uint8Array {
   return stored;
 }
 
-const key = { id: "AKIDBENCH", secret: "a secret of the benchmark", user: "bench" };
-const users = {
-  isEmpty: false,
-  isCurrent: true,
-  accessKey: () => key,
-  user: () => ({ name: "bench", isAdmin: true, permissions: [] }),
-} as unknown as Users; // what requests ask for
+const key = { id: "AKIDBENCH", secret: "a-secret-of-the-benchmark", user: "bench" };
+const { users, authenticator } = memoryAccess({ guestAccess: "none" });
+await users.create({ name: key.user, isAdmin: true, permissions: [] });
+await users.createKey(key.user, key);
 const random = {
   unit: Math.random,
   below: (bound: number) => Math.floor(Math.random() * bound),
@@ -144,7 +141,7 @@ const http = new S3Http({
     tuning: {},
   }),
   kernels: nodeKernels,
-  users,
+  authenticator,
   observer: { observe: (fact) => process.stderr.write(`${JSON.stringify(fact)}\n`) },
   trustHosts: false,
   region: "us-east-1",
@@ -167,7 +164,12 @@ async function exchange(bytes: Buffer): Promise<string> {
     left = undefined;
     return Promise.resolve(part);
   };
-  const { status, body = "" } = await http.handle({ ...request, body: { next }, address: "127.0.0.1" });
+  const { status, body = "" } = await http.handle({
+    ...request,
+    body: { next },
+    address: "127.0.0.1",
+    isEncrypted: false,
+  });
   if (status !== 200) throw new Error(`Cannot measure: ${request.method} ${request.url} was answered with ${status}`);
   if (typeof body === "string") return body;
   if (body instanceof Uint8Array) return "";

@@ -1,6 +1,8 @@
 /** Starts the console. */
+
 import { render } from "preact";
 import { watchCluster } from "./data/cluster.ts";
+import { startSession } from "./data/login.ts";
 import { watchRoute } from "./data/route.ts";
 import { startTheme } from "./data/theme.ts";
 import { Shell } from "./shell.tsx";
@@ -9,6 +11,7 @@ import "./styles/components.css";
 import "./styles/pages.css";
 
 startTheme();
+startSession();
 watchRoute();
 watchCluster();
 render(<Shell />, document.body);

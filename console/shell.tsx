@@ -1,21 +1,26 @@
 /** The layout shared by all pages: navigation, the theme switch and cluster-wide alerts. */
+
 import type { JSX } from "preact";
 import { Component } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Alert } from "./components/basics.tsx";
 import { Icon, type IconName } from "./components/icon.tsx";
 import { type ClusterView, cluster } from "./data/cluster.ts";
+import { logOut } from "./data/login.ts";
 import { useObservable } from "./data/observable.ts";
 import { errorMessage } from "./data/request.ts";
 import { hrefOf, navigate, route } from "./data/route.ts";
+import { hasToken, mayAdminister, session } from "./data/session.ts";
 import { switchTheme, theme } from "./data/theme.ts";
 import { Data } from "./pages/data.tsx";
 import { Files } from "./pages/files.tsx";
 import { Jobs } from "./pages/jobs.tsx";
+import { Login } from "./pages/login.tsx";
 import { NodePage } from "./pages/node.tsx";
 import { Overview } from "./pages/overview.tsx";
 import { Sagas } from "./pages/sagas.tsx";
 import { Sql } from "./pages/sql.tsx";
+import { Users } from "./pages/users.tsx";
 
 interface Page {
   readonly name: IconName;
@@ -30,15 +35,18 @@ const pages: readonly Page[] = [
   { name: "files", title: "Files", Content: Files },
   { name: "jobs", title: "Jobs", Content: Jobs },
   { name: "sagas", title: "Sagas", Content: Sagas },
+  { name: "users", title: "Users", Content: Users },
 ];
 
 /** Reached from the overview's node table, so it has no entry in the navigation. */
 const nodePage = { title: "Node", Content: NodePage };
+const loginPage = { title: "Log in", Content: Login };
 
 export function Shell(): JSX.Element {
   const { page: current } = useObservable(route);
   const view = useObservable(cluster);
-  const page = current === "nodes" ? nodePage : pages.find(({ name }) => name === current);
+  const needsLogin = useObservable(session).type === "login" || current === "login";
+  const page = needsLogin ? loginPage : current === "nodes" ? nodePage : pages.find(({ name }) => name === current);
   useEffect(() => {
     document.title = `${page?.title ?? "Not found"} · ${view.latest?.cluster ?? "Althing"}`;
   }, [page, view.latest?.cluster]);
@@ -66,9 +74,10 @@ export function Shell(): JSX.Element {
           <Icon name="lab" /> <span>Laboratory</span>
         </a>
         <ThemeButton />
+        <Account />
       </nav>
       <main id="main" tabIndex={-1}>
-        <Notices view={view} />
+        {!needsLogin && <Notices view={view} />}
         <ErrorBoundary key={current}>
           {page === undefined ? <NotFound name={current} /> : <page.Content />}
         </ErrorBoundary>
@@ -86,6 +95,24 @@ function ThemeButton(): JSX.Element {
   );
 }
 
+function Account(): JSX.Element | null {
+  const now = useObservable(session);
+  if (now.type !== "active") return null;
+  const { user, credential } = now.identity;
+  if (!hasToken()) {
+    return (
+      <a href={hrefOf("login")}>
+        <Icon name="login" /> <span>{credential === "guest" ? "Log in" : user}</span>
+      </a>
+    );
+  }
+  return (
+    <button type="button" title={`Logged in as ${user}`} onClick={logOut}>
+      <Icon name="login" /> <span>Log out</span>
+    </button>
+  );
+}
+
 function NotFound({ name }: { readonly name: string }): JSX.Element {
   return (
     <Alert>
@@ -99,6 +126,10 @@ function Notices({ view }: { readonly view: ClusterView }): JSX.Element | null {
   const [isClosed, setClosed] = useState(false);
   const from = query.get("from");
   const nameOf = (id: number): string => view.nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
+  if (!mayAdminister("monitor")) {
+    const needsIt = page === "overview" || page === "nodes";
+    return needsIt ? <Alert>This page needs the permission monitor on the cluster.</Alert> : null;
+  }
   if (view.isLost) {
     return (
       <Alert>

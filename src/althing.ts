@@ -116,6 +116,11 @@ export interface NodeOptions extends WaitOptions {
    * Default: none.
    */
   readonly trustedProxies?: readonly string[];
+  /**
+   * The permissions of clients without credentials: `none`, `data` or `all`. Default: `data` if the node listens on
+   * loopback, and otherwise `none`, which is then the only valid value.
+   */
+  readonly guestAccess?: "none" | "data" | "all";
   readonly limits?: Partial<Limits>;
   readonly timings?: Partial<Timings>;
   readonly autoCompaction?: AutoCompaction;
@@ -167,6 +172,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     insecure: options.insecure ?? false,
     domains: options.domains,
     trustedProxies: options.trustedProxies,
+    guestAccess: options.guestAccess,
     version,
     processMetrics: false,
     loadsOnDemand: options.listen === undefined,

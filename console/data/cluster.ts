@@ -6,11 +6,13 @@
  * console-poll/hidden-tab. A hidden tab sends no requests.
  * console-poll/hung-node. A hung node does not delay the reports of the others, and has at most one request in flight.
  */
+
 import type { Member, StatusResponse } from "../../src/coordination/messages.ts";
 import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
 import type { TrafficRow } from "../../src/protocols/request-metrics.ts";
 import { Observable } from "./observable.ts";
 import { API } from "./request.ts";
+import { authorization, mayAdminister, requireLogin, withToken } from "./session.ts";
 import type { Seconds } from "./timeline.ts";
 
 /** The JSON form of a type: 64-bit integers become strings. */
@@ -124,7 +126,7 @@ export function pollSoon(): void {
 
 async function poll(): Promise<void> {
   clearTimeout(timer);
-  if (!document.hidden) {
+  if (!document.hidden && mayAdminister("monitor")) {
     await (here === 0 ? pollOwnNode() : pollAll());
     publish();
   }
@@ -168,7 +170,11 @@ async function pollNode(id: number, origin: string): Promise<void> {
 async function fetchReport(origin: string, second: number, event: number): Promise<NodeReport | undefined> {
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
-    const response = await fetch(`${origin}${API}node?second=${second}&event=${event}`, { signal });
+    const response = await fetch(`${origin}${API}node?second=${second}&event=${event}`, {
+      signal,
+      headers: authorization(),
+    });
+    if (response.status === 401 && origin === location.origin) requireLogin("The session has expired or was revoked");
     return response.ok ? ((await response.json()) as NodeReport) : undefined; // same version as this page
   } catch {
     return undefined;
@@ -250,5 +256,5 @@ function failOverTo(node: NodeView): void {
   const [place = "", query = ""] = location.hash.split("?", 2);
   const search = new URLSearchParams(query);
   search.set("from", String(here));
-  location.replace(`${node.origin}${location.pathname}${place === "" ? "#/" : place}?${search.toString()}`);
+  location.replace(withToken(`${node.origin}${location.pathname}${place === "" ? "#/" : place}?${search.toString()}`));
 }

@@ -1,4 +1,5 @@
 /** API requests to the node that served this page. */
+import { authorization, requireLogin } from "./session.ts";
 
 export const API = "/_althing/v1/";
 
@@ -27,13 +28,15 @@ export async function request<T>(
   { body, signal, timeoutMs = TIMEOUT_MS }: RequestOptions = {},
 ): Promise<T> {
   const limit = AbortSignal.timeout(timeoutMs);
+  const sent = authorization();
   let response: Response;
   let json: unknown;
   try {
     response = await fetch(path.startsWith("/") ? path : API + path, {
       method: body === undefined ? "GET" : "POST",
       signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
-      ...(body === undefined ? {} : { body: JSON.stringify(body), headers: { "content-type": "application/json" } }),
+      headers: { ...sent, ...(body === undefined ? {} : { "content-type": "application/json" }) },
+      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
     });
     json = await response.json();
   } catch (cause) {
@@ -45,7 +48,10 @@ export async function request<T>(
     );
   }
   if (response.ok) return json as T; // the node and this page have the same version
-  throw parseError(json, response.status);
+  const error = parseError(json, response.status);
+  const isCurrent = sent["authorization"] === authorization()["authorization"]; // the user may have logged in since
+  if (response.status === 401 && path !== "login" && isCurrent) requireLogin(error.message);
+  throw error;
 }
 
 /** Parses an error body: `{error: {code, message}}` from the API, or `{error: string}` from etcd's gateway. */

@@ -11,6 +11,7 @@ export interface Route {
 export const route: Observable<Route> = new Observable(read());
 
 export function watchRoute(): void {
+  route.set(read()); // without the token that a link may have had
   addEventListener("hashchange", () => route.set(read()));
 }
 

@@ -2,6 +2,7 @@
 
 import { Observable } from "./observable.ts";
 import { API, parseError, RequestError } from "./request.ts";
+import { authorization } from "./session.ts";
 
 export interface Upload {
   readonly path: string;
@@ -68,6 +69,7 @@ function send(path: string, file: File): Promise<void> {
   return new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.open("PUT", fileUrl(path));
+    for (const [name, value] of Object.entries(authorization())) request.setRequestHeader(name, value);
     if (file.type !== "") request.setRequestHeader("content-type", file.type);
     request.upload.onprogress = ({ loaded }) => update(path, { sent: loaded });
     request.onerror = () => reject(new RequestError("UNREACHABLE", "the connection was lost"));

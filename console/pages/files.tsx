@@ -1,16 +1,18 @@
 /** The Files page: buckets, folders, uploads, downloads and object versions. */
+
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { BucketEntry, FileInfo } from "../../src/fs/files/file-service.ts";
 import type { VersionRow } from "../../src/protocols/console/console-routes.ts";
 import { Alert, ConfirmButton, Pager, ProgressBar } from "../components/basics.tsx";
+import { DownloadLink } from "../components/download-link.tsx";
 import { Icon } from "../components/icon.tsx";
 import { formatBytes, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
 import { request } from "../data/request.ts";
 import { hrefOf, route } from "../data/route.ts";
-import { clearFailures, filesIn, fileUrl, upload, uploads } from "../data/uploads.ts";
+import { clearFailures, filesIn, upload, uploads } from "../data/uploads.ts";
 
 export function Files(): JSX.Element {
   const { rest } = useObservable(route);
@@ -231,9 +233,9 @@ function FileRows({ file, name, isOpen, isBusy, onOpen, onRemove }: FileRowsProp
       <tr>
         <th scope="row">
           <Icon name="file" />
-          <a href={fileUrl(file.path)} download={name.slice(name.lastIndexOf("/") + 1)}>
+          <DownloadLink path={file.path} name={name.slice(name.lastIndexOf("/") + 1)}>
             {name === "" ? "(empty)" : name}
-          </a>
+          </DownloadLink>
         </th>
         <td class="number">{formatBytes(file.size)}</td>
         <td>{formatTime(file.modifiedMs)}</td>
@@ -268,9 +270,9 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
             {isDeleteMarker ? (
               "Delete marker"
             ) : (
-              <a href={`${fileUrl(path)}?version=${encodeURIComponent(version ?? "null")}`} download={name}>
+              <DownloadLink path={path} version={version ?? "null"} name={name}>
                 {version ?? "Unversioned"}
-              </a>
+              </DownloadLink>
             )}
             {isLatest && <span class="badge">latest</span>}
           </td>

@@ -1,4 +1,5 @@
 /** The Overview page: cluster health, request metrics, nodes and events. */
+
 import type { JSX } from "preact";
 import type { DevAction } from "../../src/protocols/console/dev-control.ts";
 import { State, Stats } from "../components/basics.tsx";
@@ -12,6 +13,7 @@ import { roleOf, statusOf } from "../data/node-status.ts";
 import { useObservable } from "../data/observable.ts";
 import { request } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
+import { withToken } from "../data/session.ts";
 import { summaryOf } from "../data/timeline.ts";
 
 export function Overview(): JSX.Element {
@@ -106,13 +108,14 @@ function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
   const { id, member, origin, report, isUp, seconds } = node;
   // A reachable node serves its own page, because only same-origin pages may call its API.
   const consoleUrl = isUp && id !== view.here ? `${origin}${location.pathname}` : "";
+  const href = hrefOf("nodes", String(id));
   const [tone, word] = statusOf(node, view);
   const live = (text: (of: NonNullable<typeof report>) => string): string =>
     isUp && report !== undefined ? text(report) : "–";
   return (
     <tr>
       <th scope="row">
-        <a href={`${consoleUrl}${hrefOf("nodes", String(id))}`}>{member.name}</a>
+        <a href={consoleUrl === "" ? href : withToken(`${consoleUrl}${href}`)}>{member.name}</a>
       </th>
       <td>
         <State tone={tone}>{word}</State>

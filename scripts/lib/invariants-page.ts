@@ -24,7 +24,7 @@ const chapters: readonly (readonly [folder: string, title: string])[] = [
   ["ports", "Background work"],
   ["base", "Basic data structures"],
   ["coordination", "etcd's data model"],
-  ["access", "Users"],
+  ["access", "Users and permissions"],
   ["keyspace", "The keyspace"],
   ["txn", "Transactions"],
   ["database", "Transactions for programs"],

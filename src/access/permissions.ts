@@ -1,21 +1,36 @@
-/** Grants and revokes permissions. One entry per bucket and prefix keeps the list readable and each grant revocable. */
-import { actions, type Permission } from "./users.ts";
+/**
+ * Lists of permissions: how they are changed, validated and encoded. A list has one entry per resource, which keeps it
+ * readable and each grant revocable.
+ */
+import { type ByteReader, BytesError, ByteWriter, compareBytes, utf8 } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
+import { decodeRange, encodeRange, isEmptyRange } from "../keyspace/key-range.ts";
+import { type Action, actionsOn, type Permission, type Resource, type ResourceType } from "./principal.ts";
+
+/** The position of a type is its stored tag: append only. */
+const types: readonly ResourceType[] = ["etcd", "keyspace", "database", "bucket", "saga", "queue", "cluster"];
+/** The maximum length of an S3 object key, and of the other prefixes and names. */
+const NAME_BYTES_MAX = 1_024;
+
+export const actionsOf = ({ type }: Pick<Resource, "type">): readonly Action[] => actionsOn[type];
 
 export function withPermission(permissions: readonly Permission[], granted: Permission): readonly Permission[] {
-  const before = permissions.find((permission) => isSameScope(permission, granted))?.actions ?? [];
-  const merged = {
-    ...granted,
-    actions: actions.filter((one) => before.includes(one) || granted.actions.includes(one)),
-  };
-  return [...permissions.filter((permission) => !isSameScope(permission, granted)), merged].sort(byScope);
+  const { resource } = granted;
+  const before = permissionOn(permissions, resource);
+  const actions = [...new Set([...(before?.actions ?? []), ...granted.actions])];
+  const order = actionsOf(resource);
+  actions.sort((a, b) => order.indexOf(a) - order.indexOf(b));
+  return [...permissions.filter((permission) => permission !== before), { actions, resource }].sort((a, b) =>
+    compareResources(a.resource, b.resource),
+  );
 }
 
-/** Undefined: none of these actions was granted for exactly this bucket and prefix, so there is nothing to revoke. */
+/** Undefined: none of these actions was granted for exactly this resource, so there is nothing to revoke. */
 export function withoutPermission(
   permissions: readonly Permission[],
   revoked: Permission,
 ): readonly Permission[] | undefined {
-  const before = permissions.find((permission) => isSameScope(permission, revoked));
+  const before = permissionOn(permissions, revoked.resource);
   if (before?.actions.some((one) => revoked.actions.includes(one)) !== true) return undefined;
   const remaining = { ...before, actions: before.actions.filter((one) => !revoked.actions.includes(one)) };
   return permissions.flatMap((permission) =>
@@ -23,9 +38,96 @@ export function withoutPermission(
   );
 }
 
-const isSameScope = (a: Permission, b: Permission): boolean => a.bucket === b.bucket && a.prefix === b.prefix;
+const permissionOn = (permissions: readonly Permission[], resource: Resource): Permission | undefined =>
+  permissions.find((permission) => compareResources(permission.resource, resource) === 0);
 
-function byScope(a: Permission, b: Permission): number {
-  if (a.bucket !== b.bucket) return a.bucket < b.bucket ? -1 : 1;
-  return a.prefix < b.prefix ? -1 : 1; // no two entries have the same bucket and prefix
+function compareResources(a: Resource, b: Resource): number {
+  if (a.type !== b.type) return types.indexOf(a.type) - types.indexOf(b.type);
+  const encoded = (resource: Resource): Uint8Array => writeResource(new ByteWriter(), resource).finish();
+  return compareBytes(startOf(a), startOf(b)) || compareBytes(encoded(a), encoded(b));
+}
+
+function startOf(resource: Resource): Uint8Array {
+  if ("key" in resource) return resource.key;
+  if ("from" in resource) return resource.from;
+  return utf8("name" in resource ? `${resource.name}\0${"prefix" in resource ? resource.prefix : ""}` : "");
+}
+
+/** Fails with REQUEST_INVALID. `operation` completes "Cannot …". */
+export function checkPermissions(permissions: readonly Permission[], countMax: number, operation: string): void {
+  const problem =
+    permissions.length > countMax
+      ? `there may be at most ${countMax} permissions`
+      : permissions.map(problemOf).find((one) => one !== undefined);
+  if (problem !== undefined)
+    throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: ${problem}; nothing was changed`);
+}
+
+function problemOf({ actions, resource }: Permission): string | undefined {
+  if (actions.length === 0) return "a permission has no actions";
+  const valid = actionsOf(resource);
+  const unknown = actions.find((action) => !valid.includes(action));
+  if (unknown !== undefined) return `the actions on ${resource.type} are ${valid.join(", ")}, and not ${unknown}`;
+  if ("key" in resource) return resource.key.length === 0 ? "a key cannot be empty" : undefined;
+  if ("from" in resource) return isEmptyRange(resource) ? "the range contains no key" : undefined;
+  if (resource.type === "cluster") return undefined;
+  if (resource.type === "bucket") {
+    if (!/^(\*|[a-z0-9][a-z0-9.-]{1,62})$/.test(resource.name))
+      return `no bucket can have the name ${resource.name.slice(0, 80)}`;
+    const isLong = utf8(resource.prefix).length > NAME_BYTES_MAX;
+    return isLong ? `a prefix of more than ${NAME_BYTES_MAX} bytes matches no object` : undefined;
+  }
+  const { length } = utf8(resource.name);
+  return length === 0 || length > NAME_BYTES_MAX ? `a name has 1 to ${NAME_BYTES_MAX} bytes` : undefined;
+}
+
+export function writePermissions(out: ByteWriter, permissions: readonly Permission[]): ByteWriter {
+  out.varint(permissions.length);
+  for (const { actions, resource } of permissions) {
+    const bits = actionsOf(resource).reduce((sum, action, bit) => sum | (actions.includes(action) ? 1 << bit : 0), 0);
+    writeResource(out, resource).varint(bits);
+  }
+  return out;
+}
+
+/** Throws `BytesError`. */
+export function readPermissions(input: ByteReader): readonly Permission[] {
+  return readList(input, () => {
+    const resource = readResource(input);
+    const bits = input.varint();
+    return { actions: actionsOf(resource).filter((_, bit) => (bits & (1 << bit)) !== 0), resource };
+  });
+}
+
+/** Reads a count and that many items. The list is not preallocated, because a corrupt count could be huge. */
+export function readList<Item>(input: ByteReader, read: () => Item): readonly Item[] {
+  const items: Item[] = [];
+  for (let left = input.varint(); left > 0; left--) items.push(read());
+  return items;
+}
+
+function writeResource(out: ByteWriter, resource: Resource): ByteWriter {
+  out.u8(types.indexOf(resource.type));
+  if ("key" in resource) out.u8(0).bytes(resource.key);
+  else if ("from" in resource) encodeRange(out.u8(1), resource);
+  else if ("name" in resource) out.text(resource.name);
+  return "prefix" in resource ? out.text(resource.prefix) : out;
+}
+
+function readResource(input: ByteReader): Resource {
+  const type = types[input.u8()];
+  if (type === undefined) throw new BytesError("a permission on an unknown type of resource");
+  switch (type) {
+    case "etcd":
+    case "keyspace":
+      return input.u8() === 0 ? { type, key: input.bytes() } : { type, ...decodeRange(input) };
+    case "bucket":
+      return { type, name: input.text(), prefix: input.text() };
+    case "database":
+    case "saga":
+    case "queue":
+      return { type, name: input.text() };
+    case "cluster":
+      return { type };
+  }
 }

@@ -114,12 +114,40 @@ export interface AccessControl {
   resume(delegation: Uint8Array): Principal;
 }
 
-const builtIn = (user: string, credential: Credential): Principal => ({
-  ...{ user, credential, address: "" },
-  ...{ expiresAtMs: undefined, restrictions: [] },
+const builtIn = (user: string, credential: Credential, ...restrictions: Principal["restrictions"]): Principal => ({
+  user,
+  credential,
+  address: "",
+  expiresAtMs: undefined,
+  restrictions,
 });
 
+/** The keys of etcd's API are never empty. */
+export const ALL_ETCD_KEYS: Resource = { type: "etcd", from: Uint8Array.of(0), to: undefined };
+
+/** All data, but neither job submission nor administration. */
+const dataPermissions: readonly Permission[] = [
+  { actions: actionsOn.etcd, resource: ALL_ETCD_KEYS },
+  { actions: actionsOn.keyspace, resource: { type: "keyspace", from: new Uint8Array(0), to: undefined } },
+  { actions: actionsOn.database, resource: { type: "database", name: ANY } },
+  { actions: actionsOn.bucket, resource: { type: "bucket", name: ANY, prefix: "" } },
+  { actions: actionsOn.saga, resource: { type: "saga", name: ANY } },
+  { actions: ["read"], resource: { type: "queue", name: ANY } },
+  { actions: ["monitor"], resource: CLUSTER },
+];
+
 export const ANONYMOUS: Principal = builtIn("(anonymous)", { type: "none" });
-export const GUEST: Principal = builtIn("(guest)", { type: "guest" });
+/** A client without credentials under `guestAccess: "data"`. */
+export const GUEST: Principal = builtIn("(guest)", { type: "guest" }, dataPermissions);
+/** A client without credentials under `guestAccess: "all"`. */
+export const UNRESTRICTED_GUEST: Principal = builtIn("(guest)", { type: "guest" });
 /** Has every permission. */
 export const NODE: Principal = builtIn("(node)", { type: "node" });
+
+/** The principal as a client at this address. Faster than a spread, for every request. */
+export function atAddress({ user, credential, expiresAtMs, restrictions }: Principal, address: string): Principal {
+  return { user, credential, address, expiresAtMs, restrictions };
+}
+
+/** False for the built-in principals. */
+export const isUser = ({ user }: Principal): boolean => !user.startsWith("(");

@@ -5,9 +5,10 @@
  *
  *     SCRAM-SHA-256$<rounds>:<salt>$<stored key>:<server key>        salt and keys in base64
  */
-import { toBase64 } from "../base/base64.ts";
+import { fromBase64, toBase64 } from "../base/base64.ts";
 import { utf8 } from "../base/bytes.ts";
 import type { Kernels } from "../ports/kernels.ts";
+import { equalSecrets } from "./equal-secrets.ts";
 import { saslPrep } from "./saslprep.ts";
 
 /** As in PostgreSQL. Clients must compute the same number of rounds, and will not wait long. */
@@ -27,5 +28,26 @@ export async function scramVerifier(
   const hash = kernels.sha256();
   hash.update(clientKey);
   const serverKey = kernels.hmacSha256(salted, utf8("Server Key"));
-  return `SCRAM-SHA-256$${iterations}:${toBase64(salt)}$${toBase64(hash.digest())}:${toBase64(serverKey)}`;
+  return format(iterations, salt, hash.digest(), serverKey);
+}
+
+/** Only with the usual rounds and salt length, because other values would reveal that the user exists. */
+export const isVerifier = (text: string): boolean =>
+  /^SCRAM-SHA-256\$4096:[A-Za-z0-9+/]{22}==\$[A-Za-z0-9+/]{43}=:[A-Za-z0-9+/]{43}=$/.test(text);
+
+/** For protocols that send the password itself. */
+export async function matchesVerifier(password: string, verifier: string, kernels: Kernels): Promise<boolean> {
+  const [, iterations = "", salt = ""] = verifier.split(/[$:]/);
+  const computed = await scramVerifier(password, { salt: fromBase64(salt), kernels, iterations: Number(iterations) });
+  return equalSecrets(utf8(computed), utf8(verifier));
+}
+
+/** A verifier that no password matches. `seed` has 32 secret bytes, and equal seeds give equal salts. */
+export function mockVerifier(seed: Uint8Array, kernels: Kernels): string {
+  const key = kernels.hmacSha256(seed, utf8("Mock Key"));
+  return format(SCRAM_ITERATIONS, seed.subarray(0, SCRAM_SALT_BYTES), key, key);
+}
+
+function format(iterations: number, salt: Uint8Array, storedKey: Uint8Array, serverKey: Uint8Array): string {
+  return `SCRAM-SHA-256$${iterations}:${toBase64(salt)}$${toBase64(storedKey)}:${toBase64(serverKey)}`;
 }

@@ -8,9 +8,10 @@ import { MapDirectory } from "../node/tablets/testing/map-directory.ts";
 import { fakeRandom } from "../sim/testing/fake-ports.ts";
 import { ManualClock, settle } from "../sim/testing/manual-clock.ts";
 import { withoutPermission, withPermission } from "./permissions.ts";
+import type { Permission, Resource } from "./principal.ts";
 import { StoredUsers, type StoredUsersOptions } from "./stored-users.ts";
 import { USER_KEYS_MAX } from "./user-rows.ts";
-import { hasPermission, type Permission, type User } from "./users.ts";
+import type { User } from "./users.ts";
 
 const open: StoredUsers[] = [];
 afterEach(() => {
@@ -36,8 +37,9 @@ function slowDirectory(): MapDirectory {
   return directory;
 }
 
-const photos: Permission = { actions: ["read", "list"], bucket: "photos", prefix: "2024/" };
-const anna: User = { name: "anna", isAdmin: false, permissions: [photos] };
+const bucketOf = (name: string, prefix = "2024/"): Resource => ({ type: "bucket", name, prefix });
+const photos: Permission = { actions: ["read", "list"], resource: bucketOf("photos") };
+const anna: User = { name: "anna", isAdmin: false, permissions: [photos], roles: [] };
 const ending = (call: Promise<unknown>): Promise<string> =>
   call.then(
     () => "done",
@@ -50,7 +52,7 @@ describe("StoredUsers", () => {
     const [here, there] = [usersOf(directory), usersOf(directory)];
     await here.create({ ...anna, password: "secret" });
     await here.create({ name: "bo", isAdmin: true, permissions: [] });
-    expect(there.list()).toEqual([anna, { name: "bo", isAdmin: true, permissions: [] }]);
+    expect(there.list()).toEqual([anna, { name: "bo", isAdmin: true, permissions: [], roles: [] }]);
     expect(there.passwordVerifier("anna")).toMatch(/^SCRAM-SHA-256\$4096:/);
     expect(there.passwordVerifier("bo")).toBeUndefined();
     const before = there.passwordVerifier("anna");
@@ -160,10 +162,12 @@ describe("StoredUsers", () => {
     const give = (users: StoredUsers, bucket: string): Promise<void> =>
       users.change("anna", ({ isAdmin, permissions }) => ({
         isAdmin,
-        permissions: withPermission(permissions, { ...photos, bucket }),
+        permissions: withPermission(permissions, { ...photos, resource: bucketOf(bucket) }),
       }));
     await Promise.all([give(here, "one"), give(there, "two"), give(here, "three")]);
-    expect(here.user("anna")?.permissions.map(({ bucket }) => bucket)).toEqual(["one", "three", "two"]);
+    expect(here.user("anna")?.permissions.map(({ resource }) => resource)).toEqual(
+      ["one", "three", "two"].map((name) => bucketOf(name)),
+    );
   });
 
   test("users/empty-after-catch-up: a node that is still behind does not say that there are no users", async () => {
@@ -211,9 +215,10 @@ describe("StoredUsers", () => {
     ["a long name", { name: "a".repeat(64) }],
     ["an empty password", { password: "" }],
     ["a long password", { password: "a".repeat(257) }],
-    ["a bucket that cannot exist", { permissions: [{ ...photos, bucket: "A B" }] }],
+    ["a bucket that cannot exist", { permissions: [{ ...photos, resource: bucketOf("A B") }] }],
     ["a right to nothing", { permissions: [{ ...photos, actions: [] }] }],
-    ["a prefix that no key can have", { permissions: [{ ...photos, prefix: "ä".repeat(513) }] }],
+    ["a prefix that no key can have", { permissions: [{ ...photos, resource: bucketOf("photos", "ä".repeat(513)) }] }],
+    ["an action of another type of resource", { permissions: [{ ...photos, actions: ["ddl" as const] }] }],
     ["too many permissions", { permissions: Array.from({ length: 101 }, () => photos) }],
   ])("rejects %s, and changes nothing", async (_, wrong) => {
     const directory = new MapDirectory();
@@ -226,21 +231,10 @@ describe("permissions", () => {
   test("withPermission() merges permissions of one scope; withoutPermission() revokes only what was granted for exactly it", () => {
     const both = withPermission([photos], { ...photos, actions: ["write"] });
     expect(both).toEqual([{ ...photos, actions: ["read", "write", "list"] }]);
-    expect(withPermission(both, { ...photos, prefix: "" })).toHaveLength(2);
+    expect(withPermission(both, { ...photos, resource: bucketOf("photos", "") })).toHaveLength(2);
     expect(withoutPermission(both, { ...photos, actions: ["write", "delete"] })).toEqual([photos]);
     expect(withoutPermission([photos], photos)).toEqual([]);
-    expect(withoutPermission([photos], { ...photos, prefix: "2024/05/" })).toBeUndefined();
+    expect(withoutPermission([photos], { ...photos, resource: bucketOf("photos", "2024/05/") })).toBeUndefined();
     expect(withoutPermission([photos], { ...photos, actions: ["delete"] })).toBeUndefined();
-  });
-
-  test("hasRight() looks at the action, the bucket and the beginning of the key", () => {
-    expect(hasPermission(anna, "read", "photos", "2024/a.jpg")).toBe(true);
-    expect(hasPermission(anna, "write", "photos", "2024/a.jpg")).toBe(false);
-    expect(hasPermission(anna, "read", "photos", "2023/a.jpg")).toBe(false);
-    expect(hasPermission(anna, "read", "letters", "2024/a.jpg")).toBe(false);
-    expect(hasPermission({ ...anna, permissions: [{ ...photos, bucket: "*" }] }, "read", "letters", "2024/")).toBe(
-      true,
-    );
-    expect(hasPermission({ ...anna, isAdmin: true, permissions: [] }, "manage", "letters", "")).toBe(true);
   });
 });

@@ -1,7 +1,8 @@
 /**
  * The users of a cluster, stored in the directory of the meta group.
  * Owns    which changes are allowed together, and the cache of decoded entries.
- * Leaves  the encoding to `user-rows.ts`, passwords to `scram-verifier.ts`, secrets to `secret-box.ts`.
+ * Leaves  the encoding to `user-rows.ts`, passwords to `scram-verifier.ts`, secrets to `secret-box.ts`, roles to
+ *         `stored-roles.ts`.
  *
  * users/key-has-user. An access key belongs to an existing user, and the user's record lists it: one update changes
  *     both records. So removing a user removes all of the user's keys, including one that another node creates
@@ -9,7 +10,7 @@
  * users/no-stale-lookup. Every lookup reads the directory. A node that has applied a change never responds from an
  *     earlier state.
  * users/empty-after-catch-up. A node reports that there are no users only after it has seen all changes made before its
- *     start. Otherwise a lagging node would serve every client on its machine.
+ *     start. Otherwise a lagging node would serve unsigned S3 requests as those of guests.
  *
  * Example for users/key-has-user: node 1 removes anna, while node 2 creates a key for her.
  *   1. Both have read version 7 of her record.
@@ -21,23 +22,30 @@ import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
-import { SCRAM_SALT_BYTES, scramVerifier } from "./scram-verifier.ts";
+import { newSerial, replaceEntry, updateEntries, userError } from "./entry-updates.ts";
+import { checkPermissions } from "./permissions.ts";
+import { isVerifier, SCRAM_SALT_BYTES, scramVerifier } from "./scram-verifier.ts";
 import { SecretBox } from "./secret-box.ts";
+import { StoredRoles } from "./stored-roles.ts";
+import { TokenSigner } from "./token-signer.ts";
 import {
+  AUTH_ENABLED_ROW,
   accessKeyRow,
   checkKey,
+  checkName,
   checkPassword,
-  checkUser,
   decodeKey,
   decodeUser,
   encodeKey,
   encodeUser,
   USER_KEYS_MAX,
+  USER_PERMISSIONS_MAX,
   USER_PREFIX,
+  USER_TOKENS_MAX,
   type UserRecord,
   userRow,
 } from "./user-rows.ts";
-import type { AccessKey, User, Users } from "./users.ts";
+import type { AccessKey, NewUser, TokenInfo, User, Users } from "./users.ts";
 
 export interface StoredUsersOptions {
   readonly directory: Directory;
@@ -46,15 +54,16 @@ export interface StoredUsersOptions {
   readonly clusterSecret: () => Uint8Array | undefined;
 }
 
-/** More conflicts than a person can cause; an unbounded loop would hide a bug. */
-const ATTEMPTS_MAX = 20;
 const LIST_LIMIT = 1_000;
 const RETRY_MS = 500;
+const DESCRIPTION_MAX = 200;
 const ID_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 const SECRET_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
 export class StoredUsers implements Users {
+  readonly roles: StoredRoles;
   readonly #options: StoredUsersOptions;
+  readonly #signer: TokenSigner;
   /** Keyed by entry: a change creates a new one (directory-state/immutable, users/no-stale-lookup). */
   readonly #users = new WeakMap<DirectoryEntry, UserRecord>();
   readonly #keys = new WeakMap<DirectoryEntry, { readonly key: AccessKey | undefined }>();
@@ -67,6 +76,10 @@ export class StoredUsers implements Users {
 
   constructor(options: StoredUsersOptions) {
     this.#options = options;
+    this.#signer = new TokenSigner(options.ports.kernels, options.clusterSecret);
+    this.roles = new StoredRoles(options.directory, options.ports.random, () =>
+      this.list({ limit: Number.POSITIVE_INFINITY }).some(({ isAdmin }) => isAdmin),
+    );
     void this.#catchUp();
   }
 
@@ -77,10 +90,12 @@ export class StoredUsers implements Users {
   // Queries
 
   user(name: string): User | undefined {
-    const record = this.#record(name);
-    if (record === undefined) return undefined;
-    const { isAdmin, permissions } = record;
-    return { name, isAdmin, permissions };
+    const record = this.record(name);
+    return record && this.#userOf(record);
+  }
+
+  #userOf({ name, isAdmin, permissions, roles }: UserRecord): User {
+    return { name, isAdmin, permissions, roles: this.roles.resolve(roles).map((role) => role.name) };
   }
 
   accessKey(id: string): AccessKey | undefined {
@@ -106,11 +121,16 @@ export class StoredUsers implements Users {
   }
 
   accessKeys(user: string): readonly Pick<AccessKey, "id" | "user">[] {
-    return (this.#record(user)?.keys ?? []).map((id) => ({ id, user }));
+    return (this.record(user)?.keys ?? []).map((id) => ({ id, user }));
+  }
+
+  tokens(user: string): readonly TokenInfo[] {
+    const tokens = this.record(user)?.tokens ?? [];
+    return tokens.map(({ signer, ...token }) => ({ ...token, isUsable: signer === this.#signer.id }));
   }
 
   passwordVerifier(user: string): string | undefined {
-    return this.#record(user)?.verifier;
+    return this.record(user)?.verifier;
   }
 
   get isEmpty(): boolean {
@@ -119,6 +139,19 @@ export class StoredUsers implements Users {
     if (this.#empty.version !== directory.version)
       this.#empty = { version: directory.version, isEmpty: directory.list(USER_PREFIX).length === 0 };
     return this.#empty.isEmpty;
+  }
+
+  get isAuthEnabled(): boolean {
+    return this.#options.directory.get(AUTH_ENABLED_ROW) !== undefined;
+  }
+
+  get version(): number {
+    return this.#options.directory.version;
+  }
+
+  /** Calls `listener` after changes, and also without one. Returns a function that removes the listener. */
+  onChange(listener: () => void): () => void {
+    return this.#options.directory.onChange(listener);
   }
 
   get isCurrent(): boolean {
@@ -130,7 +163,8 @@ export class StoredUsers implements Users {
     this.#isCurrent = true;
   }
 
-  #record(name: string): UserRecord | undefined {
+  /** The same object until the user changes. */
+  record(name: string): UserRecord | undefined {
     const entry = this.#options.directory.get(userRow(name));
     if (entry === undefined) return undefined;
     const cached = this.#users.get(entry);
@@ -156,15 +190,15 @@ export class StoredUsers implements Users {
 
   // Changes
 
-  async create({ password, ...user }: Parameters<Users["create"]>[0]): Promise<void> {
-    const { name } = user;
-    checkUser(user);
-    const verifier = password === undefined ? undefined : await this.#verifier(name, password);
+  async create({ name, isAdmin, permissions, roles = [], password }: NewUser): Promise<void> {
     const operation = `create the user ${name}`;
+    checkName("user", name);
+    checkPermissions(permissions, USER_PERMISSIONS_MAX, operation);
+    const login = await this.#login(name, password);
+    const record = { isAdmin, permissions, ...login, serial: newSerial(this.#options.ports.random) };
     await this.#update(operation, () => {
-      if (this.#record(name) !== undefined)
-        throw new AlthingError("ALREADY_EXISTS", `Cannot ${operation}: the user already exists`);
-      return this.#replace(name, { ...user, verifier, keys: [] });
+      if (this.record(name) !== undefined) throw userError("user-exists", operation, name);
+      return this.#replace(name, { ...record, roles: this.roles.references(roles, operation), keys: [], tokens: [] });
     });
   }
 
@@ -178,20 +212,21 @@ export class StoredUsers implements Users {
     });
   }
 
-  async change(name: string, change: (user: User) => Omit<User, "name">): Promise<void> {
+  async change(name: string, change: Parameters<Users["change"]>[1]): Promise<void> {
     const operation = `change the user ${name}`;
     await this.#update(operation, () => {
-      const { verifier, keys, isAdmin, permissions } = this.#require(name, operation);
-      const changed = change({ name, isAdmin, permissions });
-      checkUser({ name, permissions: changed.permissions });
-      return this.#replace(name, { verifier, keys, isAdmin: changed.isAdmin, permissions: changed.permissions });
+      const record = this.#require(name, operation);
+      const user = this.#userOf(record);
+      const { isAdmin, permissions, roles } = { ...user, ...change(user) };
+      checkPermissions(permissions, USER_PERMISSIONS_MAX, operation);
+      return this.#replace(name, { ...record, isAdmin, permissions, roles: this.roles.references(roles, operation) });
     });
   }
 
   async setPassword(name: string, password: string): Promise<void> {
     const operation = `set the password of ${name}`;
-    const verifier = await this.#verifier(name, password);
-    await this.#update(operation, () => this.#replace(name, { ...this.#require(name, operation), verifier }));
+    const login = await this.#login(name, password);
+    await this.#update(operation, () => this.#replace(name, { ...this.#require(name, operation), ...login }));
   }
 
   async createKey(user: string, given?: { readonly id: string; readonly secret: string }): Promise<AccessKey> {
@@ -248,41 +283,64 @@ export class StoredUsers implements Users {
     });
   }
 
-  /** Retries on concurrent changes to the same records. `plan` throws if the change is not possible. */
-  async #update(operation: string, plan: () => DirectoryUpdate): Promise<void> {
-    const { directory } = this.#options;
-    await directory.refresh(); // this node may not have seen a user just created on another node
-    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      if (await directory.update(plan())) return;
-    }
-    throw new AlthingError(
-      "CONFLICT",
-      `Cannot ${operation}: too many concurrent updates; nothing was changed, try again`,
-    );
+  async createToken(user: string, options: Parameters<Users["createToken"]>[1]): ReturnType<Users["createToken"]> {
+    const operation = `create a token for ${user}`;
+    const { description, expiresAtMs, permissions } = options;
+    const invalid = (reason: string): AlthingError =>
+      new AlthingError("REQUEST_INVALID", `Cannot ${operation}: ${reason}`);
+    if (description.length > DESCRIPTION_MAX) throw invalid(`its description exceeds ${DESCRIPTION_MAX} characters`);
+    checkPermissions(permissions ?? [], USER_PERMISSIONS_MAX, operation);
+    const id = this.#randomString(ID_CHARACTERS, 12);
+    let token = "";
+    await this.#update(operation, () => {
+      const record = this.#require(user, operation);
+      const nowMs = this.#options.ports.clock.wallMs();
+      const tokens = record.tokens.filter((one) => one.expiresAtMs === undefined || one.expiresAtMs > nowMs);
+      if (tokens.length >= USER_TOKENS_MAX) throw invalid(`a user has at most ${USER_TOKENS_MAX}, so remove one first`);
+      const credential = { type: "token", id, serial: record.serial } as const;
+      const restrictions = permissions === undefined ? [] : [permissions];
+      token = this.#signer.sign({ user, credential, address: "", expiresAtMs, restrictions });
+      return this.#replace(user, { ...record, tokens: [...tokens, { ...options, id, signer: this.#signer.id ?? 0 }] });
+    });
+    return { id, token };
   }
 
-  /** A conditional update: it applies only if the user's record still has the version that this node has read. */
+  async removeToken(user: string, id: string): Promise<void> {
+    const operation = `remove the token ${id.slice(0, 64)}`;
+    await this.#update(operation, () => {
+      const record = this.#require(user, operation);
+      const tokens = record.tokens.filter((token) => token.id !== id);
+      if (tokens.length < record.tokens.length) return this.#replace(user, { ...record, tokens });
+      throw new AlthingError("NOT_FOUND", `Cannot ${operation}: ${user} has no such token`);
+    });
+  }
+
+  async setAuthEnabled(isEnabled: boolean): Promise<void> {
+    const bytes = isEnabled ? Uint8Array.of(1) : undefined;
+    await this.#options.directory.update({ expect: [], changes: [{ name: AUTH_ENABLED_ROW, bytes }] });
+  }
+
+  #update(operation: string, plan: () => DirectoryUpdate): Promise<void> {
+    return updateEntries(this.#options.directory, operation, plan);
+  }
+
   #replace(name: string, record: Omit<UserRecord, "name"> | undefined): DirectoryUpdate {
-    const row = userRow(name);
-    return {
-      expect: [{ name: row, version: this.#options.directory.get(row)?.version ?? 0 }],
-      changes: [{ name: row, bytes: record === undefined ? undefined : encodeUser(record) }],
-    };
+    return replaceEntry(this.#options.directory, userRow(name), record && encodeUser(record));
   }
 
   #require(name: string, operation: string): UserRecord {
-    const record = this.#record(name);
+    const record = this.record(name);
     if (record !== undefined) return record;
-    throw new AlthingError(
-      "NOT_FOUND",
-      `Cannot ${operation}: there is no user ${name.slice(0, 64)}; \`althing user list\` shows the users, and \`althing user create\` creates one`,
-    );
+    throw userError("no-such-user", operation, name);
   }
 
-  #verifier(name: string, password: string): Promise<string> {
+  async #login(name: string, password: string | undefined): Promise<Pick<UserRecord, "verifier" | "passwordSerial">> {
+    if (password === undefined) return { verifier: undefined, passwordSerial: 0 };
     checkPassword(name, password);
     const { kernels, random } = this.#options.ports;
-    return scramVerifier(password, { salt: random.bytes(SCRAM_SALT_BYTES), kernels });
+    const salt = random.bytes(SCRAM_SALT_BYTES);
+    const verifier = isVerifier(password) ? password : await scramVerifier(password, { salt, kernels });
+    return { verifier, passwordSerial: newSerial(random) };
   }
 
   /** A cluster gets its secret only once (`group/peers/enrolment.ts`). */

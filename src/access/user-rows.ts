@@ -1,30 +1,55 @@
 /**
- * Users and access keys as directory entries: `user/NAME` and `access-key/ID`. A user takes about 300 bytes, so the
- * directory can hold more than a hundred thousand.
- * Owns    the encoding, and the validation of names, keys and permissions.
+ * Users, roles and access keys as directory entries: `user/NAME`, `role/NAME` and `access-key/ID`. The entry
+ * `auth/enabled` exists while guests are not admitted. A user takes about 300 bytes, so the directory can hold more
+ * than a hundred thousand.
+ * Owns    the encoding, and the validation of names, passwords and keys.
  */
-import { ByteReader, BytesError, ByteWriter, utf8 } from "../base/bytes.ts";
+import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
-import { actions, type Permission, type User } from "./users.ts";
+import { readList, readPermissions, writePermissions } from "./permissions.ts";
+import type { Role, TokenInfo, User } from "./users.ts";
 
 export const USER_PREFIX = "user/";
+export const ROLE_PREFIX = "role/";
 export const ACCESS_KEY_PREFIX = "access-key/";
+export const AUTH_ENABLED_ROW = "auth/enabled";
 export const userRow = (name: string): string => `${USER_PREFIX}${name}`;
+export const roleRow = (name: string): string => `${ROLE_PREFIX}${name}`;
 export const accessKeyRow = (id: string): string => `${ACCESS_KEY_PREFIX}${id}`;
+
+/** Whether a directory entry is one of these. A restored cluster retains them. */
+export const isAccessRow = (name: string): boolean =>
+  [USER_PREFIX, ROLE_PREFIX, ACCESS_KEY_PREFIX, AUTH_ENABLED_ROW].some((prefix) => name.startsWith(prefix));
 
 /** One update of the directory must hold a user and all their keys. */
 export const USER_KEYS_MAX = 100;
+export const USER_TOKENS_MAX = 100;
+export const USER_ROLES_MAX = 100;
 export const USER_PERMISSIONS_MAX = 100;
+export const ROLE_PERMISSIONS_MAX = 500;
 /** As in PostgreSQL, which truncates longer names. */
 export const USER_NAME_MAX = 63;
-/** The maximum length of an S3 object key. */
-const PREFIX_BYTES_MAX = 1_024;
-const PASSWORD_MAX = 256;
+export const PASSWORD_MAX = 256;
 
-export interface UserRecord extends User {
+/** A `serial` is a random number. It distinguishes a user, password or role from an earlier one with the same name. */
+export interface UserRecord extends Omit<User, "roles"> {
+  readonly serial: number;
   /** `scram-verifier.ts`. Undefined: the user has no password. */
   readonly verifier: string | undefined;
+  readonly passwordSerial: number;
+  /** May name roles that were removed. */
+  readonly roles: readonly Pick<RoleRecord, "name" | "serial">[];
   readonly keys: readonly string[];
+  readonly tokens: readonly TokenRecord[];
+}
+
+export interface TokenRecord extends Omit<TokenInfo, "isUsable"> {
+  /** `TokenSigner.id` */
+  readonly signer: number;
+}
+
+export interface RoleRecord extends Role {
+  readonly serial: number;
 }
 
 export interface KeyRecord {
@@ -33,65 +58,78 @@ export interface KeyRecord {
   readonly sealed: Uint8Array;
 }
 
-const VERSION = 1;
+const VERSION = 2;
 const IS_ADMIN = 1;
 
-export function encodeUser({ isAdmin, verifier, keys, permissions }: Omit<UserRecord, "name">): Uint8Array {
-  const out = new ByteWriter().u8(VERSION).u8(isAdmin ? IS_ADMIN : 0);
-  out.text(verifier ?? "").varint(keys.length);
+export function encodeUser(user: Omit<UserRecord, "name">): Uint8Array {
+  const { roles, keys, tokens } = user;
+  const out = new ByteWriter().u8(VERSION).u8(user.isAdmin ? IS_ADMIN : 0);
+  out.u53(user.serial).u53(user.passwordSerial);
+  out.text(user.verifier ?? "");
+  writePermissions(out, user.permissions).varint(roles.length);
+  for (const { name, serial } of roles) out.text(name).u53(serial);
+  out.varint(keys.length);
   for (const id of keys) out.text(id);
-  out.varint(permissions.length);
-  for (const permission of permissions) {
-    const bits = actions.reduce((sum, action, bit) => sum | (permission.actions.includes(action) ? 1 << bit : 0), 0);
-    out.u8(bits).text(permission.bucket).text(permission.prefix);
+  out.varint(tokens.length);
+  for (const { id, description, signer, expiresAtMs = 0, permissions } of tokens) {
+    out.text(id).text(description).u32(signer).u53(expiresAtMs);
+    if (permissions === undefined) out.u8(0);
+    else writePermissions(out.u8(1), permissions);
   }
   return out.finish();
 }
 
-/** Throws `BytesError`. */
+/** Throws `BytesError`, as do the other decoders. */
 export function decodeUser(name: string, bytes: Uint8Array): UserRecord {
-  const input = new ByteReader(bytes);
-  if (input.u8() !== VERSION) throw new BytesError("a user's record of another version");
-  const isAdmin = (input.u8() & IS_ADMIN) !== 0;
-  const verifier = input.text();
-  const keys = Array.from({ length: input.varint() }, () => input.text());
-  const permissions = Array.from({ length: input.varint() }, (): Permission => {
-    const bits = input.u8();
-    return {
-      actions: actions.filter((_, bit) => (bits & (1 << bit)) !== 0),
-      bucket: input.text(),
-      prefix: input.text(),
-    };
-  });
-  return { name, isAdmin, verifier: verifier === "" ? undefined : verifier, keys, permissions };
+  const input = readerOf(bytes);
+  return {
+    name,
+    isAdmin: (input.u8() & IS_ADMIN) !== 0,
+    serial: input.u53(),
+    passwordSerial: input.u53(),
+    verifier: input.text() || undefined,
+    permissions: readPermissions(input),
+    roles: readList(input, () => ({ name: input.text(), serial: input.u53() })),
+    keys: readList(input, () => input.text()),
+    tokens: readList(input, () => ({
+      id: input.text(),
+      description: input.text(),
+      signer: input.u32(),
+      expiresAtMs: input.u53() || undefined,
+      permissions: input.u8() === 0 ? undefined : readPermissions(input),
+    })),
+  };
+}
+
+export function encodeRole({ serial, permissions }: Omit<RoleRecord, "name">): Uint8Array {
+  return writePermissions(new ByteWriter().u8(VERSION).u53(serial), permissions).finish();
+}
+
+export function decodeRole(name: string, bytes: Uint8Array): RoleRecord {
+  const input = readerOf(bytes);
+  return { name, serial: input.u53(), permissions: readPermissions(input) };
 }
 
 export function encodeKey({ user, sealed }: KeyRecord): Uint8Array {
   return new ByteWriter().u8(VERSION).text(user).raw(sealed).finish();
 }
 
-/** Throws `BytesError`. */
 export function decodeKey(bytes: Uint8Array): KeyRecord {
-  const input = new ByteReader(bytes);
-  if (input.u8() !== VERSION) throw new BytesError("an access key of another version");
+  const input = readerOf(bytes);
   return { user: input.text(), sealed: input.raw(input.remaining) };
 }
 
+function readerOf(bytes: Uint8Array): ByteReader {
+  const input = new ByteReader(bytes);
+  if (input.u8() !== VERSION) throw new BytesError("a user, role or access key of another version");
+  return input;
+}
+
 /** Fails with REQUEST_INVALID, as do the checks below. */
-export function checkUser({ name, permissions }: Pick<User, "name" | "permissions">): void {
-  if (!isUserName(name)) {
-    const rule = `a name has 1 to ${USER_NAME_MAX} letters, digits and _ . @ -, and begins with a letter, a digit or _`;
-    throw invalid(`Cannot create the user ${name.slice(0, USER_NAME_MAX)}: ${rule}`);
-  }
-  const grantError = (reason: string): AlthingError => invalid(`Cannot grant permissions to ${name}: ${reason}`);
-  if (permissions.length > USER_PERMISSIONS_MAX) throw grantError(`a user has at most ${USER_PERMISSIONS_MAX}`);
-  for (const { actions: allowed, bucket, prefix } of permissions) {
-    if (allowed.length === 0) throw grantError("a permission has no actions");
-    if (!/^(\*|[a-z0-9][a-z0-9.-]{1,62})$/.test(bucket))
-      throw grantError(`no bucket can have the name ${bucket.slice(0, 80)}`);
-    if (utf8(prefix).length > PREFIX_BYTES_MAX)
-      throw grantError(`a prefix of more than ${PREFIX_BYTES_MAX} bytes matches no object`);
-  }
+export function checkName(kind: "user" | "role", name: string): void {
+  if (isUserName(name)) return;
+  const rule = `a name has 1 to ${USER_NAME_MAX} letters, digits and _ . @ -, and begins with a letter, a digit or _`;
+  throw invalid(`Cannot create the ${kind} ${name.slice(0, USER_NAME_MAX)}: ${rule}`);
 }
 
 export function checkPassword(name: string, password: string): void {

@@ -13,7 +13,7 @@
  *     starts with an empty tablet, whereas a node that has lost its restored rows must fetch them from the other
  *     replicas.
  */
-import { ACCESS_KEY_PREFIX, USER_PREFIX } from "../access/user-rows.ts";
+import { isAccessRow } from "../access/user-rows.ts";
 import { assert } from "../base/assert.ts";
 import { type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { Configuration } from "../consensus/contract/configuration.ts";
@@ -51,12 +51,12 @@ const ENGINE_DIRECTORY = "tablets/engine";
 const BATCH_BYTES = 16 * 1024 * 1024;
 const FIRST_EPOCH = 1;
 
-/** Removes everything but the users from the tablet directory. Returns true if there were tablets. */
+/** Removes everything but the users and roles from the tablet directory. Returns true if there were tablets. */
 export function clearDirectory(store: Store, point: ApplyPoint): boolean {
   const hadTablets = store.directory.list(TABLET_PREFIX).length > 0;
   const removed = store.directory
     .list("")
-    .filter(({ name }) => !name.startsWith(USER_PREFIX) && !name.startsWith(ACCESS_KEY_PREFIX))
+    .filter(({ name }) => !isAccessRow(name))
     .map(({ name }) => ({ name, bytes: undefined }));
   changeAll(store, point, removed);
   return hadTablets;

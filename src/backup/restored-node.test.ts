@@ -161,7 +161,19 @@ test("restore/same-state: users come along; their keys work if the old secret is
     const oldSecret = new Uint8Array(32).fill(7);
     const sealed = new SecretBox(nodeKernels, oldSecret).seal("secret-of-anna", KEY, fakeRandom());
     const changes = [
-      { name: "user/anna", bytes: encodeUser({ isAdmin: true, permissions: [], verifier: undefined, keys: [KEY.id] }) },
+      {
+        name: "user/anna",
+        bytes: encodeUser({
+          isAdmin: true,
+          permissions: [],
+          verifier: undefined,
+          keys: [KEY.id],
+          serial: 1,
+          passwordSerial: 0,
+          roles: [],
+          tokens: [],
+        }),
+      },
       { name: "access-key/of-anna", bytes: encodeKey({ user: "anna", sealed }) },
     ];
     store.apply(encodeDirectoryUpdate({ expect: [], changes }), POINT);

@@ -20,6 +20,7 @@ export const errors = {
   REQUEST_INVALID: { retry: "never", text: "the request is malformed or has an invalid argument" },
   REQUEST_TOO_LARGE: { retry: "never", text: "the request is larger than a limit allows" },
   VALUE_TOO_DEEP: { retry: "never", text: "a value exceeds the nesting limit for objects and arrays" },
+  UNAUTHENTICATED: { retry: "never", text: "the request has no credentials, or they are wrong, expired or revoked" },
   ACCESS_DENIED: { retry: "never", text: "the caller lacks the required permission" },
   NOT_FOUND: { retry: "never", text: "the requested resource does not exist" },
   CONFLICT: { retry: "safe", text: "a concurrent change is in progress; check the state, then retry" },

@@ -36,10 +36,10 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
     const message = `Cannot determine the outcome: ${endpoint} ${error.message}; a write may or may not have happened`;
     return failure("failure", message, "read the key to see whether the write happened", "OUTCOME_UNKNOWN");
   }
-  if (error.message === "etcdserver: user name is empty") {
+  if (error.message === etcdErrors.USER_EMPTY.text) {
     // etcd reports a missing token as an invalid argument, but it is a permission error.
     const message = `Cannot complete the request at ${endpoint}: authentication is required`;
-    const next = "althing does not support etcd authentication; use etcdctl --user";
+    const next = "set ALTHING_TOKEN, or ALTHING_TOKEN_FILE to admin.token in the node's data directory";
     return failure("permission", message, next, "UNAUTHENTICATED");
   }
   const message = reason.startsWith("Cannot ") ? reason : `Cannot complete the request at ${endpoint}: ${reason}`;

@@ -49,6 +49,7 @@ const exitOfCode: Readonly<Record<ErrorCode, ExitName>> = {
   REQUEST_INVALID: "usage",
   REQUEST_TOO_LARGE: "usage",
   VALUE_TOO_DEEP: "usage",
+  UNAUTHENTICATED: "permission",
   ACCESS_DENIED: "permission",
   NOT_FOUND: "notFound",
   CONFLICT: "conflict",

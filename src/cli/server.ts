@@ -32,6 +32,8 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     insecure: settings.insecure,
     domains: settings.domains,
     trustedProxies: settings.trustedProxies,
+    guestAccess: settings.guestAccess,
+    adminTokenFile: settings.adminTokenFile,
     jobSlots: settings.jobSlots,
     observer: log,
     version: VERSION,

@@ -38,7 +38,7 @@ async function linesOf(path: string, accessKey?: AccessKey): Promise<string> {
 }
 
 beforeAll(async () => {
-  node = await start({ memory: true });
+  node = await start({ memory: true, guestAccess: "all" });
   url = `http://${node.address}`;
   client = await connect(url);
   await node.files.createBucket("photos");
@@ -87,7 +87,7 @@ test("own-rows/node-rejects: the access of sagas and jobs does not include files
   }
 });
 
-test("keyspace-copy/protected-rows: among signed requests, only administrators read tables without SQL, and copy the keyspace", async () => {
+test("keyspace-copy/backup-only: a user without permissions neither reads tables without SQL nor copies the keyspace", async () => {
   const keyOf = async (name: string, admin: boolean): Promise<AccessKey> => {
     await post("users", { name, admin });
     return (await post(`users/${name}/access-keys`, {})) as AccessKey;
@@ -100,5 +100,5 @@ test("keyspace-copy/protected-rows: among signed requests, only administrators r
   expect(await linesOf("table:prices", anna)).toBe('{"cents":7}\n');
   expect(await copy(anna)).toContain("secret");
   await expect(linesOf("table:prices", ben)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
-  await expect(copy(ben)).rejects.toThrow("not an administrator");
+  await expect(copy(ben)).rejects.toThrow("ben lacks the permission backup");
 });

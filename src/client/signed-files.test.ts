@@ -1,12 +1,8 @@
 /** Rights over the file API: who signs with an access key may do what its user may, and strangers nothing. */
-import type { IncomingMessage } from "node:http";
 import { PutBucketPolicyCommand } from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { AccessKey } from "../access/users.ts";
 import type { Files } from "../fs/files/files.ts";
-import { ObjectWorld } from "../fs/testing/object-world.ts";
-import { nodeKernels } from "../host/node-kernels.ts";
-import { FileGuard } from "../protocols/api/file-guard.ts";
 import { callApi } from "../protocols/testing/json-client.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../protocols/testing/memory-keyspace.ts";
 import { S3Rig } from "../protocols/testing/s3-rig.ts";
@@ -41,7 +37,7 @@ afterAll(async () => {
 });
 
 test("a user may do what the permissions say, with each path of a call", async () => {
-  const permissions = [{ actions: ["read", "list"], bucket: "open", prefix: "" }] as const;
+  const permissions = [{ actions: ["read", "list"], resource: { type: "bucket", name: "open", prefix: "" } }] as const;
   const files = filesOf(await rig.addUser({ name: "ben", isAdmin: false, permissions }));
   expect(await files.text("open/a/1 ü.txt", { from: 1 })).toBe("ne");
   expect((await files.buckets()).map(({ name }) => name)).toEqual(["open"]);
@@ -61,7 +57,7 @@ test("a user may do what the permissions say, with each path of a call", async (
 });
 
 test("a right for a prefix lets its user list there, and nowhere else", async () => {
-  const permissions = [{ actions: ["list"], bucket: "open", prefix: "a/" }] as const;
+  const permissions = [{ actions: ["list"], resource: { type: "bucket", name: "open", prefix: "a/" } }] as const;
   const files = filesOf(await rig.addUser({ name: "cleo", isAdmin: false, permissions }));
   expect(await firstIn(files, "open/a/")).toBe("open/a/1 ü.txt");
   await expect(firstIn(files, "open/")).rejects.toMatchObject({ code: "ACCESS_DENIED" });
@@ -86,7 +82,7 @@ test("a policy also holds for calls about a whole folder or bucket", async () =>
   ];
   await rig.client().send(new PutBucketPolicyCommand({ Bucket: "ruled", Policy: JSON.stringify({ Statement }) }));
   const permissions = [
-    { actions: ["read", "write", "delete", "list", "manage"], bucket: "ruled", prefix: "" },
+    { actions: ["read", "write", "delete", "list", "manage"], resource: { type: "bucket", name: "ruled", prefix: "" } },
   ] as const;
   const dan = filesOf(await rig.addUser({ name: "dan", isAdmin: false, permissions }));
   const eva = filesOf(await rig.addUser({ name: "eva", isAdmin: false, permissions: [] }));
@@ -103,8 +99,8 @@ test("a policy also holds for calls about a whole folder or bucket", async () =>
 
 test("a signature with another secret, for another body or from an unknown key is rejected", async () => {
   const wrong = { ...rig.admin, secret: "x".repeat(40) };
-  await expect(filesOf(wrong).text("open/a/1 ü.txt")).rejects.toMatchObject({ code: "ACCESS_DENIED" });
-  await expect(filesOf({ id: "nobody", secret: "x" }).buckets()).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+  await expect(filesOf(wrong).text("open/a/1 ü.txt")).rejects.toMatchObject({ code: "UNAUTHENTICATED" });
+  await expect(filesOf({ id: "nobody", secret: "x" }).buckets()).rejects.toMatchObject({ code: "UNAUTHENTICATED" });
   const path = "/_althing/v1/files/stat";
   const headers = { host: rig.server.address, "content-md5": Buffer.alloc(16).toString("base64") };
   const signed = new RequestSigner(rig.admin).signed({ method: "POST", path, headers });
@@ -121,19 +117,10 @@ test("a key that this node has not heard of yet is accepted when it has caught u
   late.mockRestore();
 });
 
-test("unsigned requests are for the node's own machine", async () => {
-  const guard = new FileGuard({
-    users: rig.users,
-    objects: new ObjectWorld().store,
-    kernels: nodeKernels,
-  });
-  const from = (remoteAddress: string, localAddress = "10.0.0.1"): IncomingMessage => {
-    const socket = { remoteAddress, localAddress };
-    return { method: "GET", url: "/_althing/v1/files/open/a", headers: { host: "x" }, socket } as never;
-  };
-  await guard.check(from("::ffff:127.0.0.1"), [["s3:PutObject", "open/a"]]);
-  await guard.check(from("10.0.0.1"), [["s3:PutObject", "open/a"]]); // the worker of a node that listens there
-  await expect(guard.check(from("10.0.0.9"), [["s3:GetObject", "open/a"]])).rejects.toMatchObject({
-    code: "ACCESS_DENIED",
-  });
+test("unsigned requests are served only while the node admits guests, and never through a proxy", async () => {
+  const status = async (headers = {}): Promise<number> =>
+    (await callApi(rig.server.address, "POST", "files/buckets", "{}", { headers })).status;
+  expect([await status(), await status({ "x-forwarded-for": "127.0.0.1" })]).toEqual([200, 401]);
+  await rig.users.setAuthEnabled(true);
+  expect(await status()).toBe(401);
 });

@@ -9,6 +9,10 @@ import { COMMAND_BYTES_MAX, defaultLimits, defaultTimings, type Limits, type Tim
 
 export { type ConsensusEngine, consensusEngines };
 
+/** The permissions of clients without credentials. `data`: all data, but neither job submission nor administration. */
+export const guestAccessLevels = ["none", "data", "all"] as const;
+export type GuestAccess = (typeof guestAccessLevels)[number];
+
 export interface InitialMember {
   readonly id: number;
   readonly name: string;

@@ -6,7 +6,7 @@
 import { AlthingError } from "../base/errors.ts";
 import { parseQuorums } from "../consensus/quorum/spec-text.ts";
 import { defaultLimits, defaultTimings } from "./limits.ts";
-import { consensusEngines } from "./node-config.ts";
+import { consensusEngines, guestAccessLevels } from "./node-config.ts";
 import {
   type Check,
   checkOptions,
@@ -62,6 +62,7 @@ const serverFields = {
   dir: optional(isPath),
   consensus: optional(isOneOf(consensusEngines)),
   insecure: optional(isBoolean),
+  guestAccess: optional(isOneOf(guestAccessLevels)),
   domains: optional(isListOf(isDomain)),
   trustedProxies: optional(isListOf(isNetwork)),
   autoCompaction: optional(hasFields({ mode: isOneOf(["off", "revision", "periodic"]), keep: isIntegerFrom(0) })),
@@ -74,6 +75,7 @@ export const processFields: Readonly<Record<string, Check>> = {
   name: optional(isName),
   cluster: optional(isName),
   clusterSecretFile: optional(isPath),
+  adminTokenFile: optional(isPath),
   listen: optional(isAddress),
   peerListen: optional(isAddress),
   advertise: optional(isAddress),

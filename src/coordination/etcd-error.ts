@@ -45,6 +45,28 @@ export const etcdErrors = {
     grpc: grpcCode.failedPrecondition,
     text: "etcdserver: can only promote a learner member which is in sync with leader",
   },
+  ROOT_USER_MISSING: { grpc: grpcCode.failedPrecondition, text: "etcdserver: root user does not exist" },
+  ROOT_ROLE_MISSING: { grpc: grpcCode.failedPrecondition, text: "etcdserver: root user does not have root role" },
+  USER_EXISTS: { grpc: grpcCode.failedPrecondition, text: "etcdserver: user name already exists" },
+  USER_EMPTY: { grpc: grpcCode.invalidArgument, text: "etcdserver: user name is empty" },
+  USER_NOT_FOUND: { grpc: grpcCode.failedPrecondition, text: "etcdserver: user name not found" },
+  ROLE_EXISTS: { grpc: grpcCode.failedPrecondition, text: "etcdserver: role name already exists" },
+  ROLE_EMPTY: { grpc: grpcCode.invalidArgument, text: "etcdserver: role name is empty" },
+  ROLE_NOT_FOUND: { grpc: grpcCode.failedPrecondition, text: "etcdserver: role name not found" },
+  ROLE_NOT_GRANTED: { grpc: grpcCode.failedPrecondition, text: "etcdserver: role is not granted to the user" },
+  PERMISSION_NOT_GIVEN: { grpc: grpcCode.invalidArgument, text: "etcdserver: permission not given" },
+  PERMISSION_NOT_GRANTED: {
+    grpc: grpcCode.failedPrecondition,
+    text: "etcdserver: permission is not granted to the role",
+  },
+  PERMISSION_DENIED: { grpc: grpcCode.permissionDenied, text: "etcdserver: permission denied" },
+  AUTH_FAILED: {
+    grpc: grpcCode.invalidArgument,
+    text: "etcdserver: authentication failed, invalid user ID or password",
+  },
+  AUTH_NOT_ENABLED: { grpc: grpcCode.failedPrecondition, text: "etcdserver: authentication is not enabled" },
+  AUTH_TOKEN_INVALID: { grpc: grpcCode.unauthenticated, text: "etcdserver: invalid auth token" },
+  AUTH_MANAGEMENT_INVALID: { grpc: grpcCode.invalidArgument, text: "etcdserver: invalid auth management" },
   NOT_LEADER: { grpc: grpcCode.failedPrecondition, text: "etcdserver: not leader" },
   BAD_LEADER_TRANSFEREE: { grpc: grpcCode.failedPrecondition, text: "etcdserver: bad leader transferee" },
   NO_LEADER: { grpc: grpcCode.unavailable, text: "etcdserver: no leader" },
@@ -96,6 +118,7 @@ export type EtcdErrorCode = keyof typeof etcdErrors;
 /** The reasons for rejecting a watch. They are not gRPC errors but strings in a `WatchResponse`. */
 export const watchRejections = {
   duplicateId: "mvcc: duplicate watch ID provided on the WatchStream",
+  denied: "rpc error: code = PermissionDenied desc = etcdserver: permission denied",
   emptyRange: "mvcc: watcher range is empty",
   /** Not in etcd. */
   tooLarge: "etcdserver: the events of one revision are over 256 MiB; read the keys again and watch from there",

@@ -1,4 +1,5 @@
 /** etcd's Lease service. Only the leader knows the remaining time of a lease, so the other nodes call it. */
+
 import { constantDelay } from "../base/backoff.ts";
 import type { Steps } from "../base/slices.ts";
 import type { CallOptions } from "../group/handle.ts";
@@ -7,7 +8,7 @@ import { EtcdError } from "./etcd-error.ts";
 import { decodeLeaderReply, encodeLeaderCall, type LeaderCall } from "./leader-call.ts";
 import type { Lessor } from "./lessor.ts";
 import {
-  LeaseGrantRequest,
+  type LeaseGrantRequest,
   type LeaseGrantResponse,
   type LeaseKeepAliveRequest,
   type LeaseKeepAliveResponse,
@@ -18,7 +19,8 @@ import {
   type LeaseTimeToLiveResponse,
 } from "./messages.ts";
 import { etcdErrorOf, type ReplicatedStore, resultOf } from "./replicated-store.ts";
-import { CommandTag, command } from "./store/command.ts";
+import { CommandTag, command, LeaseGrant } from "./store/command.ts";
+import type { Lease } from "./store/lease-table.ts";
 import { FOUND_BYTES_MAX } from "./store/range.ts";
 import { bytesOfName } from "./store/record.ts";
 
@@ -46,13 +48,13 @@ export class LeaseService {
     this.#options = options;
   }
 
-  /** An id of 0 requests a random one. */
-  async grant(request: LeaseGrantRequest, options?: CallOptions): Promise<LeaseGrantResponse> {
+  /** An id of 0 requests a random one. `owner`: see `Lease`. */
+  async grant(request: LeaseGrantRequest, options?: CallOptions, owner = ""): Promise<LeaseGrantResponse> {
     const ttl = Math.max(request.ttl, TTL_SECONDS_MIN);
     for (let tries = 1; ; tries++) {
       const id = request.id === 0n ? this.#randomId() : request.id;
       try {
-        const bytes = command(CommandTag.leaseGrant, LeaseGrantRequest, { id, ttl });
+        const bytes = command(CommandTag.leaseGrant, LeaseGrant, { id, ttl, owner });
         const result = resultOf(await this.#store.propose(bytes, options), "lease-grant");
         return { header: this.#store.header(result.revision), id: result.id, ttl: result.ttl, error: "" };
       } catch (error) {
@@ -104,9 +106,16 @@ export class LeaseService {
     return await this.#store.readInSlices("lease", false, readAfterDeletion, options);
   }
 
-  list(options?: CallOptions): Promise<LeaseLeasesResponse> {
+  /** The lease in this node's replica, which may be stale. */
+  find(id: bigint): Pick<Lease, "owner" | "keys"> | undefined {
+    return this.#store.local.leases.get(id);
+  }
+
+  /** With `owner`, only the leases that it has granted. */
+  list(options?: CallOptions, owner?: string): Promise<LeaseLeasesResponse> {
     const read = (): LeaseLeasesResponse => {
-      const leases = this.#store.local.leases.all().map(({ id }) => ({ id }));
+      const owned = this.#store.local.leases.all().filter((lease) => (owner ?? lease.owner) === lease.owner);
+      const leases = owned.map(({ id }) => ({ id }));
       return { header: this.#store.headerNow(), leases };
     };
     return this.#store.read(false, read, options);

@@ -440,16 +440,7 @@ export const StatusResponse = message({
 });
 export type StatusResponse = Infer<typeof StatusResponse>;
 
-// Auth: only the methods that clients call first. `protocols/etcd/auth.ts` rejects the rest of the service.
-
-export const AuthStatusRequest = message({});
-export type AuthStatusRequest = Infer<typeof AuthStatusRequest>;
-export const AuthStatusResponse = message({
-  header: nested(1, ResponseHeader),
-  enabled: field(2, "bool"),
-  authRevision: field(3, "uint53", "authRevision"),
-});
-export type AuthStatusResponse = Infer<typeof AuthStatusResponse>;
+// Auth: see `auth-messages.ts`.
 
 // Lock
 

@@ -23,22 +23,22 @@ import { encodeKey, formatKey, type Key } from "./database-key.ts";
 export type KeyAccess = "application" | "reserved";
 
 /** Without the string's terminating zero, so it is a prefix of every longer string. */
-const services = prefixRange(encodeTuple(["althing "]).slice(0, -1));
+export const SERVICE_ROWS: KeyRange = prefixRange(encodeTuple(["althing "]).slice(0, -1));
 export const FILE_ROWS: KeyRange = tupleRange(["fs"]);
 /** As in `sql/storage/row-keys.ts`. */
 export const SQL_ROWS: KeyRange = prefixRange(Uint8Array.of(0x60));
 
 /** The ranges of all other keys, in key order. */
 const applicationRanges: readonly KeyRange[] = [
-  { from: EMPTY_BYTES, to: services.from },
-  { from: services.to as Uint8Array, to: FILE_ROWS.from }, // both ranges are bounded
+  { from: EMPTY_BYTES, to: SERVICE_ROWS.from },
+  { from: SERVICE_ROWS.to as Uint8Array, to: FILE_ROWS.from }, // both ranges are bounded
   { from: FILE_ROWS.to as Uint8Array, to: SQL_ROWS.from },
 ];
 
 /** own-rows/hidden: as `encodeKey`. */
 export function keyIn(access: KeyAccess, action: string, key: Key, bytesMax: number): Uint8Array {
   const bytes = encodeKey(action, key, bytesMax);
-  if (access === "reserved" || !(containsKey(FILE_ROWS, bytes) || containsKey(services, bytes))) return bytes;
+  if (access === "reserved" || !(containsKey(FILE_ROWS, bytes) || containsKey(SERVICE_ROWS, bytes))) return bytes;
   const reason = `tuples that begin with "fs", or with "althing" and a space, are reserved`;
   throw invalid(`${action} ${formatKey(key)}`, `${reason}; begin the key with another word`);
 }
@@ -56,7 +56,7 @@ export const isGuardedKey = (key: Uint8Array): boolean => containsKey(FILE_ROWS,
 
 /** own-rows/tuple-keys */
 export function isMalformedReservedKey(key: Uint8Array): boolean {
-  if (!containsKey(services, key)) return false;
+  if (!containsKey(SERVICE_ROWS, key)) return false;
   try {
     decodeTuple(key);
     return false;

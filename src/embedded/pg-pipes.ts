@@ -110,11 +110,10 @@ export class PgPipes implements PgTransport {
     const { PgServer } = await import("../protocols/pg/pg-server.ts");
     return new PgServer({
       sql: this.#sql,
-      users: undefined,
+      authenticator: "in-process",
       kernels: nodeKernels,
       random: new NodeRandom(),
       observer: this.#observer,
-      trustsLocal: true,
       startMs: STARTUP_MS,
     });
   }

@@ -2,7 +2,9 @@
  * One Althing node: the runtime that its groups share, the meta group with etcd's data model, and the services above.
  * The same code runs on Node.js and in the simulator. Protocol servers and processes are built around it.
  */
-import { StoredUsers } from "../access/stored-users.ts";
+import type { Authenticator } from "../access/authenticator.ts";
+import type { Authorizer } from "../access/authorizer.ts";
+import { type EntranceSettings, NodeAccess } from "../access/node-access.ts";
 import type { Users } from "../access/users.ts";
 import { type AlthingError, hasCode } from "../base/errors.ts";
 import { type Incarnation, META_GROUP, type NodeId } from "../base/ids.ts";
@@ -50,6 +52,8 @@ export class AlthingNode {
   readonly keyspace: Keyspace | undefined;
   /** Undefined on an acceptor, which does not know them. */
   readonly users: Users | undefined;
+  /** Decides what a principal may do. */
+  readonly access: Authorizer;
   /** The files of the cluster. Undefined on an acceptor. */
   readonly files: NodeFiles | undefined;
   /** The map output of jobs. Undefined on an acceptor. */
@@ -58,6 +62,7 @@ export class AlthingNode {
   readonly tasks: TaskRegistry;
   /** Resolves with the reason when the node cannot continue. The owner then closes it. */
   readonly failed: Promise<unknown>;
+  readonly #access: NodeAccess;
   readonly #runtime: NodeRuntime;
   readonly #engine: Engine;
   readonly #scope: Scope;
@@ -69,7 +74,7 @@ export class AlthingNode {
     group: MetaGroup;
     coordination: Coordination;
     keyspace: Keyspace | undefined;
-    users: Users | undefined;
+    access: NodeAccess;
     files: NodeFiles | undefined;
     jobRuns: JobRuns | undefined;
     tasks: TaskRegistry;
@@ -83,7 +88,9 @@ export class AlthingNode {
     this.group = parts.group;
     this.coordination = parts.coordination;
     this.keyspace = parts.keyspace;
-    this.users = parts.users;
+    this.#access = parts.access;
+    this.users = parts.access.users;
+    this.access = parts.access.access;
     this.files = parts.files;
     this.jobRuns = parts.jobRuns;
     this.tasks = parts.tasks;
@@ -145,11 +152,16 @@ export class AlthingNode {
       }),
     );
     const { directory, timestamps, oracle } = coordination;
-    let users: StoredUsers | undefined;
+    const access = scope.own(
+      new NodeAccess({
+        directory: config.acceptor === true ? undefined : directory,
+        ports,
+        clusterSecret: () => runtime.identity.key?.secret,
+      }),
+    );
     let files: NodeFiles | undefined;
     let jobRuns: JobRuns | undefined;
     if (config.acceptor !== true) {
-      users = scope.own(new StoredUsers({ directory, ports, clusterSecret: () => runtime.identity.key?.secret }));
       const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
       const parts = { runtime, engines, directory, timestamps, oracle, meta: group, alarmed, ...tuning };
       const opened = scope.own(await Keyspace.open(parts));
@@ -164,8 +176,13 @@ export class AlthingNode {
     scope.defer(() => {
       isClosing = true;
     });
-    const parts = { runtime, engine, store, group, coordination, keyspace, users, files, jobRuns, tasks };
+    const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, tasks };
     return new AlthingNode({ ...parts, scope: scope.move() });
+  }
+
+  /** Creates the authenticator for the clients of a port. */
+  authenticator(settings: EntranceSettings): Authenticator {
+    return this.#access.authenticator(settings);
   }
 
   /** `host:port` of the peer port. */

@@ -23,19 +23,6 @@ export function isLoopback(host: string): boolean {
   return host === "localhost" || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(host) || host === "::1";
 }
 
-/**
- * Whether a connection comes from this machine. Its remote address is then loopback or, if the node listens on a
- * network address, that same address. IPv6 sockets report IPv4 addresses in mapped form.
- */
-export function isLocalConnection({ remoteAddress = "", localAddress }: SocketAddresses): boolean {
-  return isLoopback(remoteAddress.replace(/^::ffff:/, "")) || remoteAddress === localAddress;
-}
-
-interface SocketAddresses {
-  readonly remoteAddress?: string | undefined;
-  readonly localAddress?: string | undefined;
-}
-
 /** Fails with CONFIG_INVALID, or with ADDRESS_UNSAFE if other machines can reach the address without `insecure`. */
 export function checkExposure(text: string, options: { readonly insecure: boolean }): void {
   const address = parseAddress(text);

@@ -1,10 +1,14 @@
 /** Routes the HTTP/1.1 and PostgreSQL connections of the public port to the protocols that the node serves. */
+
 import type { Socket } from "node:net";
 import { assert } from "../base/assert.ts";
 import type { ByteBudget } from "../base/byte-budget.ts";
+import { nodeKernels } from "../host/node-kernels.ts";
 import { isLoopback, parseAddress } from "../protocols/address.ts";
 import type { etcdServices } from "../protocols/etcd/services.ts";
-import { HttpServer, type HttpServerOptions } from "../protocols/http/http-server.ts";
+import { HttpAccess } from "../protocols/http/http-access.ts";
+import { fixedPaths, HttpServer, type HttpServerOptions } from "../protocols/http/http-server.ts";
+import { TrustedProxies } from "../protocols/http/trusted-proxies.ts";
 import type { ProtocolServerOptions } from "./protocol-server-options.ts";
 
 /** The state that all protocols of the port share. */
@@ -30,6 +34,8 @@ const exclusiveFields = ["uploads", "mayRead", "files", "beforeHttp", "postgresq
 /** The handlers that one protocol registers. */
 export interface Protocol extends Pick<HttpServerOptions, "nonBrowserPaths" | "uploads" | "mayRead" | "files"> {
   readonly mounts?: HttpServerOptions["mounts"];
+  /** The routes below `mounts`, as `METHOD PATH`, if the protocol has a table of them. */
+  readonly routes?: readonly string[];
   /** Gets HTTP/1.1 connections first, and passes to `http` those that it does not serve. */
   readonly beforeHttp?: (http: SocketHandler) => SocketHandler & { close(): void };
   readonly postgresql?: SocketHandler;
@@ -37,13 +43,20 @@ export interface Protocol extends Pick<HttpServerOptions, "nonBrowserPaths" | "u
 }
 
 export interface ProtocolRouter {
+  /** See `ProtocolServer.routes`. */
+  readonly routes: readonly string[];
   http1(socket: Socket): void;
   postgresql(socket: Socket): void;
   closeIfIdle(socket: Socket): boolean;
   close(): Promise<void>;
 }
 
-export const isLocal = ({ address }: Port): boolean => isLoopback(parseAddress(address).host);
+/** See `OriginRules`. */
+export const trustsHosts = ({ address }: Port): boolean => !isLoopback(parseAddress(address).host);
+
+export function httpAccessOf({ authenticator, trustedProxies }: Port): HttpAccess {
+  return new HttpAccess(authenticator, new TrustedProxies(trustedProxies), nodeKernels);
+}
 
 export function routeProtocols(port: Port, protocols: readonly Protocol[]): ProtocolRouter {
   const { health, version, metrics, observer, traffic, timings = {} } = port;
@@ -56,13 +69,19 @@ export function routeProtocols(port: Port, protocols: readonly Protocol[]): Prot
   const { uploads, mayRead, files, beforeHttp, postgresql } = merged;
   const http = new HttpServer({
     ...{ health, version, metrics, observer, traffic, uploads, mayRead, files },
-    trustHosts: !isLocal(port),
+    access: httpAccessOf(port),
+    trustHosts: trustsHosts(port),
     mounts: Object.fromEntries(mounts.sort(([a], [b]) => b.length - a.length)), // the longest prefix is tried first
     nonBrowserPaths: protocols.flatMap((protocol) => protocol.nonBrowserPaths ?? []),
     headersMs: timings.headersMs,
   });
   const front = beforeHttp?.(http);
   return {
+    routes: [
+      ...[...fixedPaths.keys()].map((path) => `GET ${path}`),
+      ...mounts.map(([prefix]) => `MOUNT ${prefix}`),
+      ...protocols.flatMap((protocol) => protocol.routes ?? []),
+    ],
     http1: (socket) => (front ?? http).take(socket),
     postgresql: (socket) => postgresql?.take(socket),
     closeIfIdle: (socket) => [front, http, postgresql].some((handler) => handler?.closeIfIdle(socket) === true),

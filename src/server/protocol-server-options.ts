@@ -1,4 +1,5 @@
 /** The options of the server on the public port. */
+import type { Authenticator } from "../access/authenticator.ts";
 import type { Limits } from "../config/limits.ts";
 import type { BackgroundLane } from "../ports/background-lane.ts";
 import type { Observer } from "../ports/observer.ts";
@@ -22,6 +23,7 @@ export interface ProtocolServerOptions {
   readonly domains?: readonly string[] | undefined;
   /** Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `-Proto` headers are trusted. */
   readonly trustedProxies?: readonly string[] | undefined;
+  readonly authenticator: Authenticator;
   readonly coordination: EtcdBackend;
   /** The node's status, for the console. Default: the console's pages are served, but get no data. */
   readonly report?: NodeReportOptions;

@@ -243,7 +243,7 @@ describe("the JSON gateway", () => {
       "auth/disable": 200,
       "auth/authenticate": 412,
       "auth/enable": 412,
-      "auth/user/add": 501,
+      "auth/user/add": 400,
       "auth/user/list": 200,
       "auth/role/get": 412,
     };

@@ -19,6 +19,8 @@ export interface ProtocolServer {
   /** With the port filled in. */
   readonly address: string;
   readonly connections: number;
+  /** Every RPC, HTTP route and mounted prefix that is loaded. The access matrix must have a row for each. */
+  readonly routes: readonly string[];
   /** Bytes received from and sent to clients since startup. */
   readonly bytes: { readonly received: number; readonly sent: number };
   /** Stops accepting, ends the streams, waits up to `graceMs` (default 1 s) for calls, and closes all connections. */
@@ -36,15 +38,16 @@ export async function openProtocolServer(
   const { address, limits, observer, health, mapStatus, traffic, calls, hasLeader, timings = {} } = options;
   checkExposure(address, { insecure: options.insecure === true });
 
-  const { services, routes } = etcdServices(options.coordination);
+  const { services, routes } = etcdServices(options.coordination, options.authenticator);
   const isServing = (): boolean => health.livez().length === 0 && health.readyz().length === 0;
   const messageBytesMax = limits.requestBytesMax + MESSAGE_OVERHEAD_BYTES;
   const unread = new ByteBudget(limits.unreadBytesMax);
+  const allServices = {
+    ...services,
+    "grpc.health.v1.Health": healthService(isServing, new Set(Object.keys(services))),
+  };
   const grpc = new GrpcServer({
-    services: {
-      ...services,
-      "grpc.health.v1.Health": healthService(isServing, new Set(Object.keys(services))),
-    },
+    services: allServices,
     observer,
     messageBytesMax,
     streamsPerConnectionMax: limits.streamsPerConnectionMax,
@@ -101,6 +104,12 @@ export async function openProtocolServer(
   };
   return {
     address: listener.address,
+    get routes() {
+      const rpcs = Object.entries(allServices).flatMap(([service, methods]) =>
+        Object.keys(methods).map((name) => `RPC /${service}/${name}`),
+      );
+      return [...rpcs, ...(router?.routes ?? [])];
+    },
     get connections() {
       return listener.connections;
     },

@@ -1,5 +1,4 @@
 /** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
-import type { Users } from "../access/users.ts";
 import type { Store } from "../coordination/store/store.ts";
 import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.ts";
 import { OpenTransactions } from "../database/remote/open-transactions.ts";
@@ -28,7 +27,7 @@ import { Domains } from "../protocols/s3/s3-address.ts";
 import { S3Http } from "../protocols/s3/s3-http.ts";
 import { ShortRequests } from "../protocols/s3/short-requests.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
-import { isLocal, type Port, type Protocol } from "./protocol-router.ts";
+import { httpAccessOf, type Port, type Protocol, trustsHosts } from "./protocol-router.ts";
 
 /** The share of `connectionsMax` that SQL may use. Its sessions are never evicted for a new connection. */
 const SESSIONS_SHARE = 0.9;
@@ -39,7 +38,6 @@ const REGION = "us-east-1";
 /** The services of a node that stores data. */
 export interface DataServices {
   readonly keyspace: KeyspaceSource;
-  readonly users: Users;
   readonly objects: ObjectStore;
   /** The contents of all files, for backups. */
   readonly blobs: BlobExport;
@@ -56,13 +54,12 @@ export function acceptorProtocols(port: Port): readonly Protocol[] {
 }
 
 export function dataNodeProtocols(port: Port, services: DataServices): readonly Protocol[] {
-  const guard = fileGuard(port, services);
   return [
     ...acceptorProtocols(port),
-    keyspaceApi(port, services, guard),
-    fileContents(port, services, guard),
-    blobCopy(port, services, guard),
-    runCopy(port, services, guard),
+    keyspaceApi(port, services),
+    fileContents(port, services),
+    blobCopy(port, services),
+    runCopy(port, services),
     s3(port, services),
     postgresql(port, services),
   ];
@@ -73,6 +70,7 @@ function etcdGateway(port: Port): Protocol {
   const gateway = new JsonGateway({
     ...{ routes, unread, observer },
     bodyBytesMax: port.messageBytesMax * 2, // base64 adds a third, and the field names are short
+    proxies: new TrustedProxies(port.trustedProxies),
     budget: port.pending,
     lane: port.lane ?? new BackgroundLane(new NodeClock()),
     ...(timings.unreadMs === undefined ? {} : { unreadMs: timings.unreadMs }),
@@ -86,7 +84,7 @@ function etcdGateway(port: Port): Protocol {
 }
 
 function consolePages(port: Port): Protocol {
-  const report = port.report === undefined ? undefined : new NodeReport(port.report, port.observer);
+  const report = port.report === undefined ? undefined : new NodeReport(port.report, httpAccessOf(port), port.observer);
   /** Empty while the members are unknown, for example because the node is closing. */
   const origins = async (host: string): Promise<readonly string[]> =>
     (await report?.origins(host).catch(() => undefined)) ?? [];
@@ -101,34 +99,32 @@ function consolePages(port: Port): Protocol {
   };
 }
 
-export function fileGuard(port: Port, { users, objects }: Pick<DataServices, "users" | "objects">): FileGuard {
-  return new FileGuard({ users, objects, kernels: nodeKernels, proxies: new TrustedProxies(port.trustedProxies) });
-}
-
 /** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
 export function keyspaceApi(
   port: Port,
-  { keyspace, users, objects, store, sql }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
-  guard: FileGuard | undefined,
+  { keyspace, objects, store, sql }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
 ): Protocol {
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
-  const shared = { transactions, limits, budget: port.pending, observer, guard };
+  const http = httpAccessOf(port);
+  const files = objects && { service: new StoredFiles(objects, nodeKernels), guard: new FileGuard(http, objects) };
+  const shared = { transactions, limits, budget: port.pending, observer, http };
   const calls = new ClientCalls({ service, ...shared });
   const api = new JsonApi({
-    ...{ keyspace, users, jobSlots, tasks, ...shared },
-    files: objects && new StoredFiles(objects, nodeKernels),
+    ...{ keyspace, files, jobSlots, tasks, ...shared },
     extraRoutes: consoleRoutes({
-      ...{ service, objects, guard, store },
+      ...{ service, store, sql },
+      access: http.access,
+      guard: files?.guard,
       dev: port.report?.dev,
-      sql: sql && { sql, users, trustsLocal: isLocal(port) },
     }),
   });
   return {
+    routes: api.routes,
     nonBrowserPaths: [COPY_PATH],
     mounts: {
-      [COPY_PATH]: (_, request, response) => serveKeyspaceCopy({ keyspace, guard, observer }, request, response),
+      [COPY_PATH]: (_, request, response) => serveKeyspaceCopy({ keyspace, http, observer }, request, response),
       [CALLS_PATH]: (_, request, response) => calls.serve(request, response),
       [API_PREFIX]: (path, request, response) => api.serve(path, request, response),
     },
@@ -139,43 +135,38 @@ export function keyspaceApi(
   };
 }
 
-export function fileContents(
-  port: Port,
-  { objects }: Pick<DataServices, "objects">,
-  guard: FileGuard | undefined,
-): Protocol {
+export function fileContents(port: Port, { objects }: Pick<DataServices, "objects">): Protocol {
+  const guard = new FileGuard(httpAccessOf(port), objects);
   const contents = new FileContents(new StoredFiles(objects, nodeKernels), guard, port.observer);
   return { uploads: FILES_PATH, mounts: { [FILES_PATH]: (_, request, response) => contents.serve(request, response) } };
 }
 
-export function blobCopy(
-  { observer }: Port,
-  { blobs }: Pick<DataServices, "blobs">,
-  guard: FileGuard | undefined,
-): Protocol {
+export function blobCopy(port: Port, { blobs }: Pick<DataServices, "blobs">): Protocol {
+  const source = { blobs, http: httpAccessOf(port), observer: port.observer };
   return {
     nonBrowserPaths: [BLOBS_PATH],
     mounts: {
-      [BLOBS_PATH]: (path, request, response) => serveBlobCopy({ blobs, guard, observer }, path, request, response),
+      [BLOBS_PATH]: (path, request, response) => serveBlobCopy(source, path, request, response),
     },
   };
 }
 
-function runCopy({ observer }: Port, { runs }: DataServices, guard: FileGuard): Protocol {
+function runCopy(port: Port, { runs }: DataServices): Protocol {
+  const source = { runs, http: httpAccessOf(port), observer: port.observer };
   return {
     nonBrowserPaths: [RUNS_PATH],
-    mounts: { [RUNS_PATH]: (_, request, response) => serveRunCopy({ runs, guard, observer }, request, response) },
+    mounts: { [RUNS_PATH]: (_, request, response) => serveRunCopy(source, request, response) },
   };
 }
 
-export function s3(port: Port, { objects, users }: Pick<DataServices, "objects" | "users">): Protocol {
-  const { observer, traffic, timings = {} } = port;
+export function s3(port: Port, { objects }: Pick<DataServices, "objects">): Protocol {
+  const { observer, authenticator, traffic, timings = {} } = port;
   const server = new S3Http({
-    ...{ users, observer },
+    ...{ authenticator, observer },
     store: objects,
     kernels: nodeKernels,
     region: REGION,
-    trustHosts: !isLocal(port),
+    trustHosts: trustsHosts(port),
     domains: new Domains(port.domains),
     proxies: new TrustedProxies(port.trustedProxies),
     ...(traffic === undefined ? {} : { traffic }),
@@ -198,13 +189,12 @@ export function s3(port: Port, { objects, users }: Pick<DataServices, "objects" 
   };
 }
 
-function postgresql(port: Port, { sql, users }: DataServices): Protocol {
-  const { observer, traffic, limits, timings = {} } = port;
+function postgresql(port: Port, { sql }: DataServices): Protocol {
+  const { observer, authenticator, traffic, limits, timings = {} } = port;
   const server = new PgServer({
-    ...{ sql, users, observer, traffic },
+    ...{ sql, authenticator, observer, traffic },
     kernels: nodeKernels,
     random: new NodeRandom(),
-    trustsLocal: isLocal(port),
     startMs: timings.detectionMs ?? 10_000,
     sessionsMax: Math.ceil(limits.connectionsMax * SESSIONS_SHARE),
   });

@@ -3,11 +3,12 @@
  * command line and embedded nodes. Everything that was opened is closed in reverse order, even if opening fails
  * partway.
  */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import { Scope } from "../base/scope.ts";
-import type { NodeConfig } from "../config/node-config.ts";
+import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
 import { AlarmType } from "../coordination/messages.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
@@ -27,7 +28,7 @@ import type { Keyspace } from "../node/tablets/keyspace.ts";
 import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
-import { checkExposure } from "../protocols/address.ts";
+import { checkExposure, isLoopback, parseAddress } from "../protocols/address.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
 import { RecentEvents } from "../protocols/console/recent-events.ts";
@@ -41,6 +42,7 @@ import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
+import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import {
   catalogLeaseMetrics,
@@ -73,6 +75,13 @@ export interface ServerOptions {
   /** As in `ProtocolServerOptions`. */
   readonly domains?: readonly string[] | undefined;
   readonly trustedProxies?: readonly string[] | undefined;
+  /**
+   * The permissions of clients without credentials: `none`, `data` or `all`. Default: `data` if the node listens on
+   * loopback, and otherwise `none`, which is then the only valid value.
+   */
+  readonly guestAccess?: GuestAccess | undefined;
+  /** Default: `admin.token` in `dir`, which is created if it is missing. Without `dir` there is no such token. */
+  readonly adminTokenFile?: string | undefined;
   /** Concurrent job tasks alongside this node, which the owner of the server starts. Default: none. */
   readonly jobSlots?: number;
   readonly observer: Observer;
@@ -118,6 +127,11 @@ export class Server {
     return this.#server?.address ?? "";
   }
 
+  /** See `ProtocolServer.routes`. */
+  get routes(): readonly string[] {
+    return this.#server?.routes ?? [];
+  }
+
   get peerAddress(): string {
     return this.node.peerAddress;
   }
@@ -137,6 +151,8 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   // Check both addresses before opening anything: the peer port authenticates members, but does not encrypt traffic.
   for (const address of [options.listen, options.node.peerListen])
     if (address !== false) checkExposure(address, options);
+  const guestAccess = guestAccessOf(options);
+  const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
   await using scope = new Scope();
   const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
   const events = new RecentEvents(options.node.id);
@@ -156,6 +172,8 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const sql = data?.sql;
   if (options.listen === false) return new Server({ node, files, sql }, undefined, scope.move());
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
+  const adminToken =
+    givenToken ?? (options.dir === undefined ? undefined : await openAdminToken(join(options.dir, ADMIN_TOKEN_FILE)));
   const server = scope.own(
     await openProtocolServer(
       {
@@ -163,6 +181,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         insecure: options.insecure,
         domains: options.domains,
         trustedProxies: options.trustedProxies,
+        authenticator: node.authenticator({ guestAccess, adminToken }),
         coordination: node.coordination,
         report: reportOf(options, node, { traffic, events }),
         traffic,
@@ -200,6 +219,19 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
   }
   return new Server({ node, files, sql }, server, scope.move());
+}
+
+/** Fails with CONFIG_INVALID. */
+function guestAccessOf({ listen, guestAccess, node }: ServerOptions): GuestAccess {
+  if (listen === false) return "none";
+  if (isLoopback(parseAddress(listen).host)) {
+    // An acceptor cannot know whether authentication is enabled, so its guests never administer.
+    return guestAccess === undefined || (guestAccess === "all" && node.acceptor === true) ? "data" : guestAccess;
+  }
+  if (guestAccess === undefined || guestAccess === "none") return "none";
+  throw new AlthingError("CONFIG_INVALID", `Cannot admit guests on ${listen}: other machines can reach this address`, {
+    details: { next: "listen on 127.0.0.1, or remove guestAccess and give each client credentials" },
+  });
 }
 
 interface MetricSources {
@@ -262,7 +294,6 @@ function dataServices(
   });
   return {
     keyspace,
-    users,
     objects: files.objects,
     blobs: files,
     runs: jobRuns,

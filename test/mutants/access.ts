@@ -3,6 +3,8 @@ import type { Mutant } from "./mutant.ts";
 
 const users = "src/access/stored-users.ts";
 const ofUsers = "src/access/stored-users.test.ts";
+const ofAuthorizer = "src/access/authorizer.test.ts";
+const ofLimits = "src/server/access-limits.test.ts";
 
 export const accessMutants: readonly Mutant[] = [
   {
@@ -33,7 +35,7 @@ export const accessMutants: readonly Mutant[] = [
     invariant: "users/no-stale-lookup",
     test: ofUsers,
     edits: [{ file: users, find: "this.#empty.version !== directory.version", replace: "this.#empty.version === -1" }],
-    why: "a node keeps serving unauthenticated local clients after the first user is created",
+    why: "a node keeps serving unsigned S3 requests as a guest's after the first user is created",
   },
   {
     name: "no-users-before-the-log-was-read",
@@ -41,7 +43,7 @@ export const accessMutants: readonly Mutant[] = [
     invariant: "users/empty-after-catch-up",
     test: ofUsers,
     edits: [{ file: users, find: "if (!this.#isCurrent) return false;", replace: "" }],
-    why: "a node that starts with an empty disk serves unauthenticated local clients until it has the users",
+    why: "a node that starts with an empty disk serves unsigned S3 requests as a guest's until it has the users",
   },
   {
     name: "secrets-without-the-clusters-secret",
@@ -72,18 +74,112 @@ export const accessMutants: readonly Mutant[] = [
     why: "an attacker who can write the directory, but not read secrets, sets a known secret on an administrator's key",
   },
   {
-    name: "users-made-from-other-machines",
+    name: "routes-without-their-rule",
     engine: "unit",
-    invariant: "user-api/local-only",
+    invariant: "http-access/rule-first",
     test: "src/protocols/api/user-routes.test.ts",
     edits: [
       {
-        file: "src/protocols/api/api.ts",
-        find: "route.isLocal === true && !isLocal(request)",
-        replace: "route.isLocal === true && !isLocal(request) && route.method === path",
+        file: "src/protocols/http/http-access.ts",
+        find: "if (this.#satisfies(principal, rule)) return principal;",
+        replace: "if (this.access.isAuthenticated(principal)) return principal;",
       },
     ],
-    why: "any client that can reach the port can create an administrator",
+    why: "a guest can create an administrator",
+  },
+  {
+    name: "derived-token-replaces-restrictions",
+    engine: "unit",
+    invariant: "access/tokens-only-narrow",
+    test: ofAuthorizer,
+    edits: [
+      { file: "src/access/authorizer.ts", find: "[...principal.restrictions, permissions]", replace: "[permissions]" },
+    ],
+    why: "a narrowed token issues a wider one",
+  },
+  {
+    name: "range-checked-by-its-start",
+    engine: "unit",
+    invariant: "grants/whole-resource",
+    test: ofAuthorizer,
+    edits: [
+      {
+        file: "src/access/grants.ts",
+        find: "compareEnds(resource.to, range.to) <= 0",
+        replace: "compareEnds(resource.from, range.to) <= 0",
+      },
+    ],
+    why: "a user reads every key after the first permitted one",
+  },
+  {
+    name: "role-by-name-only",
+    engine: "unit",
+    invariant: "roles/removal-is-final",
+    test: ofAuthorizer,
+    edits: [
+      {
+        file: "src/access/stored-roles.ts",
+        find: "record?.serial === serial ?",
+        replace: "record !== undefined && serial > 0 ?",
+      },
+    ],
+    why: "a new role is granted to the users of a removed one with the same name",
+  },
+  {
+    name: "sessions-outlive-permissions",
+    engine: "unit",
+    invariant: "access/revocation-notifies",
+    test: ofAuthorizer,
+    edits: [
+      {
+        file: "src/access/authorizer.ts",
+        find: "if (grants === undefined || !subscription.isAllowed())",
+        replace: "if (grants === undefined)",
+      },
+    ],
+    why: "sessions and streams continue after their permission was revoked",
+  },
+  {
+    name: "unsigned-tokens",
+    engine: "unit",
+    invariant: "token/signed",
+    test: ofAuthorizer,
+    edits: [
+      {
+        file: "src/access/token-signer.ts",
+        find: "return isSigned ?",
+        replace: "return isSigned || body.length > 0 ?",
+      },
+    ],
+    why: "any client can write an administrator's token",
+  },
+  {
+    name: "failure-branch-unchecked",
+    engine: "unit",
+    invariant: "etcd-access/whole-txn",
+    test: ofLimits,
+    edits: [
+      {
+        file: "src/protocols/etcd/etcd-caller.ts",
+        find: "mayRunAll(success) && mayRunAll(failure)",
+        replace: "mayRunAll(success) && mayRunAll(failure.slice(0, 0))",
+      },
+    ],
+    why: "a transaction reads any key in its failure branch",
+  },
+  {
+    name: "leases-without-owners",
+    engine: "unit",
+    invariant: "etcd-access/lease-owner",
+    test: ofLimits,
+    edits: [
+      {
+        file: "src/protocols/etcd/etcd-caller.ts",
+        find: "lease.owner !== this.leaseOwner ||",
+        replace: "lease.owner === undefined ||",
+      },
+    ],
+    why: "a user revokes the lease of another, and so takes the lock",
   },
   {
     name: "folders-of-a-restore-differ",

@@ -341,7 +341,7 @@ export const testedFeatures: readonly TestedFeature[] = [
   {
     name: "passwords (SCRAM-SHA-256)",
     file: connection,
-    title: "needs the password as soon as any user has one, even if this node has not seen it yet",
+    title: "needs the right password of an existing user, and a well-formed exchange",
   },
   {
     name: "cancel requests",

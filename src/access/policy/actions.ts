@@ -4,7 +4,7 @@
  * Source  "Actions, resources, and condition keys for Amazon S3" of the AWS Service Authorization Reference; "Mapping
  *         of ACL permissions and access policy permissions" of the Amazon S3 user guide.
  */
-import type { Action as Permission } from "../users.ts";
+import type { ActionOn } from "../principal.ts";
 
 type BucketAction =
   | `s3:${"Get" | "Put"}Bucket${"Acl" | "CORS" | "Policy" | "Tagging" | "Versioning"}`
@@ -26,7 +26,7 @@ export type S3Action = BucketAction | ObjectAction | "s3:CreateBucket" | "s3:Lis
 export interface ActionRule {
   /** The kind of resource. A bucket policy cannot name actions on the service. */
   readonly on: "service" | "bucket" | "object";
-  readonly permission: Permission;
+  readonly permission: ActionOn<"bucket">;
   /** The ACL permission that allows the action: of the object for `object-read`, otherwise of the bucket. */
   readonly acl?: "bucket-read" | "bucket-write" | "object-read";
   /** The action that is checked instead if the request names a version. */

@@ -10,8 +10,10 @@ import { ApiClient } from "../../client/http/api-client.ts";
 import { fieldOf } from "../../client/http/response-error.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
 import { checkDataFormat } from "../../node/data-directory.ts";
+import { ADMIN_TOKEN_FILE, openAdminToken } from "../../server/config/admin-token.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ClusterEvent, DevCluster } from "../dev/cluster.ts";
+import { consoleLink, writeRedirect } from "../dev/console-link.ts";
 import { lockDirectory } from "../dev/directory-lock.ts";
 import { type Credentials, firstUserKey } from "../dev/first-user.ts";
 import { actionOfKey, actionOfLine, type DevAction, KEYS_HELP } from "../dev/keyboard.ts";
@@ -61,7 +63,10 @@ export async function dev(context: CommandContext, options: DevOptions): Promise
     (node: ProfileNode): NodeCommand => ({
       file: process.execPath,
       args: [...nodeV8Flags, mainFile(), ...nodeFlags(plan, node)],
-      env: { ALTHING_DOMAINS: process.env["ALTHING_DOMAINS"] ?? DOMAINS },
+      env: {
+        ALTHING_DOMAINS: process.env["ALTHING_DOMAINS"] ?? DOMAINS,
+        ALTHING_ADMIN_TOKEN_FILE: path.join(plan.directory, ADMIN_TOKEN_FILE),
+      },
     });
   return await runDev(context, options, commandFor, { hasUsers: true });
 }
@@ -87,7 +92,8 @@ export async function runDev(
     const plan = planCluster({ directory, nodes, port, consensus, quorums }, existing);
     await requireFreePorts(plan, existing !== undefined);
     await writeProfile(directory, profileOf(plan));
-    const reporter = new EventReporter(output, plan, existing !== undefined, await endpointsFlag(plan));
+    const token = hasUsers ? await openAdminToken(path.join(directory, ADMIN_TOKEN_FILE)) : undefined;
+    const reporter = new EventReporter(output, plan, existing !== undefined, await endpointsFlag(plan), token);
     const cluster: DevCluster = new DevCluster({
       plan,
       command: commandFor(plan),
@@ -99,7 +105,12 @@ export async function runDev(
       },
       restarts: devRestarts,
     });
-    return await run(context, cluster, reporter, hasUsers ? async () => await s3AccessOf(context, plan) : undefined);
+    return await run(
+      context,
+      cluster,
+      reporter,
+      hasUsers ? async () => await s3AccessOf(context, plan, token) : undefined,
+    );
   } finally {
     await lock.close();
   }
@@ -130,9 +141,14 @@ interface S3Access extends Credentials {
 }
 
 /** Returns undefined if the first user cannot be stored now. Everything else works, so `dev` continues. */
-async function s3AccessOf({ output, signal }: CommandContext, plan: ClusterPlan): Promise<S3Access | undefined> {
+async function s3AccessOf(
+  { output, signal }: CommandContext,
+  plan: ClusterPlan,
+  token: string | undefined,
+): Promise<S3Access | undefined> {
   const endpoints = plan.nodes.map(endpointOf);
-  const client = new ApiClient(endpoints, { timeoutMs: FIRST_USER_MS, signal });
+  const options = { timeoutMs: FIRST_USER_MS, signal, credentials: { token } };
+  const client = new ApiClient(endpoints, options);
   try {
     return { endpoint: endpoints[0] ?? "", ...(await firstUserKey(client, plan.directory)), region: "us-east-1" };
   } catch (error) {
@@ -220,9 +236,7 @@ async function act(
     }
     case "console": {
       const up = cluster.nodes().find((view) => view.state === "ready") ?? cluster.nodes()[0];
-      if (up === undefined) return;
-      const url = consoleOf(up.node);
-      reporter.opening(url, await openPage(url));
+      if (up !== undefined) await reporter.openConsole(up.node);
       return;
     }
     case "status":
@@ -233,8 +247,6 @@ async function act(
       return;
   }
 }
-
-const consoleOf = (node: ProfileNode): string => `${endpointOf(node)}/_althing/`;
 
 /** Reads keys on a terminal, or lines from a pipe with `--json`. Returns the function that stops it. */
 function listenForActions(output: Output, onAction: (action: DevAction) => void): () => void {
@@ -305,13 +317,16 @@ class EventReporter {
   readonly #hadData: boolean;
   /** The flags with which a command finds this cluster, after a space; empty if it needs none. */
   readonly #endpointsFlag: string;
+  /** The administrator's token. */
+  readonly #token: string | undefined;
   readonly #startedAt = performance.now();
   #ready = false;
   #closing = false;
   /** When the cluster lost its leader, to report how long it had none. */
   #leaderlessSince: number | undefined;
 
-  constructor(output: Output, plan: ClusterPlan, hadData: boolean, endpointsFlag: string) {
+  constructor(output: Output, plan: ClusterPlan, hadData: boolean, endpointsFlag: string, token: string | undefined) {
+    this.#token = token;
     this.#output = output;
     this.#plan = plan;
     this.#hadData = hadData;
@@ -397,6 +412,7 @@ class EventReporter {
       leader: cluster.leader,
       term: cluster.term,
       dir: directory,
+      ...(this.#token === undefined ? {} : { tokenFile: path.join(directory, ADMIN_TOKEN_FILE) }),
       ...(s3 === undefined ? {} : { s3 }),
     });
     const style = this.#output.noteStyle;
@@ -407,7 +423,7 @@ class EventReporter {
     this.#output.note(
       style.strong(`Ready in ${showDuration(performance.now() - this.#startedAt)}. Try, in another terminal:`),
     );
-    if (nodes[0] !== undefined) row("console", consoleOf(nodes[0]));
+    if (nodes[0] !== undefined) row("console", consoleLink(endpointOf(nodes[0]), this.#token));
     row("althing", hint(`kv put greeting hello${this.#endpointsFlag}`));
     if (nodes[0] !== undefined) row("psql", `psql -h ${HOST} -p ${nodes[0].port} -U althing althing`);
     if (s3 !== undefined) row("aws", awsLine(s3));
@@ -443,7 +459,9 @@ class EventReporter {
     this.#log(`${this.#output.noteStyle.dim("◌")} restarting node ${ids.join(" and node ")}`);
   }
 
-  opening(url: string, isOpen: boolean): void {
+  async openConsole(node: ProfileNode): Promise<void> {
+    const url = consoleLink(endpointOf(node), this.#token);
+    const isOpen = await openPage(await writeRedirect(this.#plan.directory, url));
     this.#output.note(isOpen ? `The console is at ${url}` : `Open ${url} in a browser: none was found on this machine`);
   }
 

@@ -49,6 +49,8 @@ interface NodeFlags extends GlobalOptions {
   readonly insecure?: boolean;
   readonly domains?: readonly string[];
   readonly trustedProxies?: readonly string[];
+  readonly guestAccess?: string;
+  readonly adminTokenFile?: string;
   readonly jobSlots?: number;
   readonly exitWithParent?: boolean;
 }

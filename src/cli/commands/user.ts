@@ -8,7 +8,7 @@ import { hint } from "../invocation.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
 import { readSecret } from "../users/password.ts";
-import { type ActionsArgument, type PermissionScope, showPermission } from "../users/permission-text.ts";
+import { permissionOf, showPermission } from "../users/permission-text.ts";
 import { type UserJson, userResponse, usersResponse } from "../users/user-responses.ts";
 
 interface UserCreateOptions extends ClientOptions {
@@ -33,8 +33,10 @@ export async function create(context: CommandContext, name: string, options: Use
   await client.post("users", { name, admin, ...password }, anyResponse);
   output.record({ name, admin });
   output.line(`created ${name}`);
-  if (!admin) output.note(`Grant ${name} permissions: ${hint(`user grant ${name} all BUCKET`)}`);
-  output.note(`Create an access key for S3: ${hint(`key create ${name}`)}`);
+  if (!admin) output.note(`Grant ${name} permissions: ${hint(`user grant ${name} all database:althing`)}`);
+  output.note(
+    `Create an access key for S3, or a token: ${hint(`key create ${name}`)}, ${hint(`token create ${name}`)}`,
+  );
 }
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
@@ -42,14 +44,14 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
   const users = await allUsers(await apiClient(context, options));
   output.record({ users });
   if (users.length === 0) {
-    output.note(`No users yet, so S3 accepts every client on a node's own machine: ${hint("user create NAME")}`);
+    output.note(`No users yet: ${hint("user create NAME")}`);
     return;
   }
   output.table(
     columns,
     users.map((user) => [
       user.name,
-      user.admin ? "admin" : user.permissions.map(showPermission).join("; "),
+      user.admin ? "admin" : grantsOf(user).join("; "),
       String(user.accessKeys.length),
       user.password ? "yes" : "",
     ]),
@@ -73,16 +75,18 @@ export async function show(context: CommandContext, name: string, options: Clien
   const user = await (await apiClient(context, options)).get(pathOf(name), userResponse);
   output.record({ ...user });
   output.line(`${user.name}${user.admin ? ", an administrator" : ""}${user.password ? ", with a password" : ""}`);
+  for (const role of user.roles) output.line(`  role  ${role}`);
   for (const permission of user.permissions) output.line(`  allow ${showPermission(permission)}`);
   for (const { id, usable } of user.accessKeys)
     output.line(`  key   ${id}${usable ? "" : " (not usable: its secret was encrypted by another cluster)"}`);
+  for (const { id, description } of user.tokens) output.line(`  token ${id} ${description}`.trimEnd());
 }
 
 export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
   await (await apiClient(context, options)).post(`${pathOf(name)}/remove`, {}, anyResponse);
   output.record({ name, deleted: true });
-  output.line(`deleted ${name}, with all access keys`);
+  output.line(`deleted ${name}, with all access keys and tokens`);
 }
 
 export async function password(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
@@ -97,20 +101,31 @@ export async function changePermissions(
   change: "grant" | "revoke",
   context: CommandContext,
   name: string,
-  actions: ActionsArgument,
-  scope: PermissionScope | undefined,
+  actions: string,
+  resource: string | undefined,
   options: ClientOptions,
 ): Promise<void> {
   const { output } = context;
-  if ((actions === "admin") !== (scope === undefined)) {
-    const reason = scope === undefined ? "a bucket is required" : "an administrator has access to all buckets";
+  if ((actions === "admin") !== (resource === undefined)) {
+    const missing = actions === "role" ? "the role's name" : "a resource";
+    const reason = resource === undefined ? `${missing} is required` : "an administrator has access to all resources";
     throw new CliFailure("usage", `Cannot ${change} this: ${reason}`, {
-      next: `${hint(`user ${change} ${name} read,list BUCKET/PREFIX`)}, or ${hint(`user ${change} ${name} admin`)}`,
+      next: `${hint(`user ${change} ${name} read,list BUCKET/PREFIX`)}; ${hint(`user ${change} --help`)} lists the resources`,
     });
   }
-  const request = actions === "admin" ? { admin: true } : { permissions: [{ actions, ...scope }] };
+  const request =
+    resource === undefined
+      ? { admin: true }
+      : actions === "role"
+        ? { roles: [resource] }
+        : { permissions: [permissionOf(actions, resource)] };
   const user = await (await apiClient(context, options)).post(`${pathOf(name)}/${change}`, request, userResponse);
   output.record({ ...user });
-  const permissions = user.admin ? ["everything"] : user.permissions.map(showPermission);
+  const permissions = user.admin ? ["everything"] : grantsOf(user);
   output.line(`${name} has ${permissions.length === 0 ? "no permissions" : `permissions: ${permissions.join("; ")}`}`);
 }
+
+const grantsOf = ({ roles, permissions }: UserJson): readonly string[] => [
+  ...roles.map((role) => `role ${role}`),
+  ...permissions.map(showPermission),
+];

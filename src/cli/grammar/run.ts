@@ -59,6 +59,11 @@ export function defineNode(program: Command): void {
     .option("--insecure", "allow non-loopback addresses without TLS and authentication")
     .option("--domains <list>", "domains for virtual-hosted-style S3 requests", commaList)
     .option(
+      "--guest-access <level>",
+      "what clients without credentials may do: none, data or all (default: data on loopback, else none)",
+    )
+    .option("--admin-token-file <file>", "the administrator's token (default: admin.token in the data directory)")
+    .option(
       "--trusted-proxies <list>",
       "addresses or networks of proxies whose X-Forwarded-* headers are trusted",
       commaList,

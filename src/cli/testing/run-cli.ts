@@ -43,9 +43,11 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(ALTHING_|ETCDCTL_|NO_COLOR$|FORCE_COLOR$|CI$|TERM$|COLUMNS$|NODE_OPTIONS$|VITEST)/.test(name),
   );
+  // Tests administer a single node without its token. `althing dev` keeps the default, as for a user.
+  const guests = args[0] === "node" ? { ALTHING_GUEST_ACCESS: "all" } : {};
   const child = spawn(process.execPath, [options.script ?? CLI, ...args], {
     cwd: options.cwd,
-    env: { ...Object.fromEntries(inherited), ...options.env },
+    env: { ...Object.fromEntries(inherited), ...guests, ...options.env },
   });
   let stdout = "";
   let stderr = "";

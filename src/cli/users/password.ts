@@ -6,14 +6,19 @@ import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { readStdin } from "../stdin.ts";
 
-/** `what` ends the question "Password …: ", for example "of anna". */
-export async function readSecret({ signal }: CommandContext, what: string): Promise<string> {
+/** `what` ends the question "Password …: ", for example "of anna". An existing secret is asked for once. */
+export async function readSecret(
+  { signal }: CommandContext,
+  what: string,
+  { isNew = true }: { readonly isNew?: boolean } = {},
+): Promise<string> {
   if (!process.stdin.isTTY) {
     const text = Buffer.from(await readStdin(signal)).toString();
     const secret = text.replace(/\r?\n$/, ""); // `echo` adds one
     if (secret !== "") return secret;
     throw new CliFailure("usage", `Cannot read the ${what}: stdin is empty`, { next: "pipe it in, or use a terminal" });
   }
+  if (!isNew) return await prompt(`Enter the ${what}: `, signal);
   const first = await prompt(`New ${what}: `, signal);
   if (first === (await prompt("Retype it: ", signal))) return first;
   throw new CliFailure("usage", `Cannot set the ${what}: the two entries differ`, { next: "try again" });

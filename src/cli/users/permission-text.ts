@@ -1,35 +1,37 @@
-/** Parses and formats permissions, as in `read,list photos/2024/`. */
+/** Parses and formats permissions, as in `read,list bucket:photos/2024/`. The node validates them. */
 import { InvalidArgumentError } from "commander";
-import { type Action, actions } from "../../access/users.ts";
 
-/** `admin` stands alone, because an administrator needs no other permission. */
-export type ActionsArgument = readonly Action[] | "admin";
-
-export function parseActions(text: string): ActionsArgument {
-  if (text === "admin") return "admin";
-  if (text === "all") return actions;
-  const named = text.split(",");
-  const known = actions.filter((action) => named.includes(action));
-  if (known.length === named.length) return known;
-  throw new InvalidArgumentError(`It must be admin, all, or a comma-separated list from ${actions.join(",")}.`);
-}
-
-export interface PermissionScope {
-  readonly bucket: string;
-  readonly prefix: string;
-}
-
-/** `photos` is a whole bucket, `photos/2024/` the keys in it that begin with `2024/`, `*` all buckets. */
-export function parseScope(text: string): PermissionScope {
-  const slash = text.indexOf("/");
-  return slash === -1 ? { bucket: text, prefix: "" } : { bucket: text.slice(0, slash), prefix: text.slice(slash + 1) };
-}
-
-/** A permission as the API returns it. */
-export interface PermissionJson extends PermissionScope {
+/** A permission as the API takes and returns it (`protocols/api/permission-json.ts`). */
+export interface PermissionJson {
   readonly actions: readonly string[];
+  readonly resource: string;
 }
 
-export function showPermission({ actions: allowed, bucket, prefix }: PermissionJson): string {
-  return `${allowed.join(",")} ${bucket}${prefix === "" ? "" : `/${prefix}`}`;
+/** A resource without a type is a bucket. */
+export function permissionOf(actions: string, resource: string): PermissionJson {
+  const hasType = resource === "cluster" || /^\w+:/.test(resource);
+  return { actions: actions.split(","), resource: hasType ? resource : `bucket:${resource}` };
 }
+
+/** For a repeatable option whose value is `ACTIONS RESOURCE`. */
+export function collectPermission(text: string, before: readonly PermissionJson[] = []): readonly PermissionJson[] {
+  const [, actions, resource] = /^(\S+) +(.+)$/s.exec(text) ?? [];
+  if (actions === undefined || resource === undefined)
+    throw new InvalidArgumentError("It must be actions and a resource, as in 'read,write etcd:/app/*'.");
+  return [...before, permissionOf(actions, resource)];
+}
+
+export function showPermission({ actions, resource }: PermissionJson): string {
+  return `${actions.join(",")} ${resource}`;
+}
+
+export const RESOURCES_HELP = `
+Resources and their actions (or: all):
+  etcd:KEY  etcd:PREFIX*  etcd:FROM..TO     read, write
+  keyspace:PREFIX*  keyspace:["tuple"]*     read, write
+  database:NAME                             connect, read, write, ddl
+  bucket:NAME[/PREFIX], or NAME[/PREFIX]    read, write, delete, list, manage
+  saga:NAME                                 read, start, signal, work
+  queue:NAME                                read, submit, cancel, network
+  cluster                                   monitor, operate, backup, users, members
+NAME may be *. Quote a resource that contains * or [.`;

@@ -3,20 +3,51 @@ import * as v from "valibot";
 import type { ResponseSchema } from "../../client/http/api-client.ts";
 import type { PermissionJson } from "./permission-text.ts";
 
-export interface UserJson {
+export interface RoleJson {
   readonly name: string;
-  readonly admin: boolean;
   readonly permissions: readonly PermissionJson[];
+}
+
+export interface TokenJson {
+  readonly id: string;
+  readonly description: string;
+  readonly expiresAtMs: number | null;
+  readonly permissions: readonly PermissionJson[] | null;
+  readonly usable: boolean;
+}
+
+export interface UserJson extends RoleJson {
+  readonly admin: boolean;
+  readonly roles: readonly string[];
   readonly password: boolean;
   readonly accessKeys: readonly { readonly id: string; readonly usable: boolean }[];
+  readonly tokens: readonly TokenJson[];
 }
+
+const permissions = v.array(v.looseObject({ actions: v.array(v.string()), resource: v.string() }));
+
+export const roleResponse: ResponseSchema<RoleJson> = v.looseObject({ name: v.string(), permissions });
+
+export const rolesResponse: ResponseSchema<{ readonly roles: readonly RoleJson[] }> = v.looseObject({
+  roles: v.array(roleResponse),
+});
 
 export const userResponse: ResponseSchema<UserJson> = v.looseObject({
   name: v.string(),
   admin: v.boolean(),
-  permissions: v.array(v.looseObject({ actions: v.array(v.string()), bucket: v.string(), prefix: v.string() })),
+  roles: v.array(v.string()),
+  permissions,
   password: v.boolean(),
   accessKeys: v.array(v.looseObject({ id: v.string(), usable: v.boolean() })),
+  tokens: v.array(
+    v.looseObject({
+      id: v.string(),
+      description: v.string(),
+      expiresAtMs: v.nullable(v.number()),
+      permissions: v.nullable(permissions),
+      usable: v.boolean(),
+    }),
+  ),
 });
 
 export const usersResponse: ResponseSchema<{ readonly users: readonly UserJson[]; readonly more: boolean }> =

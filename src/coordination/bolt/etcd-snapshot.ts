@@ -120,7 +120,9 @@ export function contentOfEtcd(file: BoltFile): SnapshotContent {
   const own = head === undefined ? undefined : decodeSnapshotHead(head);
   if (own?.state.revision === revision) {
     const state = { ...own.state, compactRevision: Math.max(own.state.compactRevision, compactRevision) };
-    return { ...own, state, leases, records: () => recordsOf(file) };
+    const owners = new Map(own.leases.map(({ id, owner }) => [id, owner]));
+    const owned = leases.map((lease) => ({ ...lease, owner: owners.get(lease.id) ?? "" }));
+    return { ...own, state, leases: owned, records: () => recordsOf(file) };
   }
   const unset = { lastMemberId: 0, timestampBound: 0, directoryVersion: 0, directoryCount: 0, alarms: [] };
   return { state: { ...unset, revision, compactRevision }, leases, directory: [], records: () => recordsOf(file) };
@@ -128,7 +130,7 @@ export function contentOfEtcd(file: BoltFile): SnapshotContent {
 
 function leaseOf(value: Uint8Array): readonly [id: bigint, lease: SnapshotLease] {
   const { id, ttl, remainingTtl } = Lease.decode(value);
-  return [id, { id, ttl: Math.max(1, ttl), remainingTtl: Math.max(0, remainingTtl) }];
+  return [id, { id, ttl: Math.max(1, ttl), remainingTtl: Math.max(0, remainingTtl), owner: "" }];
 }
 
 function* recordsOf(file: BoltFile): Generator<StoredRecord, void, undefined> {

@@ -162,15 +162,16 @@ function loadDirectory(engine: Engine, { directoryVersion, directoryCount }: Sto
 function leaseRow(id: bigint, lease: Lease | undefined): EngineWrite {
   const key = leaseKey(id);
   if (lease === undefined) return { type: "delete", key };
-  const value = new Uint8Array(16);
-  const view = new DataView(value.buffer);
+  const value = concatBytes([new Uint8Array(16), utf8(lease.owner)]);
+  const view = new DataView(value.buffer, value.byteOffset, 16);
   view.setBigUint64(0, BigInt(lease.ttl));
   view.setBigUint64(8, BigInt(lease.remainingTtl));
   return { type: "put", key, value };
 }
 
 function decodeLease(key: Uint8Array, value: Uint8Array): SnapshotLease {
-  if (value.length !== 16) throw new AlthingError("DATA_CORRUPT", "Cannot load the store: a lease is damaged");
+  if (value.length < 16) throw new AlthingError("DATA_CORRUPT", "Cannot load the store: a lease is damaged");
   const view = new DataView(value.buffer, value.byteOffset, 16);
-  return { id: leaseIdOf(key), ttl: Number(view.getBigUint64(0)), remainingTtl: Number(view.getBigUint64(8)) };
+  const [ttl, remainingTtl] = [Number(view.getBigUint64(0)), Number(view.getBigUint64(8))];
+  return { id: leaseIdOf(key), ttl, remainingTtl, owner: fromUtf8(value.subarray(16)) };
 }

@@ -75,6 +75,6 @@ export function hashOf(result: HashResult): number {
 
 /** The replicated state except keys and their history. */
 export function othersAsBytes({ leases, directory, state }: StoreData): Uint8Array[] {
-  const rows = leases.all().map(({ id, ttl, remainingTtl }) => utf8(`${id} ${ttl} ${remainingTtl};`));
+  const rows = leases.all().map(({ id, ttl, remainingTtl, owner }) => utf8(`${id} ${ttl} ${remainingTtl}${owner};`));
   return [encodeState(state), ...rows, ...directory.list("").map(encodeEntry)];
 }

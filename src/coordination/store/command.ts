@@ -28,6 +28,10 @@ export const CommandTag = {
 } as const;
 export type CommandTag = (typeof CommandTag)[keyof typeof CommandTag];
 
+/** `LeaseGrantRequest` with the owner, which a client cannot choose. */
+export const LeaseGrant = message({ ttl: field(1, "int53"), id: field(2, "int64"), owner: field(3, "string") });
+export type LeaseGrant = Infer<typeof LeaseGrant>;
+
 export const LeaseExpire = message({ id: field(1, "int64"), term: field(2, "uint53") });
 export type LeaseExpire = Infer<typeof LeaseExpire>;
 

@@ -11,6 +11,8 @@ export interface Lease {
   readonly ttl: number;
   /** The remaining time of the last lease checkpoint, in seconds. 0: there is none, so the full TTL applies. */
   remainingTtl: number;
+  /** Identifies the user who granted it. Empty: it was granted in the process of a node. */
+  readonly owner: string;
   readonly keys: Set<KeyEntry>;
 }
 
@@ -51,17 +53,17 @@ export class LeaseTable {
     return first;
   }
 
-  grant(id: bigint, ttl: number): Lease {
-    const lease = this.load(id, ttl, 0);
+  grant(id: bigint, ttl: number, owner: string): Lease {
+    const lease = this.load({ id, ttl, remainingTtl: 0, owner });
     this.#changed.add(id);
     this.listener?.granted(lease);
     return lease;
   }
 
   /** Adds a lease from a checkpoint or a snapshot. The listener is not called. */
-  load(id: bigint, ttl: number, remainingTtl: number): Lease {
+  load({ id, ttl, remainingTtl, owner }: Omit<Lease, "keys">): Lease {
     assert(!this.#leases.has(id), "a lease is granted once", { id });
-    const lease: Lease = { id, ttl, remainingTtl, keys: new Set() };
+    const lease: Lease = { id, ttl, remainingTtl, owner, keys: new Set() };
     this.#leases.set(id, lease);
     return lease;
   }

@@ -1,12 +1,13 @@
 /** Commands that touch one key at most, or none. `large-commands.ts` has the others. */
 import type { ApplyPoint } from "../../group/state-machine.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { AlarmAction, AlarmRequest, AlarmType, CompactionRequest, LeaseGrantRequest, PutRequest } from "../messages.ts";
+import { AlarmAction, AlarmRequest, AlarmType, CompactionRequest, PutRequest } from "../messages.ts";
 import { reserve, restoredBound } from "../timestamps/timestamp-window.ts";
 import {
   CommandTag,
   decodeDirectoryUpdate,
   LeaseCheckpoints,
+  LeaseGrant,
   MemberIdRequest,
   TimestampReservation,
   TimestampsRestored,
@@ -32,7 +33,7 @@ export function smallCommand(
     case CommandTag.compact:
       return compact(data, CompactionRequest.decode(body));
     case CommandTag.leaseGrant:
-      return grantLease(data, LeaseGrantRequest.decode(body));
+      return grantLease(data, LeaseGrant.decode(body));
     case CommandTag.leaseCheckpoint:
       return checkpointLeases(data, LeaseCheckpoints.decode(body), point);
     case CommandTag.alarm:
@@ -79,14 +80,14 @@ function compact({ mvcc }: StoreData, request: CompactionRequest): StoreResult {
   return error === undefined ? { type: "compact", revision: mvcc.revision } : { type: "error", error };
 }
 
-function grantLease({ mvcc, leases, alarms }: StoreData, request: LeaseGrantRequest): StoreResult {
+function grantLease({ mvcc, leases, alarms }: StoreData, request: LeaseGrant): StoreResult {
   const { id } = request;
   if (alarms.has(AlarmType.NOSPACE)) return { type: "error", error: "NO_SPACE" };
   if (id === 0n) return { type: "error", error: "LEASE_NOT_FOUND" }; // `LeaseService` has chosen one
   if (request.ttl > LEASE_TTL_MAX) return { type: "error", error: "LEASE_TTL_TOO_LARGE" };
   if (leases.get(id) !== undefined) return { type: "error", error: "LEASE_EXISTS" };
   const ttl = Math.max(request.ttl, 1);
-  leases.grant(id, ttl);
+  leases.grant(id, ttl, request.owner);
   return { type: "lease-grant", revision: mvcc.revision, id, ttl };
 }
 

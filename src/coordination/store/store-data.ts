@@ -81,7 +81,7 @@ export class StoreData {
     this.timestampBound = state.timestampBound;
     this.alarms.reset(state.alarms);
     this.leases.clear();
-    for (const { id, ttl, remainingTtl } of leases) this.leases.load(id, ttl, remainingTtl);
+    for (const lease of leases) this.leases.load(lease);
   }
 
   /** A frozen copy of the history. `count`: how many records it must have, if that is known. */

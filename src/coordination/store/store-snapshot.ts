@@ -1,13 +1,13 @@
 /**
  * The store as a stream of bytes, for lagging replicas and for backups. Chunks may end anywhere in the stream.
  *
- *     "ALTHKV01"  block(state)  u32 leases  { i64 id, u53 ttl, u53 remaining }…
+ *     "ALTHKV01"  block(state)  u32 leases  { block(i64 id, u53 ttl, u53 remaining, owner) }…
  *     { block(directory entry) }…, as many as the state says  { block(main:u53 sub:u53 record) }…
  *     u32 0  u53 records  u32 crc         block = u32 length, bytes; crc over everything before it
  *
  * Equal states give equal bytes: records are sorted by revision, leases by id, and directory entries by name.
  */
-import { ByteReader, BytesError, ByteWriter, concatBytes } from "../../base/bytes.ts";
+import { ByteReader, BytesError, ByteWriter, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { ROW_UNITS, type SliceMeter, unlimited } from "../../base/slices.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -21,6 +21,7 @@ const MAGIC = 0x3130_564b_4854_4c41n; // "ALTHKV01", little-endian
 const CHUNK_BYTES = 256 * 1024;
 /** Spare capacity for the record that fills a chunk, so that the chunk is rarely copied. */
 const SPARE_BYTES = 16 * 1024;
+/** Without the owner. */
 const LEASE_BYTES = 24;
 /** No block is larger, because requests are limited. A larger length indicates corruption. */
 const BLOCK_BYTES_MAX = 256 * 1024 * 1024;
@@ -34,6 +35,7 @@ export interface SnapshotLease {
   readonly id: bigint;
   readonly ttl: number;
   readonly remainingTtl: number;
+  readonly owner: string;
 }
 
 export interface SnapshotContent {
@@ -55,7 +57,15 @@ export function encodeSnapshotHead({ state, leases, directory }: Omit<SnapshotCo
   const out = new ByteWriter(CHUNK_BYTES);
   const bytes = encodeState(state);
   out.u64(MAGIC).u32(bytes.length).raw(bytes).u32(leases.length);
-  for (const lease of leases) out.u64(lease.id).u53(lease.ttl).u53(lease.remainingTtl);
+  for (const lease of leases) {
+    const owner = utf8(lease.owner);
+    out
+      .u32(LEASE_BYTES + owner.length)
+      .u64(lease.id)
+      .u53(lease.ttl)
+      .u53(lease.remainingTtl)
+      .raw(owner);
+  }
   for (const entry of directory) {
     const encoded = encodeEntry(entry);
     out.u32(encoded.length).raw(encoded);
@@ -69,7 +79,7 @@ export function decodeSnapshotHead(head: Uint8Array): Omit<SnapshotContent, "rec
   input.u64();
   const state = decodeState(input.raw(input.u32()));
   const leases: SnapshotLease[] = []; // not preallocated, because a corrupt count could be huge
-  for (let left = input.u32(); left > 0; left--) leases.push(decodeLease(input));
+  for (let left = input.u32(); left > 0; left--) leases.push(decodeLease(new ByteReader(input.raw(input.u32()))));
   const directory: DirectoryEntry[] = [];
   for (let left = state.directoryCount; left > 0; left--) directory.push(decodeEntry(input.raw(input.u32())));
   return { state, leases, directory };
@@ -79,6 +89,7 @@ const decodeLease = (input: ByteReader): SnapshotLease => ({
   id: BigInt.asIntN(64, input.u64()),
   ttl: input.u53(),
   remainingTtl: input.u53(),
+  owner: fromUtf8(input.raw(input.remaining)),
 });
 
 /** Yields the chunks of a snapshot, and undefined where dropped records have used up the slice of `meter`. */
@@ -140,7 +151,7 @@ export async function decodeSnapshot(
     const state = decodeState(await input.block());
     const leases: SnapshotLease[] = [];
     for (let left = await input.u32(); left > 0; left--) {
-      leases.push(decodeLease(new ByteReader(await input.take(LEASE_BYTES))));
+      leases.push(decodeLease(new ByteReader(await input.block())));
     }
     const entries: DirectoryEntry[] = [];
     for (let left = state.directoryCount; left > 0; left--) entries.push(decodeEntry(await input.block()));

@@ -199,13 +199,15 @@ export class WatchHub {
     const key = request.key.length === 0 ? FROM_FIRST_KEY : request.key;
     const keys = store.mvcc.keyRange(key, request.rangeEnd);
     const rejection =
-      keys.type === "span" && keys.to !== undefined && keys.from >= keys.to
-        ? watchRejections.emptyRange
-        : stream.watchers.has(request.watchId) && request.watchId !== 0
-          ? watchRejections.duplicateId
-          : this.counts.watchers >= watchersMax
-            ? etcdErrors.TOO_MANY_REQUESTS.text
-            : undefined;
+      stream.listener.mayWatch?.(keys) === false
+        ? watchRejections.denied
+        : keys.type === "span" && keys.to !== undefined && keys.from >= keys.to
+          ? watchRejections.emptyRange
+          : stream.watchers.has(request.watchId) && request.watchId !== 0
+            ? watchRejections.duplicateId
+            : this.counts.watchers >= watchersMax
+              ? etcdErrors.TOO_MANY_REQUESTS.text
+              : undefined;
     const created = { ...emptyResponse(header(this.#published)), created: true };
     if (rejection !== undefined) {
       stream.send({ ...created, watchId: ALL_WATCHERS, canceled: true, cancelReason: rejection });
@@ -233,11 +235,11 @@ export class WatchHub {
     this.scheduleCatchUp();
   }
 
-  cancel(stream: Stream, id: number): void {
+  cancel(stream: Stream, id: number, cancelReason = ""): void {
     const watcher = stream.watchers.get(id);
     if (watcher === undefined) return; // etcd does not respond either
     this.#remove(watcher);
-    stream.send({ ...emptyResponse(this.#options.header(this.#published)), watchId: id, canceled: true });
+    stream.send({ ...emptyResponse(this.#options.header(this.#published)), watchId: id, canceled: true, cancelReason });
     stream.respondProgress();
   }
 

@@ -1,6 +1,9 @@
 /** The watchers that a client has on one connection, and its requests. The invariants are in `watch-hub.ts`. */
+
 import type { SliceMeter, Steps } from "../../base/slices.ts";
+import { watchRejections } from "../etcd-error.ts";
 import type { Event, WatchCreateRequest, WatchRequest, WatchResponse } from "../messages.ts";
+import type { EtcdKeyRange } from "../store/mvcc.ts";
 import type { LargeWatcher } from "./large-revision.ts";
 
 export interface WatchListener {
@@ -12,6 +15,8 @@ export interface WatchListener {
   readonly prepare?: (events: readonly Event[], meter: SliceMeter) => Steps<void>;
   /** watch/pause-without-memory. Whether there is memory for a response now. Default: always. */
   readonly hasSpace?: (response: "small" | "large") => boolean;
+  /** Whether the client may read these keys. Default: all. */
+  readonly mayWatch?: (keys: EtcdKeyRange) => boolean;
 }
 
 export interface WatchStream {
@@ -20,6 +25,8 @@ export interface WatchStream {
   /** Stops the events until `resume`, because the client reads slowly. They wait in the store, not in memory. */
   pause(): void;
   resume(): void;
+  /** Cancels the watchers for which `mayWatch` has become false. Absent in the streams of an embedded node. */
+  cancelDenied?(): void;
   /** Removes all watchers. Nothing is delivered afterwards. */
   close(): void;
 }
@@ -35,7 +42,7 @@ export interface Watcher extends LargeWatcher {
 /** The part of `WatchHub` that a stream uses. */
 interface StreamHub {
   create(stream: Stream, request: WatchCreateRequest): void;
-  cancel(stream: Stream, id: number): void;
+  cancel(stream: Stream, id: number, reason?: string): void;
   removeStream(stream: Stream): void;
   scheduleCatchUp(): void;
   isSynced(stream: Stream): boolean;
@@ -90,6 +97,12 @@ export class Stream implements WatchStream {
     this.#state = "open";
     this.respondProgress();
     this.#hub.scheduleCatchUp();
+  }
+
+  cancelDenied(): void {
+    for (const { id, keys } of [...this.watchers.values()]) {
+      if (this.listener.mayWatch?.(keys) === false) this.#hub.cancel(this, id, watchRejections.denied);
+    }
   }
 
   close(): void {

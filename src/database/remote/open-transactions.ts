@@ -13,6 +13,8 @@
  * open-txn/outcome-retained. The node retains the outcomes of its latest transactions. A client whose connection broke
  *     can retry its request and learns the outcome.
  * open-txn/one-protocol. A handle is valid only in the protocol that began the transaction.
+ * open-txn/owned. A handle is valid only for the client that began the transaction, and the transaction is rolled back
+ *     when that client loses a permission. The protocols enforce both through `TransactionOwner`.
  * open-txn/close. After `close` no transaction begins. Idle ones are rolled back immediately, the others when their
  *     request is done.
  */
@@ -88,10 +90,24 @@ export class OpenTransactions {
   }
 }
 
+/** open-txn/owned */
+export interface TransactionOwner {
+  /** Equal for clients that may use each other's transactions. */
+  readonly name: string;
+  /** Calls `onRevoked` once if the client loses a permission. Returns a function that unsubscribes. */
+  watch(onRevoked: () => void): () => void;
+}
+
+/** open-txn/owned: the name of a transaction in the table. */
+export const ownedHandle = (owner: TransactionOwner | undefined, handle: string): string =>
+  `${owner?.name ?? ""}\n${handle}`;
+
 /** A protocol's state for one open transaction. `Outcome` is the outcome that it retains afterwards. */
 export interface OpenTransaction<Outcome> {
   /** Rolls the transaction back. `isBusy`: a request is executing, and will fail. */
   rollBack(isBusy: boolean): Outcome;
+  /** Called once when the transaction has ended, for any reason. */
+  onEnd?: (() => void) | undefined;
 }
 
 interface Entry<Transaction> {
@@ -157,6 +173,7 @@ export class ProtocolTransactions<Transaction extends OpenTransaction<Outcome>, 
     const entry = this.#open.get(handle);
     if (entry === undefined) return;
     this.#open.delete(handle);
+    entry.transaction.onEnd?.();
     entry.timer?.cancel();
     this.#ended.set(handle, outcome);
     const [oldest] = this.#ended.keys();

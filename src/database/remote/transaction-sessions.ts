@@ -37,7 +37,13 @@ import type {
 import { TOO_MANY_BYTES } from "../../txn/txn-limits.ts";
 import { type CallAction, type CallResponse, isRunStep, READ_BYTES_MAX, type TransactionCall } from "./call-wire.ts";
 import { checkRows } from "./guarded-rows.ts";
-import type { OpenTransaction, OpenTransactions, ProtocolTransactions } from "./open-transactions.ts";
+import {
+  type OpenTransaction,
+  type OpenTransactions,
+  ownedHandle,
+  type ProtocolTransactions,
+  type TransactionOwner,
+} from "./open-transactions.ts";
 import { bytesOf, isOverLimit } from "./paged-read.ts";
 
 interface LastCall {
@@ -58,6 +64,7 @@ const ROLLED_BACK: Promise<CallResponse> = Promise.resolve({
 class Session implements OpenTransaction<LastCall> {
   readonly plain: PlainTransaction;
   last: LastCall = { number: 0, response: ROLLED_BACK };
+  onEnd: (() => void) | undefined;
 
   constructor(plain: PlainTransaction) {
     this.plain = plain;
@@ -83,10 +90,14 @@ export class TransactionSessions {
   }
 
   /** Fails without effect as the gateway and `checkRows` do, and with CLOSED, GROUP_OVERLOADED or CONFLICT. */
-  async respond(call: TransactionCall, checkReader?: () => Promise<void>): Promise<CallResponse> {
+  async respond(
+    call: TransactionCall,
+    checkReader?: () => Promise<void>,
+    owner?: TransactionOwner,
+  ): Promise<CallResponse> {
     const checking = checkRows(call, checkReader);
     if (checking !== undefined) await checking;
-    const handle = keyName(call.handle);
+    const handle = ownedHandle(owner, keyName(call.handle));
     const { action, number } = call;
     if (action.type === "heartbeat") {
       this.#sessions.heartbeat(handle);
@@ -113,6 +124,7 @@ export class TransactionSessions {
     if (last !== undefined) return notOpen(action, false); // it ended before this call
     if (number !== 1 || call.isRetry) return notOpen(action, call.isRetry); // txn-session/unknown-commit
     const begun = this.#sessions.begin(handle, () => new Session(this.#service.begin(call.options)));
+    begun.onEnd = owner?.watch(() => this.#sessions.rollBack(handle));
     return await this.#execute(handle, begun, call, action);
   }
 

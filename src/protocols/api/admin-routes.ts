@@ -11,6 +11,7 @@ import type { TabletChange } from "../../keyspace/tablet-descriptor.ts";
 import type { KeyspaceAdmin, NodeInfo, TabletInfo, TransactionInfo } from "../../node/tablets/keyspace-admin.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { parseTransactionId } from "../../txn/transaction-id.ts";
+import { MONITOR, OPERATE } from "../http/http-access.ts";
 import { boundary, fields, flag, integer, integerText, none, parseRequest, text } from "./fields.ts";
 import { keyToJson } from "./keys-json.ts";
 import { type ApiCall, type ApiRoute, idOf, type JsonObject } from "./route.ts";
@@ -35,6 +36,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "GET",
       path: "tablets",
+      rule: MONITOR,
       handle: async ({ input }) => {
         const { offset = 0, limit } = parseRequest(pageFields, input, "list the tablets");
         if (limit === undefined) return { tablets: (await admin.tablets()).slice(offset).map(tabletJson) };
@@ -45,6 +47,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "POST",
       path: "tablets/{}/split",
+      rule: OPERATE,
       handle: async (call) => {
         const tablet = groupId(idOf(call, "tablet"));
         const { at } = parseRequest(splitFields, call.input, `split tablet ${tablet}`);
@@ -54,6 +57,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "POST",
       path: "tablets/{}/merge",
+      rule: OPERATE,
       handle: async (call) => {
         const tablet = groupId(idOf(call, "tablet"));
         parseRequest(none, call.input, `merge tablet ${tablet}`);
@@ -64,6 +68,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "POST",
       path: "tablets/{}/move",
+      rule: OPERATE,
       handle: async (call) => {
         const tablet = groupId(idOf(call, "tablet"));
         const { to } = parseRequest(moveFields, call.input, `move tablet ${tablet}`);
@@ -77,6 +82,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "POST",
       path: "tablets/{}/unpin",
+      rule: OPERATE,
       handle: async (call) => {
         const tablet = groupId(idOf(call, "tablet"));
         parseRequest(none, call.input, `unpin tablet ${tablet}`);
@@ -87,6 +93,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "GET",
       path: "nodes",
+      rule: MONITOR,
       handle: ({ input }) => {
         parseRequest(none, input, "list the nodes");
         return Promise.resolve({ nodes: admin.nodes().map(nodeJson) });
@@ -95,6 +102,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "POST",
       path: "nodes/{}/drain",
+      rule: OPERATE,
       handle: async (call) => {
         const node = nodeId(idOf(call, "node"));
         const { drained } = parseRequest(drainFields, call.input, `drain node ${node}`);
@@ -105,6 +113,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "POST",
       path: "nodes/{}/place",
+      rule: OPERATE,
       handle: async (call) => {
         const node = nodeId(idOf(call, "node"));
         const { zone, weight } = parseRequest(placementFields, call.input, `place node ${node}`);
@@ -122,6 +131,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "GET",
       path: "transactions",
+      rule: MONITOR,
       handle: async ({ input }) => {
         const options = parseRequest(listFields, input, "list the transactions");
         return { transactions: (await admin.transactions(options)).map(transactionJson) };
@@ -130,6 +140,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "GET",
       path: "transactions/{}",
+      rule: MONITOR,
       handle: async (call) => {
         const id = transactionOf(call);
         parseRequest(none, call.input, `look up transaction ${id}`);
@@ -141,6 +152,7 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
     {
       method: "POST",
       path: "transactions/{}/resolve",
+      rule: OPERATE,
       handle: async (call) => {
         const id = transactionOf(call);
         parseRequest(none, call.input, `resolve transaction ${id}`);

@@ -30,6 +30,7 @@ export const httpStatusOfError: Readonly<Record<ErrorCode, number>> = {
   REQUEST_INVALID: 400,
   REQUEST_TOO_LARGE: 413,
   VALUE_TOO_DEEP: 400,
+  UNAUTHENTICATED: 401,
   ACCESS_DENIED: 403,
   NOT_FOUND: 404,
   CONFLICT: 409,
@@ -80,5 +81,6 @@ export function apiFailure(error: unknown, path: string, observer: Observer): Ap
 }
 
 export function respondFailure(response: ServerResponse, { status, body }: ApiFailure): void {
+  if (status === 401 && !response.headersSent) response.setHeader("www-authenticate", 'Bearer realm="althing"');
   respondJson(response, status, `${JSON.stringify(body)}\n`);
 }

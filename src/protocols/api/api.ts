@@ -10,7 +10,7 @@
  */
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Users } from "../../access/users.ts";
+import type { Principal } from "../../access/principal.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { Limits } from "../../config/limits.ts";
@@ -26,16 +26,18 @@ import type { KeyspaceAdmin } from "../../node/tablets/keyspace-admin.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TaskRegistry } from "../../ports/task-registry.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
-import { isLoopback } from "../address.ts";
+import { type HttpAccess, OPERATE } from "../http/http-access.ts";
 import { respondJson } from "../http/respond.ts";
-import { isForwarded } from "../http/trusted-proxies.ts";
 import { adminRoutes } from "./admin-routes.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { apiFailure, respondFailure } from "./api-error.ts";
+import { KeyspaceAccess } from "./authorized-service.ts";
 import { parseRequest } from "./fields.ts";
 import { type FileGuard, signedDigest } from "./file-guard.ts";
 import { fileRoutes } from "./file-routes.ts";
 import { isDeeper } from "./json-depth.ts";
+import { loginRoutes } from "./login-routes.ts";
+import { roleRoutes } from "./role-routes.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
 import { StatementRunner } from "./statement-runner.ts";
 import { tasksRoute } from "./task-routes.ts";
@@ -51,12 +53,9 @@ export interface KeyspaceSource {
 
 export interface ApiOptions {
   readonly keyspace: KeyspaceSource;
-  /** Default: the API has no users. */
-  readonly users?: Users | undefined;
+  readonly http: HttpAccess;
   /** Default: the node serves no files. */
-  readonly files?: FileService | undefined;
-  /** Authorizes file access. Default: every client that can reach the port has access. */
-  readonly guard?: FileGuard | undefined;
+  readonly files?: { readonly service: FileService; readonly guard: FileGuard } | undefined;
   /** Default: the API does not list background tasks. */
   readonly tasks?: TaskRegistry | undefined;
   readonly transactions: OpenTransactions;
@@ -74,6 +73,11 @@ const PLAIN_BODY_BYTES_MAX = 64 * 1024;
 /** Allowance for the parts of a transaction request that are not written data: field names and read-only statements. */
 const STATEMENT_BYTES = 4 * 1024 * 1024;
 
+interface Caller {
+  readonly names: readonly string[];
+  readonly principal: Principal;
+}
+
 interface KnownRoute {
   readonly route: ApiRoute;
   readonly parts: readonly string[];
@@ -84,24 +88,41 @@ export class JsonApi {
   readonly #routes: readonly KnownRoute[];
 
   constructor(options: ApiOptions) {
-    const { keyspace, transactions, users, files, guard, extraRoutes = [], jobSlots = 0 } = options;
+    const { keyspace, transactions, http, files, extraRoutes = [], jobSlots = 0 } = options;
     this.#options = options;
-    const runner = new TransactionRunner(keyspace.service, { clock: new NodeClock(), random: new NodeRandom() });
+    const { access, authenticator } = http;
+    const ports = { clock: new NodeClock(), random: new NodeRandom() };
     const run: ApiRoute = {
       method: "POST",
       path: "transactions/run",
+      rule: "handler",
       carriesData: true,
-      handle: (call) => runTransaction(runner, call),
+      handle: (call) => {
+        const service = new KeyspaceAccess(access, call.principal).restrict(keyspace.service);
+        return runTransaction(new TransactionRunner(service, ports), call);
+      },
     };
     const { limits } = keyspace.service;
     const result = { ...limits, jobSlots };
-    const limitsRoute: ApiRoute = { method: "GET", path: LIMITS_NAME, handle: () => Promise.resolve(result) };
-    const interactive = new TransactionRoutes(keyspace.service, transactions).routes();
+    const limitsRoute: ApiRoute = {
+      method: "GET",
+      path: LIMITS_NAME,
+      rule: "authenticated",
+      handle: () => Promise.resolve(result),
+    };
+    const interactive = new TransactionRoutes(keyspace.service, transactions, access).routes();
     const routes = [run, limitsRoute, ...interactive, ...adminRoutes(keyspace.admin), ...extraRoutes];
     if (options.tasks !== undefined) routes.push(tasksRoute(options.tasks));
-    if (users !== undefined) routes.push(...userRoutes(users));
-    if (files !== undefined) routes.push(...fileRoutes(files, guard));
+    const { users } = authenticator;
+    if (users !== undefined)
+      routes.push(...loginRoutes(authenticator, users), ...userRoutes(users, access), ...roleRoutes(users, access));
+    if (files !== undefined) routes.push(...fileRoutes(files.service, files.guard));
     this.#routes = routes.map((route) => ({ route, parts: route.path.split("/") }));
+  }
+
+  /** As `METHOD PATH`. */
+  get routes(): readonly string[] {
+    return this.#routes.map(({ route }) => `${route.method} ${API_PREFIX}${route.path}`);
   }
 
   /** Serves a request under the prefix. False: the path is not under it. */
@@ -116,18 +137,19 @@ export class JsonApi {
       return true;
     }
     const { route, parts } = found;
-    if (route.isLocal === true && !isLocal(request)) {
-      request.resume();
-      const reason =
-        "users and keys can be changed only from the machine of a node, because this port does not authenticate clients";
-      this.#fail(new AlthingError("ACCESS_DENIED", `Cannot use ${path.slice(0, 256)}: ${reason}`), path, response);
-      return true;
-    }
     const parameters = names.filter((_, i) => parts[i] === "{}");
-    if (route.method === "GET") {
-      request.resume();
-      void this.#respond(route, parameters, () => queryOf(request.url ?? ""), path, response);
-    } else this.#receive(route, parameters, path, response);
+    this.#options.http.authorize(request, route.rule, `use ${path.slice(0, 256)}`).then(
+      (principal) => {
+        const call = { names: parameters, principal };
+        if (route.method === "POST") return this.#receive(route, call, path, response);
+        request.resume();
+        void this.#respond(route, call, () => queryOf(request.url ?? ""), path, response);
+      },
+      (error: unknown) => {
+        request.resume();
+        this.#fail(error, path, response);
+      },
+    );
     return true;
   }
 
@@ -154,18 +176,18 @@ export class JsonApi {
   }
 
   /** http-api/body-limit */
-  #receive(route: ApiRoute, names: readonly string[], path: string, response: ServerResponse): void {
+  #receive(route: ApiRoute, call: Caller, path: string, response: ServerResponse): void {
     const { limits, budget } = this.#options;
     const base64Bytes = Math.ceil((limits.transactionBytesMax * 4) / 3);
     const bytesMax = route.carriesData === true ? base64Bytes + STATEMENT_BYTES : PLAIN_BODY_BYTES_MAX;
     receiveApiBody(response, { bytesMax, budget, what: "request" }, (bytes) => {
-      void this.#respond(route, names, () => jsonOf(bytes(), response.req.headers), path, response);
+      void this.#respond(route, call, () => jsonOf(bytes(), response.req.headers), path, response);
     });
   }
 
   async #respond(
     route: ApiRoute,
-    names: readonly string[],
+    { names, principal }: Caller,
     read: () => unknown,
     path: string,
     response: ServerResponse,
@@ -174,7 +196,13 @@ export class JsonApi {
     response.once("close", () => closed.abort());
     let result: object;
     try {
-      result = await route.handle({ names, input: read(), request: response.req, signal: closed.signal });
+      const handle = (): Promise<object> =>
+        route.handle({ names, principal, input: read(), request: response.req, signal: closed.signal });
+      const isAudited = route.method === "POST" && route.rule === OPERATE;
+      const action = isAudited ? route.path.replaceAll("/{}", "").replaceAll("/", ".") : undefined;
+      result = await (action === undefined
+        ? handle()
+        : this.#options.http.access.audited(principal, { category: "admin", action, target: names[0] }, handle));
     } catch (error) {
       this.#fail(error, path, response);
       return;
@@ -210,11 +238,6 @@ function matches(parts: readonly string[], names: readonly string[]): boolean {
   return (
     parts.length === names.length && parts.every((part, i) => (part === "{}" ? names[i] !== "" : part === names[i]))
   );
-}
-
-/** IPv6 sockets report IPv4 addresses in mapped form. */
-function isLocal({ socket, headers }: IncomingMessage): boolean {
-  return !isForwarded(headers) && isLoopback((socket.remoteAddress ?? "").replace(/^::ffff:/, ""));
 }
 
 function queryOf(url: string): unknown {

@@ -72,7 +72,7 @@ test("blob-copy/abort-on-failure: a blob is whole, or the connection breaks; a m
   await expect(once(broken, "end")).rejects.toMatchObject({ code: "ECONNRESET" });
 });
 
-test("blob-copy/admins-only: a user who is not an administrator may not read all files", async () => {
+test("blob-copy/backup-only: a user who is not an administrator may not read all files", async () => {
   const user = await rig.addUser({ name: "ben", isAdmin: false, permissions: [] });
   const statusFor = async (key: typeof user): Promise<number> => {
     const request = { method: "GET", path: `${BLOBS_PATH}7-41`, headers: { host: rig.server.address } };

@@ -9,16 +9,15 @@
  *     failure of the other's machine.
  * blob-copy/abort-on-failure. If a blob fails partway, the connection is aborted, so that the client cannot mistake it
  *     for complete.
- * blob-copy/admins-only. Only administrators and clients on the node's machine may read all files, as in
- *     `file-guard.ts`.
+ * blob-copy/backup-only. Both need the permission `backup`, and end when it is revoked.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { BlobExport } from "../../fs/upkeep/holds.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
+import { BACKUP, type HttpAccess } from "../http/http-access.ts";
 import { BINARY_HEADERS, failDownload, sendDownload } from "./api-body.ts";
-import type { FileGuard } from "./file-guard.ts";
 
 export const BLOBS_PATH: string = `${API_PREFIX}blobs/`;
 export const HOLD_PATH: string = `${BLOBS_PATH}hold`;
@@ -27,8 +26,7 @@ const HEARTBEAT_MS = 5_000;
 
 export interface BlobCopySource {
   readonly blobs: BlobExport;
-  /** Without a guard, every client that can reach the port may read everything. */
-  readonly guard: FileGuard | undefined;
+  readonly http: HttpAccess;
   readonly observer: Observer;
 }
 
@@ -43,7 +41,8 @@ export function serveBlobCopy(
   if (request.method !== "GET" || (path !== HOLD_PATH && id === undefined)) return false;
   request.resume();
   const respond = async (): Promise<void> => {
-    await source.guard?.checkAll(request); // blob-copy/admins-only
+    const principal = await source.http.authorize(request, BACKUP, "save all files"); // blob-copy/backup-only
+    source.http.abortOnRevocation(response, principal, [BACKUP]);
     if (id === undefined) await hold(source, response);
     else await sendDownload(response, source.blobs.readBlob(id), 200, BINARY_HEADERS); // blob-copy/abort-on-failure
   };

@@ -14,10 +14,11 @@ import type { OpenTransactions } from "../../database/remote/open-transactions.t
 import { TransactionSessions } from "../../database/remote/transaction-sessions.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { HttpAccess } from "../http/http-access.ts";
 import { longPolls, respondBytes } from "../http/respond.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { apiFailure, respondFailure } from "./api-error.ts";
-import type { FileGuard } from "./file-guard.ts";
+import { KeyspaceAccess } from "./authorized-service.ts";
 
 export interface ClientCallsOptions {
   readonly service: TransactionService;
@@ -25,8 +26,7 @@ export interface ClientCallsOptions {
   readonly limits: Pick<Limits, "transactionBytesMax">;
   readonly budget: ByteBudget;
   readonly observer: Observer;
-  /** Authorizes table scans. Default: every client that can reach the port may scan. */
-  readonly guard?: FileGuard | undefined;
+  readonly http: HttpAccess;
 }
 
 /** Allowance for the parts of a call that are not written data: lengths and read-only statements. */
@@ -48,22 +48,38 @@ export class ClientCalls {
   /** False: the request is not a transaction call. */
   serve(request: IncomingMessage, response: ServerResponse): boolean {
     if (request.method !== "POST" || request.url !== CALLS_PATH) return false;
-    const { limits, budget } = this.#options;
+    const { limits, budget, http } = this.#options;
     const bytesMax = limits.transactionBytesMax + CALL_BYTES;
-    receiveApiBody(response, { bytesMax, budget, what: "call" }, (bytes) => void this.#respond(bytes, response));
+    http.authorize(request, "handler", "execute the call").then(
+      (principal) => {
+        const caller = new KeyspaceAccess(http.access, principal);
+        const respond = (bytes: () => Uint8Array): void => void this.#respond(caller, bytes, response);
+        receiveApiBody(response, { bytesMax, budget, what: "call" }, respond);
+      },
+      (error: unknown) => {
+        request.resume();
+        this.#fail(error, response);
+      },
+    );
     return true;
   }
 
-  async #respond(bytes: () => Uint8Array, response: ServerResponse): Promise<void> {
+  async #respond(caller: KeyspaceAccess, bytes: () => Uint8Array, response: ServerResponse): Promise<void> {
     try {
-      const checkReader = async (): Promise<void> =>
-        await this.#options.guard?.checkAll(response.req, "read tables without SQL");
       const call = callOf(bytes());
-      if (call.action.type === "watch") longPolls.add(response);
-      respondBytes(response, encodeCallResponse(await this.#sessions.respond(call, checkReader)));
+      const isWatch = call.action.type === "watch";
+      caller.checkCall(call); // also decides whether the caller may scan tables
+      if (isWatch) longPolls.add(response);
+      const result = await this.#sessions.respond(call, () => Promise.resolve(), caller);
+      if (isWatch) caller.checkCall(call); // the permission may have been revoked during the wait
+      respondBytes(response, encodeCallResponse(result));
     } catch (error) {
-      respondFailure(response, apiFailure(error, CALLS_PATH, this.#options.observer));
+      this.#fail(error, response);
     }
+  }
+
+  #fail(error: unknown, response: ServerResponse): void {
+    respondFailure(response, apiFailure(error, CALLS_PATH, this.#options.observer));
   }
 }
 

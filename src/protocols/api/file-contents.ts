@@ -37,11 +37,10 @@ const IDLE_MS = 60_000;
 
 export class FileContents {
   readonly #files: StoredFiles;
-  readonly #guard: FileGuard | undefined;
+  readonly #guard: FileGuard;
   readonly #observer: Observer;
 
-  /** Without a guard, every client that can reach the port may access all files. */
-  constructor(files: StoredFiles, guard: FileGuard | undefined, observer: Observer) {
+  constructor(files: StoredFiles, guard: FileGuard, observer: Observer) {
     this.#files = files;
     this.#guard = guard;
     this.#observer = observer;
@@ -69,7 +68,7 @@ export class FileContents {
     const { headers } = request;
     if (method === "DELETE") {
       rejectOthers(url, request, { parameters: [], hasConditions: false });
-      await this.#guard?.check(request, [["s3:DeleteObject", path]]);
+      await this.#guard.checkTransfer(response, ["s3:DeleteObject", path]);
       await this.#files.call("remove", { paths: [path] });
       respondJson(response, 200, "{}\n");
       return;
@@ -84,7 +83,7 @@ export class FileContents {
     }
     const version = url.query.get("version") ?? undefined;
     const versionId = version === "null" ? null : version;
-    await this.#guard?.check(request, [["s3:GetObject", path, { versionId }]]);
+    await this.#guard.checkTransfer(response, ["s3:GetObject", path, { versionId }]);
     // Only Set-Cookie is a list
     const conditions = readConditions(headers as Readonly<Record<string, string | undefined>>);
     const versionRequest: VersionRequest = {
@@ -159,7 +158,7 @@ export class FileContents {
   /** file-http/backpressure */
   async #write(url: RequestUrl, request: IncomingMessage, response: ServerResponse, body: HttpBody): Promise<void> {
     const target = targetOf(url, request);
-    await this.#guard?.check(request, [["s3:PutObject", target.path]]);
+    await this.#guard.checkTransfer(response, ["s3:PutObject", target.path]);
     const md5Header = request.headers["content-md5"];
     const md5 = md5Header === undefined ? undefined : digestIn(String(md5Header));
     const byteCount = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY);

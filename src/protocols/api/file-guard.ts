@@ -2,34 +2,21 @@
  * Authorization for the file API. User permissions, policies and ACLs apply as for S3; this API offers no other way to
  * bypass them.
  *
- * | Request | Result |
- * |---|---|
- * | from the node's own machine, unsigned and not through a proxy | has all permissions, as elsewhere in `/_althing/` |
- * | from another machine, unsigned | is rejected |
- * | from anywhere, signed with an access key | has the permissions of the key's user |
- *
- * Source  AWS Signature Version 4, as for S3 (`aws/signature.ts`). So no secret is transmitted, although there is no
- *         TLS yet.
- *
  * file-guard/authorize-first. Every call needs a permission for each path that it names, before any part of it is
  *     executed.
  */
-import type { IncomingMessage } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
-import type { Users } from "../../access/users.ts";
+import type { Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
-import type { Kernels } from "../../ports/kernels.ts";
-import { isLocalConnection } from "../address.ts";
-import { S3Error } from "../aws/s3-error.ts";
-import { readClaim, SignatureVerifier, UNSIGNED_PAYLOAD } from "../aws/signature.ts";
-import { isForwarded, TrustedProxies } from "../http/trusted-proxies.ts";
-import { keyOf, whenCaughtUp } from "../s3/authentication.ts";
-import { joinedHeaders } from "../s3/http-body.ts";
+import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
+import { securityOf } from "../connection-security.ts";
+import type { HttpAccess, Requirement } from "../http/http-access.ts";
 import { type Access, isAllowed, isBucketVisible, type Listing, type RequestContext } from "../s3/permission.ts";
-import type { S3Caller } from "../s3/s3-request.ts";
+import { s3CallerOf } from "../s3/s3-request.ts";
 
 /** An action of `access/policy/actions.ts` on a path. */
 export type FileAccess = readonly [
@@ -46,7 +33,7 @@ type Accesses = { readonly [Name in FileCallName]: (request: FileCalls[Name]["re
 
 /** file-guard/authorize-first. A new call does not compile without its actions. Trash counts as old versions. */
 export const accessesOf: Accesses = {
-  buckets: () => [], // `FileGuard.known` filters the result
+  buckets: () => [], // `FileGuard.visibleBuckets` filters the result
   "create-bucket": ({ bucket }) => [["s3:CreateBucket", bucket]],
   "remove-bucket": ({ bucket }) => [["s3:DeleteBucket", bucket]],
   stat: ({ path }) => [["s3:GetObject", path]],
@@ -98,31 +85,42 @@ export const accessesOf: Accesses = {
   "abort-upload": ({ path }) => [["s3:AbortMultipartUpload", path]],
 };
 
-export interface FileGuardOptions {
-  readonly users: Users;
-  readonly objects: ObjectStore;
-  readonly kernels: Kernels;
-  /** Default: none. */
-  readonly proxies?: TrustedProxies;
-}
-
 export class FileGuard {
-  readonly #options: FileGuardOptions;
-  readonly #verifier: SignatureVerifier;
+  readonly objects: ObjectStore;
+  readonly #http: HttpAccess;
 
-  constructor(options: FileGuardOptions) {
-    this.#options = options;
-    this.#verifier = new SignatureVerifier(options.kernels);
+  constructor(http: HttpAccess, objects: ObjectStore) {
+    this.#http = http;
+    this.objects = objects;
+  }
+
+  /** For an upload or a download, which is aborted if its permission is revoked. Fails as `check` and `authorize` do. */
+  async checkTransfer(response: ServerResponse, fileAccess: FileAccess): Promise<void> {
+    const [action, path] = fileAccess;
+    const { permission } = s3Actions[action];
+    const principal = await this.#http.authorize(
+      response.req,
+      "handler",
+      `${permission} ${path}`,
+      permission === "read",
+    );
+    await this.check(response.req, principal, [fileAccess]);
+    const { bucket: name, key: prefix } = bucketAndPrefix("use", path);
+    const used: Requirement = [permission, { type: "bucket", name, prefix }];
+    this.#http.abortOnRevocation(response, principal, [used]);
   }
 
   /** file-guard/authorize-first. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
-  async check(request: IncomingMessage, accesses: readonly FileAccess[]): Promise<void> {
-    const caller = await this.#callerOf(request);
-    if (caller.type === "trusted-local") return;
-    const { objects, proxies = new TrustedProxies() } = this.#options;
+  async check(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<void> {
+    const { objects } = this;
+    const { proxies, access: authorizer } = this.#http;
+    const caller = s3CallerOf(authorizer, principal);
+    const hasAllFiles = caller.type === "guest" || authorizer.isAdministrator(principal);
+    if (hasAllFiles && authorizer.isAuthenticated(principal)) return;
+    const { remoteAddress = "", isEncrypted } = securityOf(request.socket);
     const { referer, "user-agent": agent } = request.headers;
     const context: RequestContext = {
-      ...proxies.clientOf(request.socket.remoteAddress ?? "", request.headers),
+      ...proxies.clientOf(remoteAddress, request.headers, isEncrypted),
       caller,
       // Other `x-amz-` headers have no effect here, so they must not satisfy a condition.
       headers: {
@@ -140,47 +138,17 @@ export class FileGuard {
       const listing = permission === "list" ? { prefix: key, delimiter, maxKeys } : undefined;
       const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
       if (await isAllowed(objects, context, access, settings)) continue;
-      const reason = `the user of this access key lacks the permission (${action})`;
-      throw new AlthingError("ACCESS_DENIED", `Cannot ${permission} ${path}: ${reason}`);
+      throw authorizer.denial(principal, `${permission} ${path}`, `${principal.user} lacks the permission (${action})`);
     }
-  }
-
-  /** Authorizes access to the contents of all files, or of all tables. Fails with ACCESS_DENIED. */
-  async checkAll(request: IncomingMessage, operation = "save all files"): Promise<void> {
-    const caller = await this.#callerOf(request, operation);
-    if (caller.type === "trusted-local" || (caller.type === "user" && caller.user.isAdmin)) return;
-    throw new AlthingError("ACCESS_DENIED", `Cannot ${operation}: the user of this access key is not an administrator`);
   }
 
   /** The buckets that are visible to the caller. */
-  async visibleBuckets<Bucket extends { readonly name: string }>(
-    request: IncomingMessage,
+  visibleBuckets<Bucket extends { readonly name: string }>(
+    principal: Principal,
     buckets: readonly Bucket[],
-  ): Promise<readonly Bucket[]> {
-    const caller = await this.#callerOf(request);
+  ): readonly Bucket[] {
+    const caller = s3CallerOf(this.#http.access, principal);
     return buckets.filter(({ name }) => isBucketVisible(caller, name));
-  }
-
-  /** Fails with ACCESS_DENIED, and as `Users.refresh` does. */
-  async #callerOf(request: IncomingMessage, operation = "use files here"): Promise<S3Caller> {
-    const { users } = this.#options;
-    const { method = "", url = "" } = request;
-    const [path = "", ...query] = url.split("?");
-    const signed = { method, path, query: query.join("?"), headers: joinedHeaders(request.headers) };
-    try {
-      const claim = readClaim(signed, Date.now());
-      if (claim === undefined) {
-        if (isLocalConnection(request.socket) && !isForwarded(request.headers)) return { type: "trusted-local" };
-        const reason = "requests from other machines or through a proxy must be signed with an access key";
-        throw new AlthingError("ACCESS_DENIED", `Cannot ${operation}: ${reason}`);
-      }
-      const { caller, secret } = await whenCaughtUp(users, () => keyOf(users, claim.accessKeyId));
-      this.#verifier.verify(signed, claim, secret);
-      return caller;
-    } catch (cause) {
-      if (!(cause instanceof S3Error)) throw cause;
-      throw new AlthingError("ACCESS_DENIED", `Cannot ${operation}: ${cause.message}`, { cause });
-    }
   }
 }
 

@@ -1,6 +1,8 @@
 /** The calls of `fs/files/file-service.ts` as routes, such as `POST files/stat`. Contents: `file-contents.ts`. */
+
 import * as v from "valibot";
 import type { FileCallName, FileCalls, FileService } from "../../fs/files/file-service.ts";
+import { MONITOR } from "../http/http-access.ts";
 import { fields, flag, integer, none, parseRequest, type Schema, text } from "./fields.ts";
 import { accessesOf, type FileGuard } from "./file-guard.ts";
 import type { ApiRoute } from "./route.ts";
@@ -57,18 +59,17 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
   "abort-upload": fields(upload),
 };
 
-export function fileRoutes(files: FileService, guard: FileGuard | undefined): readonly ApiRoute[] {
+export function fileRoutes(files: FileService, guard: FileGuard): readonly ApiRoute[] {
   const route = <Name extends FileCallName>(name: Name): ApiRoute => ({
     method: "POST",
     path: `files/${name}`,
+    rule: name === "health" ? MONITOR : "handler",
     carriesData: true,
-    handle: async ({ input, signal, request }) => {
+    handle: async ({ input, signal, request, principal }) => {
       const parsed = parseRequest(requests[name], input, `serve files/${name}`);
-      await guard?.check(request, accessesOf[name](parsed));
+      await guard.check(request, principal, accessesOf[name](parsed));
       const result = await files.call(name, parsed, { signal });
-      return guard !== undefined && "buckets" in result
-        ? { buckets: await guard.visibleBuckets(request, result.buckets) }
-        : result;
+      return "buckets" in result ? { buckets: guard.visibleBuckets(principal, result.buckets) } : result;
     },
   });
   return Object.keys(requests).map((name) => route(name as FileCallName)); // the keys of `requests`

@@ -13,25 +13,22 @@
  * keyspace-copy/failure-visible. A copy that fails partway ends without its last part, so that the client cannot
  *     mistake it for complete. The trailer `COPY_FAILURE` gives the reason.
  * keyspace-copy/no-bootstrap. The copy does not bootstrap a keyspace. If there is none, the copy has no rows.
- * keyspace-copy/protected-rows. File and SQL rows are sent only to callers that may read all files (`file-guard.ts`).
- *     For other callers the copy fails at the first such row.
+ * keyspace-copy/backup-only. A copy needs the permission `backup`, and ends when it is revoked.
  */
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import { AssertionError, assert } from "../../base/assert.ts";
 import { ByteWriter, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
-import { AlthingError, isCoreError } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
-import { isGuardedKey } from "../../database/reserved-rows.ts";
 import { TransactionCalls } from "../../database/transaction-calls.ts";
 import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TransactionStep } from "../../txn/transaction-service.ts";
+import { BACKUP, type HttpAccess } from "../http/http-access.ts";
 import type { KeyspaceSource } from "./api.ts";
 import { BINARY_HEADERS } from "./api-body.ts";
 import { apiFailure, respondFailure } from "./api-error.ts";
-import type { FileGuard } from "./file-guard.ts";
 
 export const COPY_PATH: string = `${API_PREFIX}keyspace/copy`;
 export const COPY_MAGIC: Uint8Array = utf8("ALTKEY01");
@@ -48,36 +45,27 @@ const STALL_MS = 3_600_000;
 
 export interface CopySource {
   readonly keyspace: KeyspaceSource;
-  /** Without a guard, every client that can reach the port may read everything. */
-  readonly guard: FileGuard | undefined;
+  readonly http: HttpAccess;
   readonly observer: Observer;
 }
 
 /** False: the request is not for a copy. */
 export function serveKeyspaceCopy(
-  { keyspace, guard, observer }: CopySource,
+  { keyspace, http, observer }: CopySource,
   request: IncomingMessage,
   response: ServerResponse,
 ): boolean {
   if (request.method !== "GET" || request.url !== COPY_PATH) return false;
   request.resume();
-  void accessErrorOf(guard, request).then((accessError) =>
-    respond(keyspaceCopy(keyspace, accessError), observer, response),
+  http.authorize(request, BACKUP, "copy the keyspace").then(
+    (principal) => {
+      http.abortOnRevocation(response, principal, [BACKUP]); // keyspace-copy/backup-only
+      http.access.record(principal, { category: "admin", action: "keyspace.copy", outcome: "success" });
+      return respond(keyspaceCopy(keyspace), observer, response);
+    },
+    (error: unknown) => respondFailure(response, apiFailure(error, COPY_PATH, observer)),
   );
   return true;
-}
-
-/** Checked at the start, because a signature is valid for only a few minutes. */
-async function accessErrorOf(guard: CopySource["guard"], request: IncomingMessage): Promise<AlthingError | undefined> {
-  try {
-    await guard?.checkAll(request, "save files and tables");
-    return undefined;
-  } catch (error) {
-    if (!isCoreError(error)) throw error;
-    if (error.code !== "ACCESS_DENIED") return error;
-    const next = "run it on a node's machine, or with an administrator's access key";
-    return new AlthingError(error.code, `${error.message}; ${next}`, { cause: error });
-  }
 }
 
 async function respond(
@@ -111,14 +99,8 @@ async function respond(
   }
 }
 
-/**
- * Fails with AlthingError, as a read-only transaction does; and with `accessError`, if given, at the first file or SQL
- * row.
- */
-export async function* keyspaceCopy(
-  { admin, service }: KeyspaceSource,
-  accessError?: AlthingError,
-): AsyncGenerator<Uint8Array, void, undefined> {
+/** Fails with AlthingError, as a read-only transaction does. */
+export async function* keyspaceCopy({ admin, service }: KeyspaceSource): AsyncGenerator<Uint8Array, void, undefined> {
   const hash = createHash("sha256");
   const hashed = (out: ByteWriter): Uint8Array => {
     const bytes = out.finish();
@@ -129,8 +111,6 @@ export async function* keyspaceCopy(
   let count = 0;
   if ((await admin.tablets()).length > 0) {
     for await (const rows of pagesOf(service)) {
-      // keyspace-copy/protected-rows
-      if (accessError !== undefined && rows.some(([key]) => isGuardedKey(key))) throw accessError;
       const at = out.length;
       out.u32(0);
       for (const [key, value] of rows) out.bytes(key).bytes(value);

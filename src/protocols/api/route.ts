@@ -1,6 +1,9 @@
 /** A route of the JSON API: a method, a path with parameters, and a function from one JSON object to another. */
+
 import type { IncomingMessage } from "node:http";
+import type { Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { AccessRule } from "../http/http-access.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
@@ -9,7 +12,8 @@ export interface ApiCall {
   readonly names: readonly string[];
   /** For a GET the fields of the query, for a POST the JSON of the body. An empty object if there are none. */
   readonly input: unknown;
-  /** For routes that authenticate the caller. */
+  /** The caller, which satisfies the route's rule. */
+  readonly principal: Principal;
   readonly request: IncomingMessage;
   /** Aborted when the client has closed the connection. */
   readonly signal: AbortSignal;
@@ -21,8 +25,8 @@ export interface ApiRoute {
   readonly path: string;
   /** The body contains keys with values, so it may be as large as a transaction. */
   readonly carriesData?: boolean;
-  /** Only for clients on this machine. */
-  readonly isLocal?: boolean;
+  /** http-access/rule-first. A POST that requires `OPERATE` is recorded in the audit log. */
+  readonly rule: AccessRule;
   /** The result is serialized as JSON. */
   handle(call: ApiCall): Promise<object>;
 }

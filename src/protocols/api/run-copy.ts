@@ -6,8 +6,7 @@
  *
  * run-copy/abort-on-failure. If a response fails partway, the connection is aborted, so that the task cannot mistake it
  *     for complete.
- * run-copy/admins-only. Only administrators and clients on the node's machine may read all job output, as in
- *     `file-guard.ts`.
+ * run-copy/admins-only. Reading the output of any job needs the permission `backup`.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { AlthingError } from "../../base/errors.ts";
@@ -15,13 +14,12 @@ import { nodeId } from "../../base/ids.ts";
 import { RUNS_PATH } from "../../database/remote/api-path.ts";
 import type { JobRuns } from "../../node/jobs/job-runs.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { BACKUP, type HttpAccess } from "../http/http-access.ts";
 import { BINARY_HEADERS, failDownload, sendDownload } from "./api-body.ts";
-import type { FileGuard } from "./file-guard.ts";
 
 export interface RunCopySource {
   readonly runs: Pick<JobRuns, "read">;
-  /** Without a guard, every client that can reach the port may read everything. */
-  readonly guard: FileGuard | undefined;
+  readonly http: HttpAccess;
   readonly observer: Observer;
 }
 
@@ -38,12 +36,12 @@ export function serveRunCopy(source: RunCopySource, request: IncomingMessage, re
 }
 
 async function send(
-  { runs, guard }: RunCopySource,
+  { runs, http }: RunCopySource,
   request: IncomingMessage,
   response: ServerResponse,
   [, node = "", job = "", named = ""]: readonly string[],
 ): Promise<void> {
-  await guard?.checkAll(request); // run-copy/admins-only
+  await http.authorize(request, BACKUP, "read a run"); // run-copy/admins-only
   if (Number(node) === 0) throw new AlthingError("REQUEST_INVALID", "Cannot read a run: there is no node 0");
   const ranges = named.split(",").map((range) => {
     const [, attempt = "", file = "", from = 0, to = 0] =

@@ -1,5 +1,7 @@
 /** `GET tasks` of the JSON API: the background tasks of the node that receives the request. */
+
 import type { TaskRegistry } from "../../ports/task-registry.ts";
+import { MONITOR } from "../http/http-access.ts";
 import { none, parseRequest } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 
@@ -7,6 +9,7 @@ export function tasksRoute(tasks: TaskRegistry): ApiRoute {
   return {
     method: "GET",
     path: "tasks",
+    rule: MONITOR,
     handle: ({ input }) => {
       parseRequest(none, input, "list the background tasks");
       return Promise.resolve({ nowMs: Date.now(), tasks: tasks.list() });

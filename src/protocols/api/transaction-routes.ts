@@ -8,15 +8,19 @@
  * txn-api/idempotent-commit. Commit is idempotent: a retry returns the outcome of the first attempt, so a client whose
  *     connection broke can send it again.
  */
+
 import { randomBytes } from "node:crypto";
+import type { Authorizer } from "../../access/authorizer.ts";
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
-import type {
-  OpenTransaction,
-  OpenTransactions,
-  ProtocolTransactions,
+import {
+  type OpenTransaction,
+  type OpenTransactions,
+  ownedHandle,
+  type ProtocolTransactions,
 } from "../../database/remote/open-transactions.ts";
 import { TransactionCalls } from "../../database/transaction-calls.ts";
 import type { IsolationLevel, TransactionService } from "../../txn/transaction-service.ts";
+import { KeyspaceAccess } from "./authorized-service.ts";
 import { none, parseRequest } from "./fields.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
 import { StatementRunner } from "./statement-runner.ts";
@@ -30,6 +34,9 @@ class JsonTransaction implements OpenTransaction<Outcome> {
   readonly runner: StatementRunner;
   /** txn-api/idempotent-commit: the commit in progress. */
   committing: Promise<JsonObject> | undefined;
+  /** The owner has lost a permission (open-txn/owned). */
+  isRevoked = false;
+  onEnd: (() => void) | undefined;
 
   constructor(service: TransactionService, level: IsolationLevel) {
     this.calls = new TransactionCalls(service, { level, run: 1, readOnly: false });
@@ -49,8 +56,10 @@ export class TransactionRoutes {
   readonly #service: TransactionService;
   readonly #transactions: ProtocolTransactions<JsonTransaction, Outcome>;
   readonly #idleMs: number;
+  readonly #access: Authorizer;
 
-  constructor(service: TransactionService, transactions: OpenTransactions) {
+  constructor(service: TransactionService, transactions: OpenTransactions, access: Authorizer) {
+    this.#access = access;
     this.#service = service;
     this.#transactions = transactions.addProtocol();
     this.#idleMs = transactions.idleMs;
@@ -60,34 +69,48 @@ export class TransactionRoutes {
     const route = (path: string, handle: ApiRoute["handle"]): ApiRoute => ({
       method: "POST",
       path: `transactions/${path}`,
+      rule: "handler",
       carriesData: true,
       handle,
     });
     return [
-      route("begin", ({ input }) => Promise.resolve(this.#begin(input))),
+      route("begin", async (call) => this.#begin(call)),
       route("{}/run", (call) => this.#run(call)),
       route("{}/commit", (call) => this.#commit(call)),
       route("{}/rollback", (call) => this.#rollBack(call)),
     ];
   }
 
-  #begin(input: unknown): JsonObject {
+  #begin({ input, principal }: ApiCall): JsonObject {
     const { isolation = "serializable", idleMs = this.#idleMs } = parseRequest(beginRequest, input, "begin");
     const handle = randomBytes(HANDLE_BYTES).toString("base64url");
-    this.#transactions.begin(handle, () => new JsonTransaction(this.#service, isolation), idleMs);
+    const owner = new KeyspaceAccess(this.#access, principal);
+    const name = ownedHandle(owner, handle);
+    const begin = (): JsonTransaction => new JsonTransaction(owner.restrict(this.#service), isolation);
+    const transaction = this.#transactions.begin(name, begin, idleMs);
+    transaction.onEnd = owner.watch(() => {
+      transaction.isRevoked = true;
+      if (transaction.committing === undefined) this.#transactions.rollBack(name); // a commit may already have happened
+    });
     return { handle, idleMs };
   }
 
-  async #run({ names, input }: ApiCall): Promise<JsonObject> {
+  #handleOf({ names, principal }: ApiCall): string {
+    return ownedHandle(new KeyspaceAccess(this.#access, principal), names[0] ?? "");
+  }
+
+  async #run(call: ApiCall): Promise<JsonObject> {
+    const { input } = call;
     const { statements } = parseRequest(stepRequest, input, "run the statements");
-    const handle = names[0] ?? "";
+    const handle = this.#handleOf(call);
     return await this.#transactions.use(handle, async ({ runner }) => {
       return { results: await this.#runStatements(handle, runner, statements) };
     });
   }
 
-  async #commit({ names, input }: ApiCall): Promise<JsonObject> {
-    const handle = names[0] ?? "";
+  async #commit(call: ApiCall): Promise<JsonObject> {
+    const { input } = call;
+    const handle = this.#handleOf(call);
     const { statements = [] } = parseRequest(commitRequest, input, "commit");
     const outcome = this.#transactions.outcomeOf(handle); // txn-api/idempotent-commit
     if (outcome === "committed") return { results: [] };
@@ -107,6 +130,7 @@ export class TransactionRoutes {
   ): Promise<JsonObject> {
     try {
       const results = await this.#runStatements(handle, transaction.runner, statements);
+      if (transaction.isRevoked) transaction.calls.abort(); // so that the commit fails
       try {
         await transaction.calls.commit();
         this.#transactions.end(handle, "committed");
@@ -118,11 +142,13 @@ export class TransactionRoutes {
       return { results };
     } finally {
       transaction.committing = undefined;
+      if (transaction.isRevoked) this.#transactions.rollBack(handle);
     }
   }
 
-  async #rollBack({ names, input }: ApiCall): Promise<JsonObject> {
-    const handle = names[0] ?? "";
+  async #rollBack(call: ApiCall): Promise<JsonObject> {
+    const { input } = call;
+    const handle = this.#handleOf(call);
     parseRequest(none, input, "roll back");
     const outcome = this.#transactions.outcomeOf(handle);
     if (outcome === "committed" || hasCode(outcome, "OUTCOME_UNKNOWN")) {

@@ -1,61 +1,39 @@
 /** Users and access keys over HTTP, on the real store of users over a directory in memory. */
-import { createServer, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { StoredUsers } from "../../access/stored-users.ts";
-import { ByteBudget } from "../../base/byte-budget.ts";
-import { defaultLimits } from "../../config/limits.ts";
-import { OpenTransactions } from "../../database/remote/open-transactions.ts";
-import { NodeClock } from "../../host/node-clock.ts";
-import { nodeKernels } from "../../host/node-kernels.ts";
-import { NodeRandom } from "../../host/node-random.ts";
-import { MapDirectory } from "../../node/tablets/testing/map-directory.ts";
-import { noopObserver } from "../../ports/observer.ts";
+import { memoryAccess, TEST_ADMIN_TOKEN } from "../../access/testing/memory-access.ts";
+import type { ProtocolServer } from "../../server/protocol-server.ts";
+import { openTestServer } from "../../server/testing/test-server.ts";
 import { callApi, type JsonResponse } from "../testing/json-client.ts";
+import { memoryEtcd } from "../testing/memory-etcd.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../testing/memory-keyspace.ts";
-import { JsonApi } from "./api.ts";
 
+const { users, authenticator } = memoryAccess({ guestAccess: "data" });
 let keyspace: MemoryKeyspace;
-let users: StoredUsers;
-let server: Server;
-/** Where the client seems to be. */
-let remoteAddress = "127.0.0.1";
+let server: ProtocolServer;
 
-const call = (method: string, path: string, body?: unknown): Promise<JsonResponse> => {
-  const { port } = server.address() as AddressInfo; // it listens
-  return callApi(`127.0.0.1:${port}`, method, path, body === undefined ? undefined : JSON.stringify(body));
+/** An empty token sends no credentials. */
+const call = (method: string, path: string, body: unknown, token: string): Promise<JsonResponse> => {
+  const headers = token === "" ? {} : { authorization: `Bearer ${token}` };
+  return callApi(server.address, method, path, body === undefined ? undefined : JSON.stringify(body), { headers });
 };
-const get = (path: string): Promise<JsonResponse> => call("GET", path);
-const post = (path: string, body: unknown = {}): Promise<JsonResponse> => call("POST", path, body);
+const get = (path: string, token = TEST_ADMIN_TOKEN): Promise<JsonResponse> => call("GET", path, undefined, token);
+const post = (path: string, body: unknown = {}, token = TEST_ADMIN_TOKEN): Promise<JsonResponse> =>
+  call("POST", path, body, token);
+const tokenIn = ({ json }: JsonResponse): string => (json as { readonly token: string }).token;
 
 beforeAll(async () => {
   keyspace = memoryKeyspace();
-  const clock = new NodeClock();
-  const ports = { clock, kernels: nodeKernels, random: new NodeRandom() };
-  users = new StoredUsers({ directory: new MapDirectory(), ports, clusterSecret: () => new Uint8Array(32) });
-  const api = new JsonApi({
-    keyspace,
-    users,
-    transactions: new OpenTransactions({ clock, openMax: 1 }),
-    limits: defaultLimits,
-    budget: new ByteBudget(1_000_000),
-    observer: noopObserver,
-  });
-  server = createServer((request, response) => {
-    Object.defineProperty(request.socket, "remoteAddress", { value: remoteAddress, configurable: true });
-    api.serve(request.url?.split("?")[0] ?? "", request, response);
-  });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  server = await openTestServer({ coordination: memoryEtcd(), keyspace, authenticator });
 });
 
 afterAll(async () => {
   users.close();
-  server.close();
+  await server.close({ graceMs: 0 });
   await keyspace.close();
 });
 
 test("the life of a user: created, given permissions and keys, shown, removed", async () => {
-  const photos = { actions: ["read", "list"], bucket: "photos", prefix: "" };
+  const photos = { actions: ["read", "list"], resource: "bucket:photos" };
   expect(await post("users", { name: "anna@home", password: "secret" })).toEqual({
     status: 200,
     json: { name: "anna@home" },
@@ -64,6 +42,8 @@ test("the life of a user: created, given permissions and keys, shown, removed", 
   expect((await post("users/anna%40home/grant", { permissions: [photos] })).json).toEqual({
     name: "anna@home",
     admin: false,
+    roles: [],
+    tokens: [],
     permissions: [photos],
     password: true,
     accessKeys: [],
@@ -75,6 +55,8 @@ test("the life of a user: created, given permissions and keys, shown, removed", 
   expect(shown.json).toEqual({
     name: "anna@home",
     admin: false,
+    roles: [],
+    tokens: [],
     permissions: [photos],
     password: true,
     accessKeys: [
@@ -84,7 +66,9 @@ test("the life of a user: created, given permissions and keys, shown, removed", 
   });
   expect(JSON.stringify(shown.json)).not.toMatch(/secret|SCRAM/); // user-api/secret-shown-once
   expect((await post("access-keys/mine/remove")).status).toBe(200);
-  expect((await post("users/anna@home/revoke", { permissions: [{ ...photos, bucket: "*" }] })).status).toBe(404);
+  expect((await post("users/anna@home/revoke", { permissions: [{ ...photos, resource: "bucket:*" }] })).status).toBe(
+    404,
+  );
   expect((await post("users/anna@home/revoke", { permissions: [photos] })).json).toMatchObject({ permissions: [] });
   expect((await post("users/anna@home/grant", { admin: true })).json).toMatchObject({ admin: true });
   expect((await post("users/anna@home/revoke", { admin: true })).json).toMatchObject({ admin: false });
@@ -98,14 +82,25 @@ test("the life of a user: created, given permissions and keys, shown, removed", 
 
 test("lists the users page by page", async () => {
   for (const name of ["a", "b", "c"]) await post("users", { name });
-  const user = (name: string): unknown => ({ name, admin: false, permissions: [], password: false, accessKeys: [] });
+  const user = (name: string): unknown => ({
+    name,
+    admin: false,
+    permissions: [],
+    roles: [],
+    password: false,
+    accessKeys: [],
+    tokens: [],
+  });
   expect((await get("users?limit=2")).json).toEqual({ users: [user("a"), user("b")], more: true });
   expect((await get("users?limit=2&after=b")).json).toEqual({ users: [user("c")], more: false });
 });
 
 test.each([
   ["users", { name: "x", admn: true }],
-  ["users", { name: "x", permissions: [{ actions: ["fly"], bucket: "b" }] }],
+  ["users", { name: "x", permissions: [{ actions: ["fly"], resource: "bucket:bbb" }] }],
+  ["users", { name: "x", permissions: [{ actions: ["read"], resource: "table:t" }] }],
+  ["users", { name: "x", permissions: [{ actions: ["read"], resource: "etcd:b..a" }] }],
+  ["roles", { name: "a/b" }],
   ["users/a/grant", {}],
   ["users/a/access-keys", { id: "only-an-id" }],
   ["users/%zz/remove", {}],
@@ -113,15 +108,46 @@ test.each([
   expect((await post(path, body)).json).toMatchObject({ error: { code: "REQUEST_INVALID" } });
 });
 
-test("user-api/local-only: clients on other machines may not even see the users", async () => {
-  remoteAddress = "192.0.2.1";
-  try {
-    const answers = [await get("users"), await post("users", { name: "mallory", admin: true })];
-    expect(answers.map(({ status }) => status)).toEqual([403, 403]);
-    expect((await get("tablets")).status).toBe(200);
-  } finally {
-    remoteAddress = "::ffff:127.0.0.1";
-  }
-  expect((await get("users")).status).toBe(200);
+test("http-access/rule-first: a guest may use data, but may not even see the users", async () => {
+  const responses = [await get("users", ""), await post("users", { name: "mallory", admin: true }, "")];
+  expect(responses.map(({ status }) => status)).toEqual([403, 403]);
   expect(users.user("mallory")).toBeUndefined();
+  expect((await get("tablets", "")).status).toBe(200);
+  expect((await get("tablets", "alt_wrong")).status).toBe(401); // authenticate/no-fallback
+  expect((await post("tokens/narrow", { ttlMs: 1_000, permissions: [] }, "")).status).toBe(403);
+});
+
+test("a role gives its permissions to its users until it is revoked or removed", async () => {
+  await post("roles", { name: "watchers", permissions: [{ actions: ["monitor"], resource: "cluster" }] });
+  await post("users", { name: "olga", roles: ["watchers"] });
+  const token = tokenIn(await post("users/olga/tokens"));
+  const status = async (): Promise<number> => (await get("tablets", token)).status;
+  expect([await status(), (await get("roles/watchers", token)).status]).toEqual([200, 200]);
+  await post("users/olga/revoke", { roles: ["watchers"] });
+  expect([await status(), (await post("users/olga/revoke", { roles: ["watchers"] })).status]).toEqual([403, 404]);
+  await post("users/olga/grant", { roles: ["watchers"] });
+  expect(await status()).toBe(200);
+  await post("roles/watchers/remove");
+  expect([await status(), (await post("users/olga/grant", { roles: ["watchers"] })).status]).toEqual([403, 404]);
+});
+
+test("user-api/self-service: a login manages its user's own credentials, and a token cannot", async () => {
+  await post("users", { name: "sam", password: "pässword" });
+  const wrong = await post("login", { name: "sam", password: "password" }, "");
+  expect(wrong.status).toBe(401);
+  expect(await post("login", { name: "nobody", password: "password" }, "")).toEqual(wrong);
+  const login = tokenIn(await post("login", { name: "sam", password: "pässword" }, ""));
+  expect((await get("whoami", login)).json).toMatchObject({ user: "sam", credential: "password", admin: false });
+  const created = await post("users/sam/tokens", { description: "CI" }, login);
+  const narrowed = tokenIn(await post("tokens/narrow", { ttlMs: 60_000, permissions: [] }, login));
+  for (const path of ["tokens", "access-keys", "password"]) {
+    const body = path === "password" ? { password: "mine" } : {};
+    for (const token of [tokenIn(created), narrowed])
+      expect((await post(`users/sam/${path}`, body, token)).status, path).toBe(403);
+    expect((await post(`users/a/${path}`, body, login)).status, path).toBe(403);
+  }
+  expect(JSON.stringify((await get("users/sam", login)).json)).not.toContain(tokenIn(created));
+  expect((await post("users/sam/password", { password: "another" }, login)).status).toBe(200);
+  const statuses = [login, narrowed, tokenIn(created)].map(async (token) => (await get("whoami", token)).status);
+  expect(await Promise.all(statuses)).toEqual([401, 401, 200]);
 });

@@ -1,45 +1,63 @@
 /**
- * Users and access keys in the JSON API. `docs/reference/http-api.md` describes them.
+ * Users, access keys and tokens in the JSON API. `docs/reference/http-api.md` describes them.
  *
- * user-api/local-only. Only clients on this machine may use these routes. This port requires no password yet, and a
- *     client that can create users can create an administrator.
  * user-api/secret-shown-once. A secret appears only in the response to the request that created it. Password verifiers
  *     are never returned.
+ * user-api/self-service. Without the permission `users`, a caller manages only their own credentials, and only after a
+ *     login with a password or a certificate. Otherwise a narrowed or revocable token could create a wider one.
  */
 import * as v from "valibot";
+import type { Authorizer } from "../../access/authorizer.ts";
+import { userError } from "../../access/entry-updates.ts";
 import { withoutPermission, withPermission } from "../../access/permissions.ts";
-import { actions, type Permission, type User, type Users } from "../../access/users.ts";
+import { CLUSTER, type Permission, type Principal } from "../../access/principal.ts";
+import { changeRole, ROOT_ROLE, type User, type Users } from "../../access/users.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { fields, flag, integerText, none, oneOf, parseRequest, type Schema, text } from "./fields.ts";
+import type { Requirement } from "../http/http-access.ts";
+import { fields, flag, integer, integerText, none, parseRequest, text } from "./fields.ts";
+import { formatResource, permissionJson, permissionList } from "./permission-json.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
 
-const permission: Schema<Permission> = fields({
-  actions: v.array(oneOf(actions), "must be a list of actions"),
-  bucket: text,
-  prefix: v.optional(text, ""),
-});
-const permissions = v.array(permission, "must be a list of permissions");
+export const MANAGE_USERS: Requirement = ["users", CLUSTER];
+
+const YEAR_MS = 366 * 24 * 3_600_000;
+const permissions = v.optional(permissionList, []);
+const roles = v.optional(v.array(text, "must be a list of role names"), []);
 const pageFields = fields({ after: v.exactOptional(text), limit: v.exactOptional(integerText(1)) });
 const createFields = fields({
   name: text,
   admin: v.optional(flag, false),
-  permissions: v.optional(permissions, []),
+  permissions,
+  roles,
   password: v.exactOptional(text),
 });
 const passwordFields = fields({ password: text });
-const changeFields = fields({
-  admin: v.exactOptional(v.literal(true, "must be true")),
-  permissions: v.optional(permissions, []),
-});
+const changeFields = fields({ admin: v.exactOptional(v.literal(true, "must be true")), permissions, roles });
 const keyFields = fields({ id: v.exactOptional(text), secret: v.exactOptional(text) });
+const tokenFields = fields({
+  description: v.optional(text, ""),
+  ttlMs: v.exactOptional(integer(1, 100 * YEAR_MS)),
+  permissions: v.exactOptional(permissionList),
+});
 /** A listing decrypts the secrets of keys that are not cached yet, which takes a few microseconds each. */
 const PAGE = 200;
 
-export function userRoutes(users: Users): readonly ApiRoute[] {
-  const routes: readonly Omit<ApiRoute, "isLocal">[] = [
+export function userRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
+  return [...accountRoutes(users, access), ...credentialRoutes(users, access)];
+}
+
+function accountRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
+  const change = (verb: "grant" | "revoke"): ApiRoute => ({
+    method: "POST",
+    path: `users/{}/${verb}`,
+    rule: MANAGE_USERS,
+    handle: (call) => changeUser(users, access, call, verb),
+  });
+  return [
     {
       method: "GET",
       path: "users",
+      rule: MANAGE_USERS,
       handle: ({ input }) => {
         const { after, limit = PAGE } = parseRequest(pageFields, input, "list the users");
         const page = users.list({ after, limit: Math.min(limit, PAGE) + 1 });
@@ -53,17 +71,27 @@ export function userRoutes(users: Users): readonly ApiRoute[] {
     {
       method: "POST",
       path: "users",
-      handle: async ({ input }) => {
-        const { admin: isAdmin, ...user } = parseRequest(createFields, input, "create the user");
-        await users.create({ ...user, isAdmin });
+      rule: MANAGE_USERS,
+      handle: async ({ input, principal }) => {
+        const { admin, roles: named, ...user } = parseRequest(createFields, input, "create the user");
+        const isAdmin = admin || named.includes(ROOT_ROLE);
+        const details = grantDetails(isAdmin, user.permissions, named);
+        await access.audited(
+          principal,
+          { category: "permission", action: "user.create", target: user.name, details },
+          () => users.create({ ...user, isAdmin, roles: named.filter((role) => role !== ROOT_ROLE) }),
+        );
         return { name: user.name };
       },
     },
     {
       method: "GET",
       path: "users/{}",
+      rule: "handler",
       handle: async (call) => {
         const name = nameOf(call);
+        const { principal } = call;
+        if (name !== principal.user) access.require(principal, ...MANAGE_USERS, `show ${name}`);
         parseRequest(none, call.input, `show ${name}`);
         if (users.user(name) === undefined) await users.refresh(); // another node may have just created the user
         const user = users.user(name);
@@ -74,82 +102,151 @@ export function userRoutes(users: Users): readonly ApiRoute[] {
     {
       method: "POST",
       path: "users/{}/remove",
+      rule: MANAGE_USERS,
       handle: async (call) => {
         const name = nameOf(call);
         parseRequest(none, call.input, `remove ${name}`);
-        await users.remove(name);
+        const event = { category: "permission", action: "user.remove", target: name } as const;
+        await access.audited(call.principal, event, () => users.remove(name));
         return { name };
       },
     },
-    {
-      method: "POST",
-      path: "users/{}/password",
-      handle: async (call) => {
-        const name = nameOf(call);
-        await users.setPassword(name, parseRequest(passwordFields, call.input, `set the password of ${name}`).password);
-        return { name };
-      },
+    change("grant"),
+    change("revoke"),
+  ];
+}
+
+function credentialRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
+  /** user-api/self-service. `ownerOf`: the user whose credentials the request changes. */
+  const route = (
+    path: string,
+    action: string,
+    work: (name: string, call: ApiCall) => Promise<object>,
+    ownerOf: (name: string) => string | undefined = (name) => name,
+  ): ApiRoute => ({
+    method: "POST",
+    path,
+    rule: "handler",
+    handle: async (call) => {
+      const name = nameOf(call);
+      const { principal } = call;
+      if (!isLoginOf(principal, ownerOf(name))) access.require(principal, ...MANAGE_USERS, "change these credentials");
+      const event = {
+        category: "permission",
+        action,
+        target: call.names.map((_, i) => nameOf(call, i)).join(" "),
+      } as const;
+      return await access.audited(principal, event, () => work(name, call));
     },
-    { method: "POST", path: "users/{}/grant", handle: async (call) => await changePermissions(users, call, "grant") },
-    { method: "POST", path: "users/{}/revoke", handle: async (call) => await changePermissions(users, call, "revoke") },
-    {
-      method: "POST",
-      path: "users/{}/access-keys",
-      handle: async (call) => {
-        const name = nameOf(call);
-        const operation = `create an access key for ${name}`;
-        const { id, secret } = parseRequest(keyFields, call.input, operation);
-        if (id === undefined && secret === undefined) return { ...(await users.createKey(name)) };
-        if (id !== undefined && secret !== undefined) return { ...(await users.createKey(name, { id, secret })) };
-        throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: it needs id and secret, or none of them`);
-      },
-    },
-    {
-      method: "POST",
-      path: "access-keys/{}/remove",
-      handle: async (call) => {
-        const id = nameOf(call);
-        parseRequest(none, call.input, `remove the access key ${id}`);
+  });
+  return [
+    route("users/{}/password", "user.password", async (name, { input }) => {
+      await users.setPassword(name, parseRequest(passwordFields, input, `set the password of ${name}`).password);
+      return { name };
+    }),
+    route("users/{}/access-keys", "key.create", async (name, { input }) => {
+      const operation = `create an access key for ${name}`;
+      const { id, secret } = parseRequest(keyFields, input, operation);
+      if (id === undefined && secret === undefined) return { ...(await users.createKey(name)) };
+      if (id !== undefined && secret !== undefined) return { ...(await users.createKey(name, { id, secret })) };
+      throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: it needs id and secret, or none of them`);
+    }),
+    route(
+      "access-keys/{}/remove",
+      "key.remove",
+      async (id, { input }) => {
+        parseRequest(none, input, `remove the access key ${id}`);
         await users.removeKey(id);
         return { id };
       },
-    },
+      (id) => users.accessKey(id)?.user,
+    ),
+    route("users/{}/tokens", "token.create", async (user, { input }) => {
+      const { description, ttlMs, permissions: only } = parseRequest(tokenFields, input, `create a token for ${user}`);
+      const expiresAtMs = ttlMs === undefined ? undefined : Date.now() + ttlMs;
+      const created = await users.createToken(user, { description, expiresAtMs, permissions: only });
+      return { ...created, user, expiresAtMs: expiresAtMs ?? null };
+    }),
+    route("users/{}/tokens/{}/remove", "token.remove", async (user, call) => {
+      const id = nameOf(call, 1);
+      parseRequest(none, call.input, `remove the token ${id}`);
+      await users.removeToken(user, id);
+      return { id };
+    }),
   ];
-  return routes.map((route) => ({ ...route, isLocal: true })); // user-api/local-only
 }
 
-async function changePermissions(users: Users, call: ApiCall, change: "grant" | "revoke"): Promise<JsonObject> {
+/** user-api/self-service */
+function isLoginOf({ user, credential, restrictions }: Principal, owner: string | undefined): boolean {
+  const isLogin = credential.type === "password" || credential.type === "certificate";
+  return user === owner && isLogin && restrictions.length === 0;
+}
+
+async function changeUser(
+  users: Users,
+  access: Authorizer,
+  call: ApiCall,
+  verb: "grant" | "revoke",
+): Promise<JsonObject> {
   const name = nameOf(call);
-  const operation = change === "grant" ? `grant permissions to ${name}` : `revoke permissions from ${name}`;
-  const { admin, permissions: named } = parseRequest(changeFields, call.input, operation);
-  if (admin === undefined && named.length === 0)
-    throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: no permission is specified`);
-  await users.change(name, (user) => {
-    const isAdmin = admin === undefined ? user.isAdmin : change === "grant";
-    let all = user.permissions;
-    for (const one of named) {
-      const changed = change === "grant" ? withPermission(all, one) : withoutPermission(all, one);
-      if (changed === undefined) {
-        const reason = `${one.actions.join(", ")} was not granted for exactly ${one.bucket}${one.prefix === "" ? "" : `/${one.prefix}`}`;
-        throw new AlthingError("NOT_FOUND", `Cannot ${operation}: ${reason}; nothing was changed`);
-      }
-      all = changed;
-    }
-    return { isAdmin, permissions: all };
-  });
+  const operation = verb === "grant" ? `grant permissions to ${name}` : `revoke permissions from ${name}`;
+  const { admin, permissions: named, roles: namedRoles } = parseRequest(changeFields, call.input, operation);
+  if (admin === undefined && named.length + namedRoles.length === 0)
+    throw new AlthingError("REQUEST_INVALID", `Cannot ${operation}: no permission or role is specified`);
+  const changed = (before: User): User => {
+    const user = namedRoles.reduce((one, role) => {
+      const after = changeRole(one, verb, role);
+      if (after === undefined) throw userError("role-not-granted", operation, role);
+      return after;
+    }, before);
+    const isAdmin = admin === undefined ? user.isAdmin : verb === "grant";
+    return { ...user, isAdmin, permissions: changePermissions(user.permissions, verb, named, operation) };
+  };
+  const details = grantDetails(admin === true, named, namedRoles);
+  await access.audited(call.principal, { category: "permission", action: `user.${verb}`, target: name, details }, () =>
+    users.change(name, changed),
+  );
   const user = users.user(name);
   return user === undefined ? { name } : userJson(users, user);
 }
 
-function userJson(users: Users, { name, isAdmin, permissions: all }: User): JsonObject {
+/** Fails with NOT_FOUND if a revoked permission was not granted for exactly its resource. */
+export function changePermissions(
+  before: readonly Permission[],
+  verb: "grant" | "revoke",
+  named: readonly Permission[],
+  operation: string,
+): readonly Permission[] {
+  return named.reduce((all, one) => {
+    const after = verb === "grant" ? withPermission(all, one) : withoutPermission(all, one);
+    if (after === undefined) throw userError("permission-not-granted", operation, formatResource(one.resource));
+    return after;
+  }, before);
+}
+
+/** For the audit log. */
+export function grantDetails(
+  admin: boolean,
+  named: readonly Permission[],
+  namedRoles: readonly string[],
+): Readonly<Record<string, string | boolean | undefined>> {
+  const listed = named.map(({ actions, resource }) => `${actions.join(",")} ${formatResource(resource)}`).join("; ");
+  return { admin: admin || undefined, permissions: listed || undefined, roles: namedRoles.join(",") || undefined };
+}
+
+function userJson(users: Users, { name, isAdmin, permissions: own, roles: granted }: User): JsonObject {
   const password = users.passwordVerifier(name) !== undefined;
   const accessKeys = users.accessKeys(name).map(({ id }) => ({ id, usable: users.accessKey(id) !== undefined }));
-  return { name, admin: isAdmin, permissions: all, password, accessKeys };
+  const tokens = users.tokens(name).map(({ id, description, expiresAtMs, permissions: only, isUsable }) => ({
+    ...{ id, description, expiresAtMs: expiresAtMs ?? null },
+    ...{ permissions: only?.map(permissionJson) ?? null, usable: isUsable },
+  }));
+  return { name, admin: isAdmin, roles: granted, permissions: own.map(permissionJson), password, accessKeys, tokens };
 }
 
 /** Clients may percent-encode characters of a name. */
-function nameOf({ names }: ApiCall): string {
-  const encoded = names[0] ?? "";
+export function nameOf({ names }: ApiCall, index = 0): string {
+  const encoded = names[index] ?? "";
   try {
     return decodeURIComponent(encoded).slice(0, 128);
   } catch (cause) {

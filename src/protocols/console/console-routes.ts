@@ -4,27 +4,30 @@
  * console/same-origin. Browsers can call them only from the node's own origin (`http/origin-guard.ts`). A GET never
  *     changes state.
  */
+import type { Authorizer } from "../../access/authorizer.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Store } from "../../coordination/store/store.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
-import type { ObjectStore, ObjectVersion } from "../../fs/objects/object-store.ts";
+import type { ObjectVersion } from "../../fs/objects/object-store.ts";
+import type { SqlServer } from "../../sql/contract/sql-session.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { fields, integer, oneOf, parseRequest, text } from "../api/fields.ts";
 import type { FileGuard } from "../api/file-guard.ts";
 import type { ApiRoute } from "../api/route.ts";
+import { OPERATE } from "../http/http-access.ts";
 import { type DevControl, devActions } from "./dev-control.ts";
 import { keyRoutes } from "./key-routes.ts";
 import { runRoutes } from "./run-routes.ts";
-import { type SqlRoutesOptions, sqlRoutes } from "./sql-routes.ts";
+import { sqlRoutes } from "./sql-routes.ts";
 
 export interface ConsoleRoutesOptions {
   readonly store?: Store | undefined;
   readonly service: TransactionService;
-  readonly objects?: ObjectStore | undefined;
+  readonly access: Authorizer;
   readonly guard?: FileGuard | undefined;
   readonly dev?: DevControl | undefined;
   /** Undefined on a node without SQL. */
-  readonly sql?: SqlRoutesOptions | undefined;
+  readonly sql?: SqlServer | undefined;
 }
 
 export interface VersionRow
@@ -36,26 +39,27 @@ const VERSIONS_MAX = 200;
 const pathFields = fields({ path: text });
 const devFields = fields({ action: oneOf(devActions), node: integer(1) });
 
-export function consoleRoutes({ store, service, objects, guard, dev, sql }: ConsoleRoutesOptions): readonly ApiRoute[] {
+export function consoleRoutes({ store, service, access, guard, dev, sql }: ConsoleRoutesOptions): readonly ApiRoute[] {
   return [
-    ...(store === undefined ? [] : keyRoutes(store)),
+    ...(store === undefined ? [] : keyRoutes(store, access)),
     ...runRoutes(service),
-    ...(objects === undefined ? [] : [versionsRoute(objects, guard)]),
+    ...(guard === undefined ? [] : [versionsRoute(guard)]),
     ...(dev === undefined ? [] : [devRoute(dev)]),
-    ...(sql === undefined ? [] : sqlRoutes(sql)),
+    ...(sql === undefined ? [] : sqlRoutes({ sql, access })),
   ];
 }
 
 /** Lists the versions of one file, newest first. */
-function versionsRoute(objects: ObjectStore, guard: FileGuard | undefined): ApiRoute {
+function versionsRoute(guard: FileGuard): ApiRoute {
   return {
     method: "POST",
     path: "console/versions",
-    handle: async ({ input, request }) => {
+    rule: "handler",
+    handle: async ({ input, request, principal }) => {
       const { path } = parseRequest(pathFields, input, "list the versions");
-      await guard?.check(request, [["s3:ListBucketVersions", path]]);
+      await guard.check(request, principal, [["s3:ListBucketVersions", path]]);
       const { bucket, key } = bucketAndPrefix("list the versions of", path);
-      const page = await objects.listVersions({ bucket, prefix: key, limit: VERSIONS_MAX });
+      const page = await guard.objects.listVersions({ bucket, prefix: key, limit: VERSIONS_MAX });
       const versions = page.versions
         .filter((one) => one.key === key)
         .map(
@@ -73,7 +77,7 @@ function devRoute(dev: DevControl): ApiRoute {
   return {
     method: "POST",
     path: "console/dev",
-    isLocal: true,
+    rule: OPERATE,
     handle: async ({ input }) => {
       const { action, node } = parseRequest(devFields, input, "control the node");
       if (dev.states[node] === undefined) {

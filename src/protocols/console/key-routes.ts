@@ -4,10 +4,15 @@
  *
  * Names are byte strings (one character per byte), as in the index, so that binary keys survive JSON.
  */
+
 import * as v from "valibot";
+import type { Authorizer } from "../../access/authorizer.ts";
+import { ALL_ETCD_KEYS } from "../../access/principal.ts";
 import type { FolderRow } from "../../coordination/store/folder-page.ts";
 import type { Lease } from "../../coordination/store/lease-table.ts";
+import { bytesOfName } from "../../coordination/store/record.ts";
 import type { Store } from "../../coordination/store/store.ts";
+import { prefixRange } from "../../keyspace/key-range.ts";
 import { fields, integerText, none, parseRequest, text } from "../api/fields.ts";
 import type { ApiRoute } from "../api/route.ts";
 
@@ -49,18 +54,21 @@ const LEASE_KEYS = 5;
 const LEASE_KEY_BYTES = 1_024;
 
 const pageFields = fields({
-  prefix: v.optional(text, ""),
+  prefix: v.optional(v.pipe(text, v.regex(/^[^\u0100-\uffff]*$/, "must have one character per byte")), ""),
   from: v.exactOptional(text),
   limit: v.exactOptional(integerText(1)),
 });
 
-export function keyRoutes(store: Store): readonly ApiRoute[] {
+export function keyRoutes(store: Store, access: Authorizer): readonly ApiRoute[] {
   return [
     {
       method: "GET",
       path: "console/keys",
-      handle: async ({ input }): Promise<KeyPage> => {
+      rule: "handler",
+      handle: async ({ input, principal }): Promise<KeyPage> => {
         const { prefix, from, limit = ROWS_MAX } = parseRequest(pageFields, input, "list the keys");
+        const keys = prefix === "" ? ALL_ETCD_KEYS : { type: "etcd" as const, ...prefixRange(bytesOfName(prefix)) };
+        access.require(principal, "read", keys, "list the keys");
         const page = store.folder({ prefix, from, limit: Math.min(limit, ROWS_MAX) });
         const { publishedRevision: revision, keyCount: total } = store;
         return { rows: page.rows.map(rowOf), next: page.next ?? null, revision, total };
@@ -69,6 +77,7 @@ export function keyRoutes(store: Store): readonly ApiRoute[] {
     {
       method: "GET",
       path: "console/leases",
+      rule: ["read", ALL_ETCD_KEYS],
       handle: async ({ input }): Promise<LeasePage> => {
         parseRequest(none, input, "list the leases");
         const { leases } = store;

@@ -5,11 +5,13 @@
  * console/cross-origin-status. This is the only route that consoles on the cluster's other nodes may read cross-origin.
  *     A page can therefore fail over when its own node dies, and no other origin can change anything.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Member, StatusResponse } from "../../coordination/messages.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { apiFailure, respondFailure } from "../api/api-error.ts";
+import { type HttpAccess, MONITOR } from "../http/http-access.ts";
 import { respondJson, respondText } from "../http/respond.ts";
 import type { Traffic } from "../request-metrics.ts";
 import type { DevControl } from "./dev-control.ts";
@@ -39,11 +41,13 @@ export interface NodeReportOptions {
 export class NodeReport {
   readonly #options: NodeReportOptions;
   readonly #observer: Observer;
+  readonly #http: HttpAccess;
   #usage = process.cpuUsage();
   #usageAtMs = performance.now();
   #cpu = 0;
 
-  constructor(options: NodeReportOptions, observer: Observer) {
+  constructor(options: NodeReportOptions, http: HttpAccess, observer: Observer) {
+    this.#http = http;
     this.#options = options;
     this.#observer = observer;
   }
@@ -55,10 +59,13 @@ export class NodeReport {
       return true;
     }
     const query = new URL(request.url ?? "", "http://node").searchParams;
-    this.#report(numberOf(query.get("second")), numberOf(query.get("event"))).then(
-      (report) => respondJson(response, 200, JSON.stringify(report, bigintAsString)),
-      (error: unknown) => respondFailure(response, apiFailure(error, path, this.#observer)),
-    );
+    this.#http
+      .authorize(request, MONITOR, "read the node's status")
+      .then(() => this.#report(numberOf(query.get("second")), numberOf(query.get("event"))))
+      .then(
+        (report) => respondJson(response, 200, JSON.stringify(report, bigintAsString)),
+        (error: unknown) => respondFailure(response, apiFailure(error, path, this.#observer)),
+      );
     return true;
   }
 

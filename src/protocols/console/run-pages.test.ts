@@ -1,6 +1,8 @@
 /** The page of one saga run or job reads only the end of its journal or log. */
+
 import type { IncomingMessage } from "node:http";
 import { expect, test } from "vitest";
+import { NODE } from "../../access/principal.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import { textValues } from "../../database/value-codec.ts";
 import { key, pack } from "../../mapreduce/cluster/job-rows.ts";
@@ -50,7 +52,7 @@ test.each([
   const route = routes.find(({ path }) => path === "console/sagas/{}");
   const { signal } = new AbortController();
   const call = { names: [encodeURIComponent(id)], input: {}, request: {} as IncomingMessage, signal };
-  const page = (await rig.until(Promise.resolve(route?.handle(call)))) as SagaRun;
+  const page = (await rig.until(Promise.resolve(route?.handle({ ...call, principal: NODE })))) as SagaRun;
   expect([page.timeline.length, page.isTruncated]).toEqual([shown, isTruncated]);
   expect(page.timeline.at(-1)).toMatchObject({ path: `schritt ${count - 1}`, state: "done" });
 });

@@ -1,6 +1,8 @@
 /** The console reads the rows of sagas in the node's own process, and any client can write them. */
+
 import type { IncomingMessage } from "node:http";
 import { expect, test } from "vitest";
+import { NODE } from "../../access/principal.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
@@ -63,7 +65,11 @@ test("garbage in a row of a saga fails at most the request that reads it", async
       );
       const routes = runRoutes(damaged.gateway, { ...ports, clock: damaged.link.clock });
       for (const route of routes.filter(({ path }) => path.startsWith("console/sagas"))) {
-        const answer = route.handle({ ...call, input: inputs[route.path.split("/").at(-1) ?? ""] ?? {} });
+        const answer = route.handle({
+          ...call,
+          principal: NODE,
+          input: inputs[route.path.split("/").at(-1) ?? ""] ?? {},
+        });
         // The API turns every other error into a response.
         const failure = await damaged.until(
           answer.then(

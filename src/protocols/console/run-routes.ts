@@ -1,5 +1,7 @@
 /** The console's routes for jobs and sagas, equivalent to `althing job` and `althing saga`. */
+
 import * as v from "valibot";
+import { ANY } from "../../access/principal.ts";
 import { type Database, openDatabase } from "../../database/database.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
@@ -72,6 +74,7 @@ function jobRoutes(jobStore: JobStore): readonly ApiRoute[] {
     {
       method: "GET",
       path: "console/jobs",
+      rule: ["read", { type: "queue", name: ANY }],
       handle: async ({ input }) => {
         const { limit = JOBS_MAX } = parseRequest(jobsFields, input, "list the jobs");
         return { jobs: (await jobStore.list(Math.min(limit, JOBS_MAX))).map(jobOf) };
@@ -80,6 +83,7 @@ function jobRoutes(jobStore: JobStore): readonly ApiRoute[] {
     {
       method: "GET",
       path: "console/jobs/{}",
+      rule: ["read", { type: "queue", name: ANY }],
       handle: async (call) => {
         const id = nameOf(call);
         parseRequest(none, call.input, "get the job");
@@ -96,6 +100,7 @@ function jobRoutes(jobStore: JobStore): readonly ApiRoute[] {
     {
       method: "POST",
       path: "console/jobs/{}/cancel",
+      rule: ["cancel", { type: "queue", name: ANY }],
       handle: async (call) => {
         parseRequest(none, call.input, "cancel the job");
         await jobStore.cancel(nameOf(call));
@@ -116,6 +121,7 @@ function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): reado
   const change = <T>(path: string, schema: Schema<T>, work: (run: Run, given: T) => Promise<void>): ApiRoute => ({
     method: "POST",
     path: `console/sagas/{}/${path}`,
+    rule: ["signal", { type: "saga", name: ANY }],
     handle: async (call) => {
       const given = parseRequest(schema, call.input, `${path} the run`);
       await work(engine().run(nameOf(call)), given);
@@ -126,6 +132,7 @@ function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): reado
     {
       method: "GET",
       path: "console/sagas",
+      rule: ["read", { type: "saga", name: ANY }],
       handle: async ({ input }): Promise<SagaPage> => {
         const { from, status } = parseRequest(runsFields, input, "list the runs");
         return await runsFrom(engine(), from, status);
@@ -134,6 +141,7 @@ function sagaRoutes(db: Database, ports: Pick<Ports, "clock" | "random">): reado
     {
       method: "GET",
       path: "console/sagas/{}",
+      rule: ["read", { type: "saga", name: ANY }],
       handle: async (call): Promise<SagaRun> => {
         parseRequest(none, call.input, "get the run");
         const id = nameOf(call);

@@ -1,24 +1,24 @@
 import type { IncomingMessage } from "node:http";
 import { expect, test, vi } from "vitest";
-import type { Users } from "../../access/users.ts";
+import { NODE, type Principal } from "../../access/principal.ts";
+import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { MemoryServer } from "../../sql/session/testing/memory-server.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
 import { type SqlOutcome, type SqlOutline, sqlRoutes } from "./sql-routes.ts";
 
 const memory = new MemoryServer();
+const { access, addUser } = memoryAccess();
 
 function call(
   method: "GET" | "POST",
   input: object,
-  options: { readonly users?: Users; readonly trustsLocal?: boolean; readonly signal?: AbortSignal } = {},
+  options: { readonly principal?: Principal; readonly signal?: AbortSignal } = {},
 ): Promise<unknown> {
-  const route = sqlRoutes({ sql: memory.server, users: options.users, trustsLocal: options.trustsLocal ?? true }).find(
-    (one) => one.method === method,
-  );
+  const route = sqlRoutes({ sql: memory.server, access }).find((one) => one.method === method);
   const signal = options.signal ?? new AbortController().signal;
   return memory.until(
-    route?.handle({ names: [], input, signal, request: {} as IncomingMessage }) ??
+    route?.handle({ names: [], input, signal, principal: options.principal ?? NODE, request: {} as IncomingMessage }) ??
       Promise.reject(new Error("no route")),
   );
 }
@@ -94,14 +94,17 @@ test("aborting the request cancels the statement", async () => {
   expect(await outcome).toMatchObject({ failure: { sqlState: "57014" } });
 });
 
-test("console/sql-without-password access is denied if a PostgreSQL connection would need a password", async () => {
-  const known: object[] = [];
-  const refresh = async (): Promise<void> => void known.push({ name: "ann" }); // this node is behind
-  const users = { refresh, list: () => known, passwordVerifier: () => "SCRAM-SHA-256$…" } as unknown as Users;
-  for (const input of [{ users }, { trustsLocal: false }]) {
-    await expect(call("GET", {}, input)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
-    await expect(call("POST", { text: "select 1" }, input)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
-  }
+test("console/sql-as-caller: a session has the caller's name and permissions", async () => {
+  const resource = { type: "database", name: "althing" } as const;
+  const reader = await addUser("ann", { actions: ["connect", "read"], resource });
+  expect(await call("GET", {}, reader)).toMatchObject({ databases: ["althing"] });
+  expect(await call("POST", { text: "select current_user; create table of_ann (n int)" }, reader)).toMatchObject({
+    results: [{ rows: [["ann"]] }],
+    failure: { sqlState: "42501" },
+  });
+  const stranger = await addUser("bo");
+  await expect(call("GET", {}, stranger)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+  await expect(call("POST", { text: "select 1" }, stranger)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
 });
 
 test("one row with many long values stays within the size limit (console/sql-result-limit)", async () => {

@@ -1,24 +1,24 @@
 /**
  * The console's SQL routes. Each request runs in its own session, like `psql -c`.
  *
- * console/sql-without-password. These routes are available only if a PostgreSQL connection would need no password.
+ * console/sql-as-caller. The session has the permissions of the caller, as a PostgreSQL connection would.
  * console/sql-result-limit. A response has at most `ROWS_MAX` rows and about `BYTES_MAX` bytes, regardless of the
  *     result size.
  */
 import * as v from "valibot";
-import { hasPasswords, type Users } from "../../access/users.ts";
+import type { Authorizer } from "../../access/authorizer.ts";
+import { isUser, type Principal } from "../../access/principal.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { RelationOutline } from "../../sql/contract/outline.ts";
 import type { RowsResult, SqlResult, SqlServer, SqlSession } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { fields, parseRequest, text } from "../api/fields.ts";
 import type { ApiRoute } from "../api/route.ts";
+import { SessionPermissions } from "../pg/sql-permissions.ts";
 
 export interface SqlRoutesOptions {
   readonly sql: SqlServer;
-  readonly users?: Users | undefined;
-  /** True if local clients need no password while no user has one. */
-  readonly trustsLocal: boolean;
+  readonly access: Authorizer;
 }
 
 export interface SqlOutline {
@@ -66,34 +66,31 @@ const RELATIONS_MAX = 1_000;
 const outlineFields = fields({ database: v.optional(text, "althing") });
 const runFields = fields({ database: v.optional(text, "althing"), text });
 
-export function sqlRoutes({ sql, users, trustsLocal }: SqlRoutesOptions): readonly ApiRoute[] {
-  const check = async (): Promise<void> => {
-    if (trustsLocal && !(await hasPasswords(users))) return;
-    const reason = trustsLocal
-      ? "this cluster requires passwords, which the console does not support"
-      : "this port is reachable from other machines";
-    throw new AlthingError("ACCESS_DENIED", `Cannot use SQL here: ${reason}; use psql or \`npx althing sql\``);
-  };
+export function sqlRoutes({ sql, access }: SqlRoutesOptions): readonly ApiRoute[] {
   return [
     {
       method: "GET",
       path: "console/sql",
-      isLocal: true,
-      handle: async ({ input }): Promise<SqlOutline> => {
-        const { database } = parseRequest(outlineFields, input, "list the tables");
-        await check();
-        return await outline(sql, database);
+      rule: "handler",
+      handle: async ({ input, principal }): Promise<SqlOutline> => {
+        const { database: name } = parseRequest(outlineFields, input, "list the tables");
+        for (const action of ["connect", "read"] as const)
+          access.require(principal, action, { type: "database", name }, "list the tables");
+        const found = await outline(sql, name);
+        const mayConnect = (one: string): boolean =>
+          access.allow(principal, "connect", { type: "database", name: one });
+        return { ...found, databases: found.databases.filter(mayConnect) };
       },
     },
     {
       method: "POST",
       path: "console/sql",
-      isLocal: true,
+      rule: "handler",
       carriesData: true,
-      handle: async ({ input, signal }): Promise<SqlOutcome> => {
+      handle: async ({ input, signal, principal }): Promise<SqlOutcome> => {
         const request = parseRequest(runFields, input, "run the statements");
-        await check();
-        return await run(sql, request, signal);
+        access.require(principal, "connect", { type: "database", name: request.database }, "run the statements");
+        return await run({ sql, access }, principal, request, signal);
       },
     },
   ];
@@ -112,7 +109,8 @@ async function outline(sql: SqlServer, database: string): Promise<SqlOutline> {
 
 /** Runs the statements. Aborting the request cancels the running statement. */
 async function run(
-  sql: SqlServer,
+  { sql, access }: SqlRoutesOptions,
+  principal: Principal,
   { database, text }: { readonly database: string; readonly text: string },
   signal: AbortSignal,
 ): Promise<SqlOutcome> {
@@ -124,9 +122,12 @@ async function run(
   let session: SqlSession | undefined;
   const cancel = (): void => session?.cancel();
   signal.addEventListener("abort", cancel);
+  const permissions = new SessionPermissions(access, principal, database); // console/sql-as-caller
+  const stopWatching = permissions.watch(() => void session?.close());
   try {
     session = await sql.open({
-      user: "althing",
+      user: isUser(principal) ? principal.user : "althing",
+      permissions,
       database,
       settings: new Map([["application_name", "console"]]),
       listener: {
@@ -148,6 +149,7 @@ async function run(
     const { message, sqlState, fields } = error;
     failure = { sqlState, message, detail: fields.detail, hint: fields.hint, position: fields.position };
   } finally {
+    stopWatching();
     signal.removeEventListener("abort", cancel);
     await session?.close();
   }

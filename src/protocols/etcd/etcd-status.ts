@@ -35,7 +35,8 @@ const translations: Readonly<Record<ErrorCode, Translation>> = {
   REQUEST_INVALID: withOwnMessage(grpcCode.invalidArgument),
   REQUEST_TOO_LARGE: etcdErrors.REQUEST_TOO_LARGE,
   VALUE_TOO_DEEP: withOwnMessage(grpcCode.invalidArgument),
-  ACCESS_DENIED: withOwnMessage(grpcCode.permissionDenied),
+  UNAUTHENTICATED: etcdErrors.AUTH_TOKEN_INVALID,
+  ACCESS_DENIED: etcdErrors.PERMISSION_DENIED,
   NOT_FOUND: withOwnMessage(grpcCode.notFound),
   CONFLICT: withOwnMessage(grpcCode.failedPrecondition),
   ALREADY_EXISTS: withOwnMessage(grpcCode.alreadyExists),
@@ -66,7 +67,10 @@ export function statusOf(error: unknown): GrpcStatus {
   if (error instanceof AssertionError) throw error;
   if (isCoreError(error)) {
     const { grpc, text } = translations[error.code];
-    return grpcStatus(grpc, text ?? error.message);
+    const status = grpcStatus(grpc, text ?? error.message);
+    return error.code === "UNAUTHENTICATED" || error.code === "ACCESS_DENIED"
+      ? { ...status, detail: error.message }
+      : status;
   }
   if (error instanceof BytesError)
     return grpcStatus(grpcCode.internal, `grpc: error unmarshalling request: ${error.message}`);

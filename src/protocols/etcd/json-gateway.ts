@@ -6,7 +6,9 @@
  * In a stream of responses, each line is a `{"result":...}`. If the stream fails after the first one, the last line is
  * an `{"error":...}`.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Client } from "../../access/authenticator.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import { BytesError, concatBytes } from "../../base/bytes.ts";
 import { isExclusive } from "../../base/exclusive-memory.ts";
@@ -26,6 +28,8 @@ import { type GrpcStatus, grpcStatus } from "../grpc/status.ts";
 import { type StatusMapper, unchangedStatus } from "../grpc/status-mapping.ts";
 import { readBody } from "../http/request-body.ts";
 import { respondJson, respondJsonChunks, respondText } from "../http/respond.ts";
+import type { TrustedProxies } from "../http/trusted-proxies.ts";
+import { httpClientOf } from "../request-credentials.ts";
 import { statusOf } from "./etcd-status.ts";
 import { httpStatusOfGrpc } from "./http-status.ts";
 import { jsonInSlices, UNSLICED_BYTES_MAX } from "./json-response.ts";
@@ -54,6 +58,8 @@ export interface JsonGatewayOptions {
    */
   readonly unreadMs?: number;
   readonly observer: Observer;
+  /** For the client's address in the audit log. Default: none. */
+  readonly proxies?: TrustedProxies;
   /** Changes the status of failed calls. Default: statuses stay as they are. */
   readonly mapStatus?: StatusMapper;
   /** The background lane of the node, which converts large responses. */
@@ -221,6 +227,10 @@ class HttpUnary implements UnaryCall {
     this.#options = options;
   }
 
+  get client(): Client {
+    return httpClientOf(this.#response.req, this.#options.proxies);
+  }
+
   onCancel(callback: () => void): void {
     this.#response.once("close", () => {
       if (!this.#hasResponded) callback();
@@ -378,6 +388,10 @@ class HttpStream implements StreamCall {
       this.#guard(() => this.#handler?.cancel());
       for (const cancel of this.#cancels) this.#guard(cancel);
     });
+  }
+
+  get client(): Client {
+    return httpClientOf(this.#request, this.#options.proxies);
   }
 
   onCancel(callback: () => void): void {

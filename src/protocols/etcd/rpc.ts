@@ -240,8 +240,3 @@ export function onStream(status: GrpcStatus): GrpcStatus {
   );
   return grpcStatus(status.code, text);
 }
-
-/** A method that always fails with this status. */
-export function failing(code: Parameters<typeof grpcStatus>[0], text: string): Method {
-  return { type: "unary", handle: (_, context) => context.fail(grpcStatus(code, text)) };
-}

@@ -1,16 +1,19 @@
 /**
- * etcd's services as one table: each RPC with its messages and its paths in the JSON gateway, if any. The gRPC server
- * and the gateway are both built from this table, so they cannot differ.
+ * etcd's services as one table: each RPC with its messages, its access rule and its paths in the JSON gateway, if any.
+ * The gRPC server and the gateway are both built from this table, so they cannot differ.
  * Source  rpc.proto, v3lock.proto and v3election.proto of etcd 3.4 (names and `google.api.http` paths).
  */
-import type { Message } from "../../base/protobuf.ts";
+import type { Authenticator } from "../../access/authenticator.ts";
+import type { ActionOn } from "../../access/principal.ts";
 import type { Coordination } from "../../coordination/coordination.ts";
+import { EtcdError } from "../../coordination/etcd-error.ts";
 import * as m from "../../coordination/messages.ts";
-import type { CallOptions } from "../../group/handle.ts";
 import type { Method, Services } from "../grpc/method.ts";
-import { authService } from "./auth.ts";
-import type { AnyMessage, JsonGatewayRoute } from "./json-gateway.ts";
-import { inOrder, serverStream, unary, unaryBytes, unaryLarge } from "./rpc.ts";
+import { authRpcs } from "./auth-rpcs.ts";
+import { type EtcdCaller, etcdKeys } from "./etcd-caller.ts";
+import { call, isAuthenticated, RpcGuard, type RpcOptions, type Rpcs, type Rule, rpc } from "./guarded-rpc.ts";
+import type { JsonGatewayRoute } from "./json-gateway.ts";
+import { inOrder, serverStream, unaryBytes, unaryLarge } from "./rpc.ts";
 import { watchMethod } from "./watch-method.ts";
 
 /**
@@ -20,7 +23,7 @@ import { watchMethod } from "./watch-method.ts";
 export interface EtcdBackend {
   readonly kv: Pick<Coordination["kv"], "rangeBytes" | "putBytes" | "deleteRangeBytes" | "txnBytes" | "compact">;
   readonly watches: Pick<Coordination["watches"], "open">;
-  readonly leases: Pick<Coordination["leases"], "grant" | "revoke" | "keepAlive" | "timeToLive" | "list">;
+  readonly leases: Pick<Coordination["leases"], "grant" | "revoke" | "keepAlive" | "timeToLive" | "list" | "find">;
   readonly locks: Pick<Coordination["locks"], "lock" | "unlock">;
   readonly elections: Pick<Coordination["elections"], "campaign" | "proclaim" | "leader" | "observe" | "resign">;
   readonly cluster: Pick<Coordination["cluster"], "list" | "add" | "remove" | "update" | "promote">;
@@ -30,194 +33,284 @@ export interface EtcdBackend {
   >;
 }
 
-interface Rpc extends JsonGatewayRoute {
-  /** Paths in the JSON gateway, without their prefix `/v3`. */
-  readonly paths: readonly string[];
-}
-
-/** The RPCs of one service, by method name. */
-type Rpcs = Readonly<Record<string, Rpc>>;
-
 export interface EtcdServices {
   readonly services: Services;
   readonly routes: ReadonlyMap<string, JsonGatewayRoute>;
 }
 
 /** All of etcd's services, implemented by `backend`. */
-export function etcdServices(backend: EtcdBackend): EtcdServices {
+export function etcdServices(backend: EtcdBackend, authenticator: Authenticator): EtcdServices {
   const services: Record<string, Record<string, Method>> = {};
   const routes = new Map<string, JsonGatewayRoute>();
+  const guard = new RpcGuard(authenticator, backend.leases);
+  const header = async (): Promise<m.ResponseHeader | undefined> =>
+    (await backend.cluster.list({ linearizable: false })).header;
   const all: Readonly<Record<string, Rpcs>> = {
     "etcdserverpb.KV": kvRpcs(backend),
-    "etcdserverpb.Watch": { Watch: rpc(m.WatchRequest, m.WatchResponse, watchMethod(backend.watches), ["/watch"]) },
+    "etcdserverpb.Watch": watchRpcs(backend),
     "etcdserverpb.Lease": leaseRpcs(backend),
     "etcdserverpb.Cluster": clusterRpcs(backend),
     "etcdserverpb.Maintenance": maintenanceRpcs(backend),
+    "etcdserverpb.Auth": authRpcs(authenticator, header),
     "v3lockpb.Lock": lockRpcs(backend),
     "v3electionpb.Election": electionRpcs(backend),
   };
   for (const [service, rpcs] of Object.entries(all)) {
-    for (const [name, { paths, ...route }] of Object.entries(rpcs)) {
-      (services[service] ??= {})[name] = route.method;
-      for (const path of paths) routes.set(path, route);
+    for (const [name, one] of Object.entries(rpcs)) {
+      const method = guard.methodOf(one);
+      (services[service] ??= {})[name] = method;
+      for (const path of one.paths) routes.set(path, { method, request: one.request, response: one.response });
     }
   }
-  const auth = authService(async () => (await backend.cluster.list({ linearizable: false })).header);
-  for (const [path, name] of authPaths) {
-    const method = auth[name];
-    if (method === undefined) continue;
-    // Names and passwords are not read, because the response does not depend on them.
-    routes.set(path, { method, request: untyped(m.AuthStatusRequest), response: untyped(m.AuthStatusResponse) });
-  }
-  return { services: { ...services, "etcdserverpb.Auth": auth }, routes };
+  return { services, routes };
 }
 
-const authPaths: readonly (readonly [string, string])[] = [
-  ["/auth/enable", "AuthEnable"],
-  ["/auth/disable", "AuthDisable"],
-  ["/auth/status", "AuthStatus"],
-  ["/auth/authenticate", "Authenticate"],
-  ["/auth/user/add", "UserAdd"],
-  ["/auth/user/get", "UserGet"],
-  ["/auth/user/list", "UserList"],
-  ["/auth/user/delete", "UserDelete"],
-  ["/auth/user/changepw", "UserChangePassword"],
-  ["/auth/user/grant", "UserGrantRole"],
-  ["/auth/user/revoke", "UserRevokeRole"],
-  ["/auth/role/add", "RoleAdd"],
-  ["/auth/role/get", "RoleGet"],
-  ["/auth/role/list", "RoleList"],
-  ["/auth/role/delete", "RoleDelete"],
-  ["/auth/role/grant", "RoleGrantPermission"],
-  ["/auth/role/revoke", "RoleRevokePermission"],
-];
-
-/** The gateway needs the fields of a message only. The types were checked where the RPC was declared. */
-function untyped(message: unknown): AnyMessage {
-  return message as AnyMessage;
+/** A rule about keys or leases. It is skipped for a caller that may use them all. */
+function onKeys<Request>(rule: (caller: EtcdCaller, request: Request) => boolean): Rule<Request> {
+  return (caller, request) => caller.isUnrestricted || rule(caller, request());
 }
 
-function rpc(request: unknown, response: unknown, method: Method, paths: readonly string[]): Rpc {
-  return { method, request: untyped(request), response: untyped(response), paths };
+function onCluster(action: ActionOn<"cluster">): Rule<unknown> {
+  return (caller) => caller.mayAdminister(action);
 }
 
-/** An RPC with one request and one response. */
-function call<Request, RequestIn, Response, ResponseIn>(
-  request: Message<Request, RequestIn>,
-  response: Message<Response, ResponseIn>,
-  handle: (request: Request, options: CallOptions) => Promise<ResponseIn>,
-  ...paths: readonly string[]
-): Rpc {
-  return rpc(request, response, unary(request, response, handle), paths);
-}
-
-/** An RPC with one request and a stream of responses. */
-function stream<Request, RequestIn, Response, ResponseIn>(
-  request: Message<Request, RequestIn>,
-  response: Message<Response, ResponseIn>,
-  handle: (request: Request, options: CallOptions) => AsyncIterable<ResponseIn>,
-  ...paths: readonly string[]
-): Rpc {
-  return rpc(request, response, serverStream(request, response, handle), paths);
-}
+const isLocal = (): boolean => true;
 
 function kvRpcs({ kv }: EtcdBackend): Rpcs {
-  const range = unaryBytes((bytes, done, headroom, admit) => kv.rangeBytes(bytes, done, headroom, admit));
-  const put = unaryBytes((bytes, done, headroom) => kv.putBytes(bytes, done, headroom));
-  const deletion = unaryLarge(m.DeleteRangeRequest, (q, o, responder) => kv.deleteRangeBytes(q, o, responder));
-  const txn = unaryLarge(m.TxnRequest, (q, o, responder) => kv.txnBytes(q, o, responder));
   return {
-    Range: rpc(m.RangeRequest, m.RangeResponse, range, ["/kv/range"]),
-    Put: rpc(m.PutRequest, m.PutResponse, put, ["/kv/put"]),
-    DeleteRange: rpc(m.DeleteRangeRequest, m.DeleteRangeResponse, deletion, ["/kv/deleterange"]),
-    Txn: rpc(m.TxnRequest, m.TxnResponse, txn, ["/kv/txn"]),
-    Compact: call(m.CompactionRequest, m.CompactionResponse, (q, o) => kv.compact(q, o), "/kv/compaction"),
+    Range: rpc(
+      m.RangeRequest,
+      m.RangeResponse,
+      {
+        paths: ["/kv/range"],
+        rule: onKeys((caller, q) => caller.may("read", etcdKeys(q))),
+        isLocal: (request) => request().serializable,
+      },
+      unaryBytes((bytes, done, headroom, admit) => kv.rangeBytes(bytes, done, headroom, admit)),
+    ),
+    Put: rpc(
+      m.PutRequest,
+      m.PutResponse,
+      { paths: ["/kv/put"], rule: onKeys((caller, q) => caller.mayPut(q)) },
+      unaryBytes((bytes, done, headroom) => kv.putBytes(bytes, done, headroom)),
+    ),
+    DeleteRange: rpc(
+      m.DeleteRangeRequest,
+      m.DeleteRangeResponse,
+      { paths: ["/kv/deleterange"], rule: onKeys((caller, q) => caller.mayDelete(q)) },
+      unaryLarge(m.DeleteRangeRequest, (q, o, responder) => kv.deleteRangeBytes(q, o, responder)),
+    ),
+    Txn: rpc(
+      m.TxnRequest,
+      m.TxnResponse,
+      { paths: ["/kv/txn"], rule: onKeys((caller, q) => caller.isAuthenticated && caller.mayRun(q)) },
+      unaryLarge(m.TxnRequest, (q, o, responder) => kv.txnBytes(q, o, responder)),
+    ),
+    // It deletes the history of all keys.
+    Compact: call(
+      m.CompactionRequest,
+      m.CompactionResponse,
+      { paths: ["/kv/compaction"], rule: (caller) => caller.mayUseAll("write") || caller.mayAdminister("operate") },
+      (q, o, caller) => caller.audited("admin", "etcd.compact", String(q.revision), () => kv.compact(q, o)),
+    ),
   };
 }
 
+function watchRpcs({ watches }: EtcdBackend): Rpcs {
+  const options = { paths: ["/watch"], rule: isAuthenticated }; // each watcher is checked when it is created
+  return { Watch: rpc(m.WatchRequest, m.WatchResponse, options, (caller) => watchMethod(watches, caller)) };
+}
+
 function leaseRpcs({ leases }: EtcdBackend): Rpcs {
-  const keepAlive = inOrder(m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse, (q, o) => leases.keepAlive(q, o));
+  const paths = (name: string): readonly string[] => [`/lease/${name}`, `/kv/lease/${name}`];
+  const keepAlive = (caller: EtcdCaller): Method =>
+    inOrder(m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse, async (q, o) => {
+      if (!caller.mayUseLease(q.id, "write")) {
+        await caller.access.whenCurrent(caller.principal, false); // another node may have just granted the lease
+        const exists = leases.find(q.id) !== undefined;
+        if (exists && !caller.mayUseLease(q.id, "write")) throw caller.denial();
+      }
+      return await leases.keepAlive(q, o);
+    });
   return {
-    LeaseGrant: call(m.LeaseGrantRequest, m.LeaseGrantResponse, (q, o) => leases.grant(q, o), "/lease/grant"),
+    LeaseGrant: call(
+      m.LeaseGrantRequest,
+      m.LeaseGrantResponse,
+      { paths: ["/lease/grant"], rule: (caller) => caller.mayGrantLeases },
+      (q, o, caller) => leases.grant(q, o, caller.leaseOwner),
+    ),
     LeaseRevoke: call(
       m.LeaseRevokeRequest,
       m.LeaseRevokeResponse,
-      (q, o) => leases.revoke(q, o),
-      "/lease/revoke",
-      "/kv/lease/revoke",
+      { paths: paths("revoke"), rule: onKeys((caller, q) => caller.mayUseLease(q.id, "write")) },
+      async (q, o, caller) => {
+        // Otherwise another user could grant a lease with this id between the check and the revocation.
+        if (!caller.mayUseAll("write") && leases.find(q.id) === undefined) throw new EtcdError("LEASE_NOT_FOUND");
+        return await leases.revoke(q, o);
+      },
     ),
-    LeaseKeepAlive: rpc(m.LeaseKeepAliveRequest, m.LeaseKeepAliveResponse, keepAlive, ["/lease/keepalive"]),
+    LeaseKeepAlive: rpc(
+      m.LeaseKeepAliveRequest,
+      m.LeaseKeepAliveResponse,
+      { paths: ["/lease/keepalive"], rule: (caller) => caller.mayGrantLeases },
+      keepAlive,
+    ),
     LeaseTimeToLive: call(
       m.LeaseTimeToLiveRequest,
       m.LeaseTimeToLiveResponse,
+      {
+        paths: paths("timetolive"),
+        rule: (caller, request) => {
+          if (caller.mayUseAll("read")) return true;
+          const { id, keys } = request();
+          return caller.mayUseLease(id, keys ? "read" : undefined);
+        },
+      },
       (q, o) => leases.timeToLive(q, o),
-      "/lease/timetolive",
-      "/kv/lease/timetolive",
     ),
     LeaseLeases: call(
       m.LeaseLeasesRequest,
       m.LeaseLeasesResponse,
-      (_, o) => leases.list(o),
-      "/lease/leases",
-      "/kv/lease/leases",
+      { paths: paths("leases"), rule: isAuthenticated },
+      (_, o, caller) => leases.list(o, caller.mayUseAll("read") ? undefined : caller.leaseOwner),
     ),
   };
 }
 
 function clusterRpcs({ cluster }: EtcdBackend): Rpcs {
-  const path = "/cluster/member";
+  const change = (name: string): RpcOptions<unknown> => ({
+    paths: [`/cluster/member/${name}`],
+    rule: onCluster("members"),
+  });
   return {
-    MemberAdd: call(m.MemberAddRequest, m.MemberAddResponse, (q, o) => cluster.add(q, o), `${path}/add`),
-    MemberRemove: call(m.MemberRemoveRequest, m.MemberRemoveResponse, (q, o) => cluster.remove(q, o), `${path}/remove`),
-    MemberUpdate: call(m.MemberUpdateRequest, m.MemberUpdateResponse, (q, o) => cluster.update(q, o), `${path}/update`),
-    MemberList: call(m.MemberListRequest, m.MemberListResponse, (q, o) => cluster.list(q, o), `${path}/list`),
-    MemberPromote: call(
-      m.MemberPromoteRequest,
-      m.MemberPromoteResponse,
-      (q, o) => cluster.promote(q, o),
-      `${path}/promote`,
+    MemberAdd: call(m.MemberAddRequest, m.MemberAddResponse, change("add"), (q, o, caller) =>
+      caller.audited("membership", "member.add", q.peerUrls.join(","), () => cluster.add(q, o)),
+    ),
+    MemberRemove: call(m.MemberRemoveRequest, m.MemberRemoveResponse, change("remove"), (q, o, caller) =>
+      caller.audited("membership", "member.remove", String(q.id), () => cluster.remove(q, o)),
+    ),
+    MemberUpdate: call(m.MemberUpdateRequest, m.MemberUpdateResponse, change("update"), (q, o, caller) =>
+      caller.audited("membership", "member.update", String(q.id), () => cluster.update(q, o)),
+    ),
+    // Clients discover the endpoints with it.
+    MemberList: call(
+      m.MemberListRequest,
+      m.MemberListResponse,
+      { paths: ["/cluster/member/list"], rule: isAuthenticated, isLocal },
+      (q, o) => cluster.list(q, o),
+    ),
+    MemberPromote: call(m.MemberPromoteRequest, m.MemberPromoteResponse, change("promote"), (q, o, caller) =>
+      caller.audited("membership", "member.promote", String(q.id), () => cluster.promote(q, o)),
     ),
   };
 }
 
 function maintenanceRpcs({ maintenance }: EtcdBackend): Rpcs {
-  const path = "/maintenance";
+  const paths = (name: string): readonly string[] => [`/maintenance/${name}`];
+  const readsAll: Rule<unknown> = (caller) => caller.mayUseAll("read") || caller.mayAdminister("operate");
+  const isQuery = ({ action }: m.AlarmRequest): boolean => action === m.AlarmAction.GET;
   return {
-    Alarm: call(m.AlarmRequest, m.AlarmResponse, (q, o) => maintenance.alarm(q, o), `${path}/alarm`),
-    Status: call(m.StatusRequest, m.StatusResponse, () => maintenance.status(), `${path}/status`),
-    Defragment: call(m.DefragmentRequest, m.DefragmentResponse, () => maintenance.defragment(), `${path}/defragment`),
+    Alarm: call(
+      m.AlarmRequest,
+      m.AlarmResponse,
+      {
+        paths: paths("alarm"),
+        rule: (caller, request) => (isQuery(request()) ? caller.isAuthenticated : caller.mayAdminister("operate")),
+        isLocal: (request) => isQuery(request()),
+      },
+      (q, o, caller) =>
+        isQuery(q)
+          ? maintenance.alarm(q, o)
+          : caller.audited("admin", "alarm.change", String(q.memberId), () => maintenance.alarm(q, o)),
+    ),
+    Status: call(m.StatusRequest, m.StatusResponse, { paths: paths("status"), rule: isAuthenticated, isLocal }, () =>
+      maintenance.status(),
+    ),
+    Defragment: call(
+      m.DefragmentRequest,
+      m.DefragmentResponse,
+      { paths: paths("defragment"), rule: onCluster("operate"), isLocal },
+      (_, __, caller) => caller.audited("admin", "etcd.defragment", undefined, () => maintenance.defragment()),
+    ),
     // etcd gives HashKV the same path as Hash, and Hash wins there. So HashKV has none here.
-    Hash: call(m.HashRequest, m.HashResponse, (_, o) => maintenance.hash(o), `${path}/hash`),
-    HashKV: call(m.HashKVRequest, m.HashKVResponse, (q, o) => maintenance.hashKv(q, o)),
-    Snapshot: stream(
+    Hash: call(m.HashRequest, m.HashResponse, { paths: paths("hash"), rule: readsAll, isLocal }, (_, o) =>
+      maintenance.hash(o),
+    ),
+    HashKV: call(m.HashKVRequest, m.HashKVResponse, { paths: [], rule: readsAll, isLocal }, (q, o) =>
+      maintenance.hashKv(q, o),
+    ),
+    // A snapshot also contains the users and their password verifiers.
+    Snapshot: rpc(
       m.SnapshotRequest,
       m.SnapshotResponse,
-      ({ own }, o) => (own ? maintenance.snapshot(o) : maintenance.etcdSnapshot(o)),
-      `${path}/snapshot`,
+      { paths: paths("snapshot"), rule: onCluster("backup") },
+      ({ access, principal }) =>
+        serverStream(m.SnapshotRequest, m.SnapshotResponse, ({ own }, o) => {
+          access.record(principal, { category: "admin", action: "etcd.snapshot", outcome: "success" });
+          return own ? maintenance.snapshot(o) : maintenance.etcdSnapshot(o);
+        }),
     ),
     MoveLeader: call(
       m.MoveLeaderRequest,
       m.MoveLeaderResponse,
-      (q, o) => maintenance.moveLeader(q, o),
-      `${path}/transfer-leadership`,
+      { paths: paths("transfer-leadership"), rule: onCluster("operate") },
+      (q, o, caller) => caller.audited("admin", "leader.move", String(q.targetId), () => maintenance.moveLeader(q, o)),
     ),
   };
 }
 
+/** A waiter reads the keys of the earlier ones, and writes its own. */
+const mayEnterQueue: Rule<{ readonly name: Uint8Array; readonly lease: bigint }> = onKeys(
+  (caller, { name, lease }) =>
+    caller.mayUseQueue("read", name) && caller.mayUseQueue("write", name) && caller.mayUseLease(lease),
+);
+
 function lockRpcs({ locks }: EtcdBackend): Rpcs {
   return {
-    Lock: call(m.LockRequest, m.LockResponse, (q, o) => locks.lock(q, o), "/lock/lock"),
-    Unlock: call(m.UnlockRequest, m.UnlockResponse, (q, o) => locks.unlock(q, o), "/lock/unlock"),
+    Lock: call(m.LockRequest, m.LockResponse, { paths: ["/lock/lock"], rule: mayEnterQueue, blocks: true }, (q, o) =>
+      locks.lock(q, o),
+    ),
+    Unlock: call(
+      m.UnlockRequest,
+      m.UnlockResponse,
+      { paths: ["/lock/unlock"], rule: onKeys((caller, q) => caller.mayUseKey("write", q.key)) },
+      (q, o) => locks.unlock(q, o),
+    ),
   };
 }
 
 function electionRpcs({ elections }: EtcdBackend): Rpcs {
-  const path = "/election";
+  const paths = (name: string): readonly string[] => [`/election/${name}`];
+  const mayObserve: Rule<m.LeaderRequest> = onKeys((caller, { name }) => caller.mayUseQueue("read", name));
+  // The client chooses the key, which need not be under the election's name. It is compared, and then written.
+  const mayLead: Rule<{ readonly leader: m.LeaderKey | undefined }> = onKeys((caller, { leader }) =>
+    leader === undefined
+      ? caller.isAuthenticated
+      : caller.mayUseKey("read", leader.key) &&
+        caller.mayUseKey("write", leader.key) &&
+        caller.mayUseLease(leader.lease),
+  );
   return {
-    Campaign: call(m.CampaignRequest, m.CampaignResponse, (q, o) => elections.campaign(q, o), `${path}/campaign`),
-    Proclaim: call(m.ProclaimRequest, m.ProclaimResponse, (q, o) => elections.proclaim(q, o), `${path}/proclaim`),
-    Leader: call(m.LeaderRequest, m.LeaderResponse, (q, o) => elections.leader(q, o), `${path}/leader`),
-    Observe: stream(m.LeaderRequest, m.LeaderResponse, (q, o) => elections.observe(q, o), `${path}/observe`),
-    Resign: call(m.ResignRequest, m.ResignResponse, (q, o) => elections.resign(q, o), `${path}/resign`),
+    Campaign: call(
+      m.CampaignRequest,
+      m.CampaignResponse,
+      { paths: paths("campaign"), rule: mayEnterQueue, blocks: true },
+      (q, o) => elections.campaign(q, o),
+    ),
+    Proclaim: call(m.ProclaimRequest, m.ProclaimResponse, { paths: paths("proclaim"), rule: mayLead }, (q, o) =>
+      elections.proclaim(q, o),
+    ),
+    Leader: call(m.LeaderRequest, m.LeaderResponse, { paths: paths("leader"), rule: mayObserve }, (q, o) =>
+      elections.leader(q, o),
+    ),
+    Observe: rpc(
+      m.LeaderRequest,
+      m.LeaderResponse,
+      { paths: paths("observe"), rule: mayObserve },
+      serverStream(m.LeaderRequest, m.LeaderResponse, (q, o) => elections.observe(q, o)),
+    ),
+    Resign: call(m.ResignRequest, m.ResignResponse, { paths: paths("resign"), rule: mayLead }, (q, o) =>
+      elections.resign(q, o),
+    ),
   };
 }

@@ -11,13 +11,23 @@ import { watchMethod } from "./watch-method.ts";
 function open(): { readonly listener: WatchListener; readonly messages: (readonly Uint8Array[])[] } {
   const messages: (readonly Uint8Array[])[] = [];
   let listener: WatchListener | undefined;
-  const method = watchMethod({
-    open: (given) => {
-      listener = given;
-      return { request: () => undefined, pause: () => undefined, resume: () => undefined, close: () => undefined };
+  const method = watchMethod(
+    {
+      open: (given) => {
+        listener = given;
+        return {
+          request: () => undefined,
+          pause: () => undefined,
+          resume: () => undefined,
+          cancelDenied: () => undefined,
+          close: () => undefined,
+        };
+      },
     },
-  });
+    { may: () => true, denial: () => expect.unreachable() },
+  );
   const call: StreamCall = {
+    client: { address: "", token: undefined, certificate: undefined, isForwarded: false },
     timeoutMs: undefined,
     onCancel: () => undefined,
     send: () => true,

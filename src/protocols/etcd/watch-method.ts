@@ -1,13 +1,20 @@
-/** The bidirectional Watch RPC. It stops sending events while the client does not read. */
+/**
+ * The bidirectional Watch RPC. It stops sending events while the client does not read. A watcher exists only while the
+ * caller may read all of its keys; the other watchers of the stream are not affected.
+ */
+
 import type { SliceMeter, Steps } from "../../base/slices.ts";
 import { etcdErrors } from "../../coordination/etcd-error.ts";
 import { type Event, WatchRequest, WatchResponse } from "../../coordination/messages.ts";
 import { encodeRepeated } from "../../coordination/range-response.ts";
+import type { EtcdKeyRange } from "../../coordination/store/mvcc.ts";
+import { bytesOfName } from "../../coordination/store/record.ts";
 import type { WatchHub } from "../../coordination/watch/watch-hub.ts";
 import { sizeOfEvent } from "../../coordination/watch/watch-response.ts";
 import type { WatchStream } from "../../coordination/watch/watch-stream.ts";
 import { FRAME_HEADROOM, type Method, type StreamCall } from "../grpc/method.ts";
 import { grpcStatus } from "../grpc/status.ts";
+import type { EtcdCaller } from "./etcd-caller.ts";
 import { statusOf } from "./etcd-status.ts";
 import { decode, onStream } from "./rpc.ts";
 
@@ -49,7 +56,17 @@ function encodedEvent(event: Event): Uint8Array {
 /** After `etcdserver: no leader`, etcd's Go client would end the watch instead of resuming it on another node. */
 const UNHEALTHY = grpcStatus(etcdErrors.UNHEALTHY.grpc, etcdErrors.UNHEALTHY.text);
 
-export function watchMethod(watches: Pick<WatchHub, "open">): Method {
+function mayWatch(caller: Pick<EtcdCaller, "may" | "denial">, keys: EtcdKeyRange): boolean {
+  const resource =
+    keys.type === "one"
+      ? { key: bytesOfName(keys.name) }
+      : { from: bytesOfName(keys.from), to: keys.to === undefined ? undefined : bytesOfName(keys.to) };
+  if (caller.may("read", { type: "etcd", ...resource })) return true;
+  caller.denial(); // for the audit log
+  return false;
+}
+
+export function watchMethod(watches: Pick<WatchHub, "open">, caller: Pick<EtcdCaller, "may" | "denial">): Method {
   return {
     type: "bidi",
     open: (call) => {
@@ -62,6 +79,7 @@ export function watchMethod(watches: Pick<WatchHub, "open">): Method {
           call.pause();
         },
         prepare,
+        mayWatch: (keys) => mayWatch(caller, keys),
         hasSpace: (response) => call.hasSpace(response),
         onFailure: (error) => {
           call.end(statusOf(error));
@@ -83,6 +101,7 @@ export function watchMethod(watches: Pick<WatchHub, "open">): Method {
           call.resume();
         },
         cancel: () => stream.close(),
+        permissionsChanged: () => stream.cancelDenied?.(),
         leaderless: UNHEALTHY,
       };
     },

@@ -2,6 +2,7 @@
 
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import type { Observer } from "../../ports/observer.ts";
+import type { ConnectionSecurity } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
 import type { CallCounts } from "./call-counts.ts";
 import type { GrpcStatus } from "./status.ts";
@@ -44,6 +45,7 @@ export interface CallEnvironment {
 /** The state that all calls of one connection share. */
 export interface ConnectionEnvironment {
   readonly server: CallEnvironment;
+  readonly security: ConnectionSecurity;
   /** For incomplete messages. */
   readonly budget: ByteBudget;
   /** For responses that the client has not read. Over the limit, its further calls are rejected. */

@@ -16,12 +16,14 @@
  *     streams that have not been read for `unreadMs` are reset, the largest first. gRPC clients report that as
  *     RESOURCE_EXHAUSTED.
  */
+
 import type { Socket } from "node:net";
 import { ByteBudget } from "../../base/byte-budget.ts";
 import { defaultTimings } from "../../config/limits.ts";
 import { etcdErrors } from "../../coordination/etcd-error.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { securityOf } from "../connection-security.ts";
 import { Http2Connection } from "../http2/connection.ts";
 import { ErrorCode } from "../http2/frame.ts";
 import type { Http2Stream } from "../http2/stream.ts";
@@ -144,7 +146,7 @@ export class GrpcServer {
       socket.destroy();
       return;
     }
-    const environment = this.#environment();
+    const environment = this.#environment(socket);
     const { unreadResponses } = environment;
     const http2 = new Http2Connection<PreparedCall>(socket, {
       streamsMax: this.#options.streamsPerConnectionMax,
@@ -185,10 +187,11 @@ export class GrpcServer {
     for (const connection of [...this.#connections]) connection.http2.destroy();
   }
 
-  #environment(): ConnectionEnvironment {
+  #environment(socket: Socket): ConnectionEnvironment {
     const shareMax = Math.max(this.#options.messageBytesMax * 2, this.#options.unfinishedBytesMax / 4);
     return {
       server: this.#server,
+      security: securityOf(socket),
       budget: new ByteBudget(shareMax, this.#budget),
       unreadResponses: new ByteBudget(this.#unreadBytesMax, this.#unreadResponses),
     };

@@ -7,9 +7,12 @@
  *     client may have disconnected.
  * grpc/silent-after-end. After `end`, or after the handler's `cancel`, nothing is sent on a stream.
  */
+import type { Client } from "../../access/authenticator.ts";
 import type { GrpcStatus } from "./status.ts";
 
 export interface CallContext {
+  /** The credentials that the call was sent with. */
+  readonly client: Client;
   /** The client's timeout in milliseconds, counted from the arrival of the call. */
   readonly timeoutMs: number | undefined;
   /** Calls `callback` once if the client cancels the call, or if its deadline passes before the response. */
@@ -59,6 +62,8 @@ export interface StreamHandler {
    * and then ends with `status`. Without this method the call ends immediately.
    */
   reject?(status: GrpcStatus): void;
+  /** The caller's permissions have changed. */
+  permissionsChanged?(): void;
   /**
    * How the call ends when this node has been leaderless for too long (grpc/require-leader). Absent: it continues.
    */

@@ -3,9 +3,11 @@
  * services, so a connection can cache it for the next identical head.
  * Source  gRPC over HTTP/2, "Requests"; the error messages are those of grpc-go.
  */
+
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { type WireField, wireField } from "../http2/hpack-encoder.ts";
 import type { RequestHead } from "../http2/request-head.ts";
+import { credentialsIn } from "../request-credentials.ts";
 import { parseEncoding } from "./message.ts";
 import type { Method } from "./method.ts";
 import { responseHeaders, statusTrailers } from "./response-headers.ts";
@@ -45,10 +47,11 @@ export function prepareCall(router: Router, head: RequestHead): PreparedCall {
   }
   if (timeoutMs === 0) return reject(grpcStatus(grpcCode.deadlineExceeded, "context deadline exceeded"));
   const needsLeader = head.fields.get("hasleader") === "true";
+  const credentials = credentialsIn((name) => head.fields.get(name));
   return {
     type: "call",
     method: route.method,
-    request: { path: head.path, headers, encoding, timeoutMs, needsLeader },
+    request: { path: head.path, headers, encoding, timeoutMs, needsLeader, credentials },
   };
 }
 

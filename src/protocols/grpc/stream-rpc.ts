@@ -6,8 +6,10 @@
  *     not widened.
  * grpc-stream/cancel-once. The handler's `cancel` is called at most once, and only if the call has not ended before.
  */
+import type { Client } from "../../access/authenticator.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { Http2Stream } from "../http2/stream.ts";
+import { clientOf } from "../request-credentials.ts";
 import { type ConnectionEnvironment, hasSpace, type OpenStream } from "./call-environment.ts";
 import { Deframer } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
@@ -52,6 +54,10 @@ export class StreamRpc implements StreamCall, OpenStream {
     this.#guard(() => {
       this.#handler = open(this);
     });
+  }
+
+  get client(): Client {
+    return clientOf(this.#connection.security, this.#request.credentials);
   }
 
   get timeoutMs(): number | undefined {

@@ -8,9 +8,11 @@
  * grpc-unary/reject-non-readers. The calls of a client that does not read its responses are rejected.
  * grpc-unary/one-response. The stream gets at most one response, and none after the client has reset it.
  */
+import type { Client } from "../../access/authenticator.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { WireField } from "../http2/hpack-encoder.ts";
 import type { Http2Stream, StreamListener } from "../http2/stream.ts";
+import { clientOf, type RequestCredentials } from "../request-credentials.ts";
 import { type ArrivingCall, type ConnectionEnvironment, hasSpace } from "./call-environment.ts";
 import { Deframer, declaredLength } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
@@ -27,6 +29,7 @@ export interface RpcRequest {
   readonly timeoutMs: number | undefined;
   /** The client wants an error instead of waiting for a leader: etcd's `WithRequireLeader`. */
   readonly needsLeader: boolean;
+  readonly credentials: RequestCredentials;
 }
 
 type Phase = "arriving" | "handling" | "responded";
@@ -60,6 +63,10 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
       this.#deadline = setTimeout(() => this.#expireDeadline(), request.timeoutMs);
     }
     stream.listen(this);
+  }
+
+  get client(): Client {
+    return clientOf(this.#connection.security, this.#request.credentials);
   }
 
   get timeoutMs(): number | undefined {

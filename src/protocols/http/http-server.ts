@@ -8,19 +8,23 @@
  *     cluster's other nodes may read this node's status (console/cross-origin-status). S3 checks its own requests
  *     (`s3/s3-service.ts`).
  */
+
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { messageOf } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { http } from "../../host/node-http.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { apiFailure, respondFailure } from "../api/api-error.ts";
 import type { Service, Traffic } from "../request-metrics.ts";
 import { type HealthSource, respondEtcdHealth, respondReasons, respondVersion, type VersionInfo } from "./health.ts";
+import { type HttpAccess, MONITOR } from "./http-access.ts";
 import { checkOrigin, SAME_ORIGIN_ONLY } from "./origin-guard.ts";
 import { setRequestTimeout } from "./request-timeout.ts";
 import { longPolls, respondText } from "./respond.ts";
 
 export interface HttpServerOptions {
+  readonly access: HttpAccess;
   readonly health: HealthSource;
   readonly version: VersionInfo;
   /** The metrics as text, with their content type. */
@@ -47,6 +51,22 @@ export interface HttpServerOptions {
 }
 
 const REQUEST_MS = 60_000;
+/** A page sends its token in a header, which makes the browser ask first. */
+const PREFLIGHT_HEADERS = { "access-control-allow-headers": "authorization", "access-control-max-age": "600" };
+
+type FixedRoute = "livez" | "readyz" | "health" | "version" | "metrics";
+
+/** Probes need no credentials, and metrics need `monitor`. */
+export const fixedPaths: ReadonlyMap<string, FixedRoute> = new Map([
+  ["/livez", "livez"],
+  ["/_althing/livez", "livez"],
+  ["/readyz", "readyz"],
+  ["/_althing/readyz", "readyz"],
+  ["/health", "health"],
+  ["/version", "version"],
+  ["/metrics", "metrics"],
+  ["/_althing/metrics", "metrics"],
+]);
 
 export class HttpServer {
   readonly #server: Server;
@@ -134,13 +154,14 @@ export class HttpServer {
       case "foreign": {
         const { mayRead } = this.#options;
         const { origin, reason } = verdict;
-        if (mayRead === undefined || request.method !== "GET") reject(reason);
+        if (mayRead === undefined || (request.method !== "GET" && request.method !== "OPTIONS")) reject(reason);
         else
           void mayRead(origin, path, request.headers.host ?? "").then((may) => {
             if (!may) return reject(reason);
             response.setHeader("access-control-allow-origin", origin);
             response.setHeader("vary", "origin");
-            this.#dispatch(path, request, response);
+            if (request.method === "GET") this.#dispatch(path, request, response);
+            else response.writeHead(204, PREFLIGHT_HEADERS).end();
           });
         return;
       }
@@ -188,21 +209,22 @@ export class HttpServer {
 
   #fixed(path: string): ((response: ServerResponse) => void) | undefined {
     const { health, version } = this.#options;
-    switch (path) {
-      case "/livez":
-      case "/_althing/livez":
+    switch (fixedPaths.get(path)) {
+      case "livez":
         return (response) => respondReasons(health.livez(), "live", response);
-      case "/readyz":
-      case "/_althing/readyz":
+      case "readyz":
         return (response) => respondReasons(health.readyz(), "ready", response);
-      case "/health":
+      case "health":
         return (response) => respondEtcdHealth(health, response);
-      case "/version":
+      case "version":
         return (response) => respondVersion(version, response);
-      case "/_althing/metrics":
-      case "/metrics":
-        return (response) => this.#respondMetrics(response);
-      default:
+      case "metrics":
+        return (response) =>
+          void this.#options.access.authorize(response.req, MONITOR, "read the metrics").then(
+            () => this.#respondMetrics(response),
+            (error: unknown) => respondFailure(response, apiFailure(error, path, this.#options.observer)),
+          );
+      case undefined:
         return undefined;
     }
   }

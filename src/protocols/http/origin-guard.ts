@@ -1,6 +1,6 @@
 /**
- * Rejects requests that foreign web pages send through a browser, because this port has no authentication. Any page
- * that a developer visits can send a request to 127.0.0.1.
+ * Rejects requests that foreign web pages send through a browser, because they would be served as a guest's, or
+ * with the browser's client certificate. Any page that a developer visits can send a request to 127.0.0.1.
  * Source  CVE-2018-1098 and CVE-2018-1099, the same attacks on etcd; "Fetch Metadata Request Headers" (W3C).
  *
  * | The page uses | The browser reveals it in |

@@ -4,8 +4,8 @@
  *
  * proxy/trusted-hops. Forwarding headers are trusted only from the configured proxies, and `X-Forwarded-For` only from
  *     its end back to the first address that is not such a proxy. The client may have written everything before that.
- * proxy/never-local. A forwarded request is never local, whether or not its proxy is trusted. Otherwise a proxy on the
- *     node's machine would give every client the permissions of that machine.
+ * proxy/never-guest. A forwarded request is never a guest's, whether or not its proxy is trusted. Otherwise a proxy on
+ *     the node's machine would open a node that listens on loopback to the network.
  */
 import { type IpNetwork, isInNetworks, parseNetwork } from "../../base/ip-network.ts";
 
@@ -13,15 +13,15 @@ type Headers = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 export interface HttpClient {
   readonly address: string;
-  /** The client used TLS up to a trusted proxy. */
+  /** The client used TLS, to this node or to a trusted proxy. */
   readonly isSecure: boolean;
 }
 
-/** proxy/never-local */
-export function isForwarded(headers: Headers): boolean {
-  const any =
-    headers["x-forwarded-for"] ?? headers["x-forwarded-proto"] ?? headers["forwarded"] ?? headers["x-real-ip"];
-  return any !== undefined;
+const FORWARDING_HEADERS = ["x-forwarded-for", "x-forwarded-proto", "forwarded", "x-real-ip"] as const;
+
+/** proxy/never-guest. `header` returns a header by its name in lower case. */
+export function isForwarded(header: (name: string) => unknown): boolean {
+  return FORWARDING_HEADERS.some((name) => header(name) !== undefined);
 }
 
 export class TrustedProxies {
@@ -32,9 +32,10 @@ export class TrustedProxies {
     this.#networks = networks.flatMap((text) => parseNetwork(text) ?? []);
   }
 
-  /** proxy/trusted-hops. `peer` is the address of the connection. */
-  clientOf(peer: string, headers: Headers): HttpClient {
-    if (this.#networks.length === 0 || !isInNetworks(peer, this.#networks)) return { address: peer, isSecure: false };
+  /** proxy/trusted-hops. `peer` is the address of the connection, and `isEncrypted` whether it uses TLS. */
+  clientOf(peer: string, headers: Headers, isEncrypted = false): HttpClient {
+    if (this.#networks.length === 0 || !isInNetworks(peer, this.#networks))
+      return { address: peer, isSecure: isEncrypted };
     const hops = listOf(headers["x-forwarded-for"]).map(withoutPort);
     const schemes = listOf(headers["x-forwarded-proto"]);
     return {

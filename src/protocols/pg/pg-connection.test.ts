@@ -4,11 +4,9 @@
  */
 import pg from "pg";
 import { describe, expect, test, vi } from "vitest";
-import { scramVerifier } from "../../access/scram-verifier.ts";
-import type { Users } from "../../access/users.ts";
+import { type MemoryAccess, memoryAccess } from "../../access/testing/memory-access.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
-import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { ChildSchemaMirror } from "../../host/schema-mirror.ts";
 import { DirectReads } from "../../sql/session/direct-reads.ts";
@@ -449,37 +447,33 @@ describe("the start of a connection", () => {
     expect((await client.ready()).at(-2)).toMatch(`FATAL ${sqlState.slice(-5)}`);
   });
 
-  test("takes the password of the first user from other machines, although this node knows of no users yet", async () => {
-    const verifier = await scramVerifier("secret", { kernels: nodeKernels, salt: new Uint8Array(16) });
-    const users = {
-      isEmpty: true,
-      refresh: async () => void (users.isEmpty = false),
-      passwordVerifier: () => (users.isEmpty ? undefined : verifier),
-    };
-    await using port = new TestPort({ users: users as unknown as Users, trustsLocal: false }); // nothing else is asked
+  /** A node that admits no guests, and learns of the user althing only when it catches up. */
+  const behind = (): MemoryAccess => {
+    const node = memoryAccess({ guestAccess: "none" });
+    vi.spyOn(node.users, "refresh").mockImplementationOnce(() =>
+      node.users.create({ name: "althing", isAdmin: true, permissions: [], password: "secret" }),
+    );
+    return node;
+  };
+
+  test("takes the password of the first user, although this node knows of no users yet", async () => {
+    await using port = new TestPort({ authenticator: behind().authenticator });
     const client = new pg.Client({ ...(await port.address()), user: "althing", password: "secret" });
     await client.connect();
     await client.end();
   });
 
   test("is rejected with 57P03 while the node cannot catch up", async () => {
-    const refresh = () => Promise.reject(new AlthingError("GROUP_NO_LEADER", "Cannot read: no majority"));
-    await using port = new TestPort({ users: { refresh } as unknown as Users }); // nothing else is asked
+    const { users, authenticator } = memoryAccess({ guestAccess: "none" });
+    vi.spyOn(users, "refresh").mockRejectedValue(new AlthingError("GROUP_NO_LEADER", "Cannot read: no majority"));
+    await using port = new TestPort({ authenticator });
     const client = new pg.Client({ ...(await port.address()), user: "althing" });
     await expect(client.connect()).rejects.toMatchObject({ code: "57P03", message: "Cannot read: no majority" });
   });
 
-  test("needs the password as soon as any user has one, even if this node has not seen it yet", async () => {
-    const verifier = await scramVerifier("secret", { kernels: nodeKernels, salt: new Uint8Array(16) });
-    let isBehind = true;
-    const users = {
-      refresh: async () => void (isBehind = false),
-      passwordVerifier: (name: string) => (name === "althing" && !isBehind ? verifier : undefined),
-      list: () => [{ name: "althing", isAdmin: true, permissions: [] }],
-    } as unknown as Users; // nothing else is asked
-    await using port = new TestPort({ users });
+  test("needs the right password of an existing user, and a well-formed exchange", async () => {
+    await using port = new TestPort({ authenticator: behind().authenticator });
     const login = async (user: string, password: string) => {
-      isBehind = true;
       const client = new pg.Client({ ...(await port.address()), user, password, database: "althing" });
       await client.connect();
       const { rows } = await client.query<{ readonly u: string }>("select current_user as u");

@@ -13,7 +13,8 @@
  */
 
 import type { Duplex } from "node:stream";
-import { hasPasswords, type Users } from "../../access/users.ts";
+import type { Authenticator } from "../../access/authenticator.ts";
+import { isUser } from "../../access/principal.ts";
 import { isCoreError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -27,6 +28,7 @@ import type {
   SqlResult,
   SqlServer,
   SqlSession,
+  SqlSessionOptions,
   StatementDescription,
 } from "../../sql/contract/sql-session.ts";
 import {
@@ -43,24 +45,26 @@ import { isLongRow } from "../../sql/values/long-output.ts";
 import type { SqlEnvironment } from "../../sql/values/sql-environment.ts";
 import { ENCODED_ROW, type ResultColumn, type SqlRow } from "../../sql/values/sql-row.ts";
 import type { SqlValue } from "../../sql/values/sql-value.ts";
+import { securityOf } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
 import { hasLongParameter, longParametersOf, parametersOf } from "./bind-parameters.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import { ClientStream, Fatal, type IdleTimeout } from "./client-stream.ts";
 import { readLongText, sendLongLine, sendLongRow } from "./long-messages.ts";
 import type { PgLoad } from "./pg-load.ts";
+import { authenticate } from "./pg-login.ts";
 import { ScramExchange } from "./scram-exchange.ts";
-import { readStartup, type Startup, settingsOf } from "./startup.ts";
+import { SessionPermissions } from "./sql-permissions.ts";
+import { readStartup, type Startup, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
 import { readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
 
 export interface PgConnectionOptions {
   readonly sql: SqlServer;
-  readonly users: Users | undefined;
+  /** `in-process`: the clients are the application that embeds the node, and have all permissions. */
+  readonly authenticator: Authenticator | "in-process";
   readonly kernels: Kernels;
   readonly random: Random;
   readonly observer: Observer;
-  /** The port is reachable only from this machine, so no password is required as long as no user has one. */
-  readonly trustsLocal: boolean;
   readonly startMs: number;
   /** Further clients are rejected. Unauthenticated ones do not count. Default: no limit. */
   readonly sessionsMax?: number;
@@ -84,6 +88,8 @@ export class PgConnection {
   readonly #options: PgConnectionOptions;
   readonly #load: PgLoad;
   readonly #stream: ClientStream;
+  readonly #socket: Duplex;
+  #stopWatching: (() => void) | undefined;
   /** The client has authenticated, and counts toward `sessionsMax`. */
   #isAdmitted = false;
   #session: SqlSession | undefined;
@@ -103,6 +109,7 @@ export class PgConnection {
   constructor(socket: Duplex, options: PgConnectionOptions, load: PgLoad) {
     this.#options = options;
     this.#load = load;
+    this.#socket = socket;
     this.#stream = new ClientStream(socket, load, () => void this.#session?.close()); // pg-wire/close-on-disconnect
   }
 
@@ -130,6 +137,7 @@ export class PgConnection {
     } finally {
       clearTimeout(timer);
       stream.end();
+      this.#stopWatching?.();
       if (this.#isAdmitted) this.#load.sessions--;
       await this.#session?.close(); // it may have been opened after the client disconnected
     }
@@ -178,7 +186,8 @@ export class PgConnection {
     const unknown = [...parameters.keys()].filter((name) => name.startsWith("_pq_."));
     if (minor > LATEST_MINOR || unknown.length > 0)
       this.#stream.writer.negotiateVersion(Math.min(minor, LATEST_MINOR), unknown);
-    await this.#authenticate(user);
+    const database = parameters.get("database") ?? user;
+    const client = await this.#authenticate(user, database, parameters.get(TOKEN_PARAMETER));
     authenticated(); // the rest is server-side work, and may be slow on a busy machine
     if (this.#load.sessions >= (this.#options.sessionsMax ?? Number.POSITIVE_INFINITY))
       throw new SqlError("53300", "sorry, too many clients already");
@@ -186,8 +195,8 @@ export class PgConnection {
     this.#isAdmitted = true;
     this.#stream.writer.authentication(AUTH.ok);
     const session = await this.#options.sql.open({
-      user,
-      database: parameters.get("database") ?? user,
+      ...client,
+      database,
       settings: settingsOf(parameters),
       acceptsDataRows: true,
       listener: {
@@ -203,12 +212,25 @@ export class PgConnection {
     await this.#ready(session);
   }
 
-  async #authenticate(user: string): Promise<void> {
-    const { users, trustsLocal, kernels, random } = this.#options;
-    if (!trustsLocal)
-      await users?.refresh(); // even if this node knows no users: another may have just created the first
-    else if (!(await hasPasswords(users))) return;
-    const verifier = users?.passwordVerifier(user);
+  async #authenticate(
+    user: string,
+    database: string,
+    token: string | undefined,
+  ): Promise<Pick<SqlSessionOptions, "user" | "permissions">> {
+    const { authenticator } = this.#options;
+    if (authenticator === "in-process") return { user };
+    const prove = (verifier: string): Promise<Uint8Array> => this.#exchangeScram(user, verifier);
+    const security = securityOf(this.#socket);
+    const { principal, signature } = await authenticate(authenticator, { user, token, security, prove });
+    if (signature !== undefined) this.#stream.writer.authentication(AUTH.final, signature);
+    const permissions = new SessionPermissions(authenticator.access, principal, database);
+    this.#stopWatching = permissions.watch((error) => void this.shutDown(error));
+    return { user: isUser(principal) ? principal.user : user, permissions };
+  }
+
+  /** Returns the server's last message. */
+  async #exchangeScram(user: string, verifier: string): Promise<Uint8Array> {
+    const { kernels, random } = this.#options;
     this.#stream.writer.authentication(AUTH.sasl, Buffer.from("SCRAM-SHA-256\0\0", "latin1"));
     await this.#stream.flush();
     const exchange = new ScramExchange({ user, verifier, kernels, random, secret: this.#load.secret });
@@ -219,7 +241,7 @@ export class PgConnection {
       throw new SqlError("08P01", "client selected an invalid SASL authentication mechanism");
     this.#stream.writer.authentication(AUTH.continue, exchange.first(first.subarray(end + 5)));
     await this.#stream.flush();
-    this.#stream.writer.authentication(AUTH.final, exchange.final(await this.#password()));
+    return exchange.final(await this.#password());
   }
 
   async #password(): Promise<Buffer> {

@@ -19,6 +19,9 @@ export type Startup =
       readonly parameters: ReadonlyMap<string, string>;
     };
 
+/** Not in PostgreSQL: a bearer token, in place of a password. */
+export const TOKEN_PARAMETER = "althing_token";
+
 const SSL_REQUEST = 80_877_103;
 const GSS_REQUEST = 80_877_104;
 const CANCEL_REQUEST = 80_877_102;
@@ -67,7 +70,8 @@ function parametersOf(bytes: Buffer): ReadonlyMap<string, string> {
 export function settingsOf(parameters: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const settings = new Map<string, string>();
   for (const [name, value] of parameters) {
-    if (["user", "database", "options", "replication"].includes(name) || name.startsWith("_pq_.")) continue;
+    if (["user", "database", "options", "replication", TOKEN_PARAMETER].includes(name) || name.startsWith("_pq_."))
+      continue;
     settings.set(name, value);
   }
   const words = [...(parameters.get("options") ?? "").matchAll(/((?:\\.|[^ \t-\r\\])+)/g)].map(([word]) =>

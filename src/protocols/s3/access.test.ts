@@ -21,7 +21,7 @@ beforeAll(async () => {
   await client.send(new s3.CreateBucketCommand({ Bucket }));
   await client.send(new s3.PutObjectCommand({ Bucket, Key: "open/a", Body: "hello" }));
   await client.send(new s3.PutObjectCommand({ Bucket, Key: "b", Body: "secret" }));
-  const permissions = [{ actions: ["read"], bucket: Bucket, prefix: "open/" }] as const;
+  const permissions = [{ actions: ["read"], resource: { type: "bucket", name: Bucket, prefix: "open/" } }] as const;
   reader = await rig.addUser({ name: "bo", isAdmin: false, permissions });
 });
 
@@ -237,7 +237,7 @@ describe("permissions", () => {
     const lister = await rig.addUser({
       name: "lisa",
       isAdmin: false,
-      permissions: [{ actions: ["read", "list"], bucket: Bucket, prefix: "open/" }],
+      permissions: [{ actions: ["read", "list"], resource: { type: "bucket", name: Bucket, prefix: "open/" } }],
     });
     const answers: Readonly<Record<string, string | number>> = {
       "/photos?list-type=2&prefix=open%2F": 200,
@@ -257,7 +257,7 @@ describe("permissions", () => {
     const writer = await rig.addUser({
       name: "wilma",
       isAdmin: false,
-      permissions: [{ actions: ["write"], bucket: Bucket, prefix: "" }],
+      permissions: [{ actions: ["write"], resource: { type: "bucket", name: Bucket, prefix: "" } }],
     });
     expect(await codeOf({ ...copy, key: writer }), "a copy reads its source").toBe("AccessDenied");
   });

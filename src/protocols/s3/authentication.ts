@@ -1,11 +1,13 @@
 /** Identifies the sender of a request: the user whose key signed it, by header, URL or form, or an anonymous client. */
+import type { Authenticator, Client, Origin } from "../../access/authenticator.ts";
+import { ANONYMOUS, atAddress, type Principal } from "../../access/principal.ts";
 import type { Users } from "../../access/users.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { formClaim, readClaim, SignatureVerifier, type SignedRequest } from "../aws/signature.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 import { withAllHoistedHeaders } from "./request-checks.ts";
-import type { S3Caller } from "./s3-request.ts";
+import { type S3Caller, s3CallerOf } from "./s3-request.ts";
 import { readV2Claim, verifyV2Text, verifyV2Url } from "./signature-v2.ts";
 
 export interface Sender {
@@ -16,78 +18,90 @@ export interface Sender {
 
 /**
  * Calls `identify`, which fails with S3's errors, once this node is current. If it finds no such key, or no users at
- * all, it is retried after the node has caught up (s3/unknown-after-catch-up).
+ * all, it is retried after the node has caught up (s3/unknown-after-catch-up). `isLast`: there will be no retry.
  */
-export function whenCaughtUp<Who>(users: Users, identify: () => Who): Who | Promise<Who> {
+export function whenCaughtUp<Who>(users: Users | undefined, identify: (isLast: boolean) => Who): Who | Promise<Who> {
+  if (users === undefined) return identify(true);
   try {
-    if (users.isCurrent) return identify();
+    if (users.isCurrent) return identify(false);
   } catch (error) {
     if (!(error instanceof S3Error && (error.code === "InvalidAccessKeyId" || users.isEmpty))) throw error;
   }
-  return users.refresh().then(identify);
+  return users.refresh().then(() => identify(true));
 }
 
+/** One attempt of `whenCaughtUp`. */
+type Attempt = Origin & { readonly isLast: boolean };
+
 export class Authentication {
-  readonly #users: Users;
+  readonly #authenticator: Authenticator;
   readonly #verifier: SignatureVerifier;
 
-  constructor(users: Users, kernels: Kernels) {
-    this.#users = users;
+  constructor(authenticator: Authenticator, kernels: Kernels) {
+    this.#authenticator = authenticator;
     this.#verifier = new SignatureVerifier(kernels);
   }
 
   /** Fails with S3's signature errors. */
   senderOf(
-    request: SignedRequest & { readonly isLocal: boolean },
+    request: SignedRequest & Pick<Client, "address" | "isForwarded">,
     target: { readonly query: ReadonlyMap<string, string>; readonly bucketInHost: string | undefined },
-    nowMs: number,
+    { nowMs, isLast }: { readonly nowMs: number; readonly isLast: boolean },
   ): Sender {
-    if (this.#users.isEmpty) {
-      if (request.isLocal) return { caller: { type: "trusted-local" }, signer: undefined };
-      throw new S3Error(
-        "AccessDenied",
-        "This cluster has no users yet, so it accepts only local requests. Create a user first",
-      );
+    const { users, access } = this.#authenticator;
+    if (users?.isEmpty === true) {
+      // S3 clients always sign, so any key is accepted until there can be a real one.
+      const caller = s3CallerOf(access, this.#authenticator.guest(request));
+      if (caller.type === "guest") return { caller, signer: undefined };
+      throw new S3Error("AccessDenied", "This cluster has no users yet. Create a user and an access key first");
     }
+    const attempt: Attempt = { protocol: "s3", address: request.address, isLast };
     const claim = readClaim(request, nowMs);
     if (claim !== undefined) {
-      const { caller, secret } = keyOf(this.#users, claim.accessKeyId);
-      this.#verifier.verify(request, claim, secret);
-      return { caller, signer: { verifier: this.#verifier, claim, secret } };
+      let signer: ChunkSigner | undefined;
+      const caller = this.#callerOf(claim.accessKeyId, attempt, (secret) => {
+        this.#verifier.verify(request, claim, secret);
+        signer = { verifier: this.#verifier, claim, secret };
+      });
+      return { caller, signer };
     }
     const old = readV2Claim(target.query, nowMs);
-    if (old === undefined) return { caller: { type: "anonymous" }, signer: undefined };
-    const { caller, secret } = keyOf(this.#users, old.accessKeyId);
-    verifyV2Url({ ...request, headers: withAllHoistedHeaders(request.headers, target.query) }, target, {
-      signature: old.signature,
-      secret,
-    });
-    return { caller, signer: undefined };
+    if (old === undefined)
+      return { caller: s3CallerOf(access, atAddress(ANONYMOUS, request.address)), signer: undefined };
+    const signed = { ...request, headers: withAllHoistedHeaders(request.headers, target.query) };
+    const verify = (secret: string): void => verifyV2Url(signed, target, { signature: old.signature, secret });
+    return { caller: this.#callerOf(old.accessKeyId, attempt, verify), signer: undefined };
   }
 
   /** A form is signed in its fields. `sender`: the caller of the HTTP request itself. */
-  callerOfForm(sender: S3Caller, fields: ReadonlyMap<string, string>): S3Caller {
+  callerOfForm(sender: S3Caller, fields: ReadonlyMap<string, string>, isLast: boolean): S3Caller {
     if (sender.type !== "anonymous") return sender;
+    const attempt: Attempt = { protocol: "s3", address: sender.principal.address, isLast };
     const policy = fields.get("policy") ?? "";
     const [oldId, oldSignature] = [fields.get("awsaccesskeyid"), fields.get("signature")];
     if (oldId !== undefined && oldSignature !== undefined) {
       if (policy === "") throw new S3Error("InvalidArgument", "A signed form needs a policy");
-      const { caller, secret } = keyOf(this.#users, oldId);
-      verifyV2Text(policy, oldSignature, secret);
-      return caller;
+      return this.#callerOf(oldId, attempt, (secret) => verifyV2Text(policy, oldSignature, secret));
     }
     const claim = formClaim(fields);
     if (claim === undefined) return sender;
-    const { caller, secret } = keyOf(this.#users, claim.accessKeyId);
-    this.#verifier.verifyText(policy, claim, secret);
-    return caller;
+    return this.#callerOf(claim.accessKeyId, attempt, (secret) => this.#verifier.verifyText(policy, claim, secret));
+  }
+
+  #callerOf(id: string, attempt: Attempt, verify: (secret: string) => void): S3Caller {
+    return s3CallerOf(this.#authenticator.access, principalOfKey(this.#authenticator, id, attempt, verify));
   }
 }
 
-/** Fails with InvalidAccessKeyId. */
-export function keyOf(users: Users, id: string): { readonly caller: S3Caller; readonly secret: string } {
-  const key = users.accessKey(id);
-  const user = key === undefined ? undefined : users.user(key.user);
-  if (key === undefined || user === undefined) throw new S3Error("InvalidAccessKeyId");
-  return { caller: { type: "user", user }, secret: key.secret };
+/** Fails with InvalidAccessKeyId, and as `Authenticator.signedBy` does. */
+export function principalOfKey(
+  authenticator: Authenticator,
+  id: string,
+  attempt: Attempt,
+  verify: (secret: string) => void,
+): Principal {
+  const principal = authenticator.signedBy(id, attempt, verify);
+  if (principal !== undefined) return principal;
+  if (attempt.isLast) authenticator.unknownKey(id, { protocol: attempt.protocol, address: attempt.address });
+  throw new S3Error("InvalidAccessKeyId");
 }

@@ -310,7 +310,9 @@ test("a copy through the file API is private, like one through S3", async () => 
 });
 
 test("s3-access/null-version: versionId=null evades no Deny in a bucket without versions", async () => {
-  const permissions = [{ bucket: "denying", prefix: "", actions: ["read", "write", "delete"] as const }];
+  const permissions = [
+    { actions: ["read", "write", "delete"], resource: { type: "bucket", name: "denying", prefix: "" } },
+  ] as const;
   const key = await rig.addUser({ name: "grace", isAdmin: false, permissions });
   await rig.store.createBucket("denying", { owner: "" });
   await send({ method: "PUT", path: "/denying/a", body: "secret" });

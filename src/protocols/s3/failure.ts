@@ -50,6 +50,7 @@ const codeOfError: Readonly<Record<ErrorCode, S3ErrorCode>> = {
   REQUEST_INVALID: "InvalidRequest",
   REQUEST_TOO_LARGE: "EntityTooLarge",
   VALUE_TOO_DEEP: "InvalidRequest",
+  UNAUTHENTICATED: "AccessDenied",
   ACCESS_DENIED: "AccessDenied",
   NOT_FOUND: "NoSuchKey",
   CONFLICT: "ConditionalRequestConflict",

@@ -159,11 +159,13 @@ describe("a proxy", () => {
   });
 
   test.each(["x-forwarded-for", "x-forwarded-proto", "forwarded", "x-real-ip"])(
-    "proxy/never-local: is not local: %s",
+    "proxy/never-guest: is not a guest: %s",
     async (name) => {
       for (const path of ["/photos/a", FILE, "/_althing/v1/users"]) {
         expect((await send(fresh, { path })).status).toBe(200);
-        expect((await send(fresh, { path, headers: { [name]: "127.0.0.1" } })).status).toBe(403);
+        expect((await send(fresh, { path, headers: { [name]: "127.0.0.1" } })).status).toBe(
+          path === "/photos/a" ? 403 : 401,
+        );
       }
     },
   );

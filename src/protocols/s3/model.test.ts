@@ -3,9 +3,11 @@
  * copies, uploads in parts, listings in pages. The database and the contents are in memory; parts, blobs and pages are
  * tiny.
  */
+
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { compareBytes, concatBytes, utf8 } from "../../base/bytes.ts";
 import { ObjectWorld } from "../../fs/testing/object-world.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
@@ -130,7 +132,7 @@ class Rig {
     region: "us-east-1",
     observer: noopObserver,
     trustHosts: false,
-    users: { isEmpty: true, isCurrent: true } as never, // nothing else of the users is asked when there are none
+    authenticator: memoryAccess().authenticator,
   });
 
   async send(
@@ -155,7 +157,7 @@ class Rig {
       headers: sent,
       body: source,
       address: "127.0.0.1",
-      isLocal: true,
+      isForwarded: false,
       isSecure: false,
     };
     const answer = await this.#world.until(this.#service.handle(raw));

@@ -3,7 +3,8 @@
  * The expected actions are written down here, independently of `actions.ts`.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { type AccessKey, actions as allRights, type Action as Permission } from "../../access/users.ts";
+import { type ActionOn, actionsOn } from "../../access/principal.ts";
+import type { AccessKey } from "../../access/users.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import { accessesOf } from "../api/file-guard.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../testing/memory-keyspace.ts";
@@ -189,9 +190,13 @@ afterAll(async () => {
   await keyspace.close();
 });
 
+type Permission = ActionOn<"bucket">;
+const allRights: readonly Permission[] = actionsOn.bucket;
+
 function userWith(actions: readonly Permission[]): Promise<AccessKey> {
   const name = ["user", ...actions].join("-");
-  const permissions = actions.length === 0 ? [] : [{ actions, bucket: "*", prefix: "" }];
+  const permissions =
+    actions.length === 0 ? [] : [{ actions, resource: { type: "bucket", name: "*", prefix: "" } as const }];
   const key = keys.get(name) ?? rig.addUser({ name, isAdmin: false, permissions });
   keys.set(name, key);
   return key;

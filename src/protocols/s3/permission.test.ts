@@ -1,20 +1,26 @@
 import { expect, test } from "vitest";
+import { ANONYMOUS } from "../../access/principal.ts";
+import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { firstSettings } from "../../fs/objects/bucket-table.ts";
 import { ObjectWorld } from "../../fs/testing/object-world.ts";
 import { rawCall, S3Rig } from "../testing/s3-rig.ts";
 import { SAMPLE_PATH, sampleBucket } from "../testing/s3-samples.ts";
 import { isAllowed } from "./permission.ts";
-import { headerBytes } from "./s3-request.ts";
+import { headerBytes, s3CallerOf } from "./s3-request.ts";
 
 test("s3-access/deny-in-snapshots: a file that a policy denies is denied in every snapshot", async () => {
-  const permissions = [{ actions: ["read"] as const, bucket: "photos", prefix: "" }];
+  const permissions = [
+    { actions: ["read"] as const, resource: { type: "bucket" as const, name: "photos", prefix: "" } },
+  ];
   const deny = { Effect: "Deny", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::photos/a/secret/*" };
   const policy = JSON.stringify({ Version: "2012-10-17", Statement: [deny] });
+  const { access, addUser } = memoryAccess();
+  const { principal } = await addUser("ada", ...permissions);
   const mayRead = (key: string): boolean | Promise<boolean> =>
     isAllowed(
       new ObjectWorld().store,
       {
-        caller: { type: "user", user: { name: "ada", isAdmin: false, permissions } },
+        caller: s3CallerOf(access, principal),
         ...{ address: "", isSecure: false, headers: {}, nowMs: 0 },
       },
       { action: "s3:GetObject", bucket: "photos", key },
@@ -32,7 +38,7 @@ test("s3-access/used-values-only: a condition sees the values that the action us
   const key = await rig.addUser({
     name: "bo",
     isAdmin: false,
-    permissions: [{ actions: ["read", "write"], bucket, prefix: "" }],
+    permissions: [{ actions: ["read", "write"], resource: { type: "bucket", name: bucket, prefix: "" } }],
   });
   const rule = (Effect: string, Action: string, Condition: object): object => ({
     Effect,
@@ -98,7 +104,13 @@ test.each([
     const mayPut = (sent: string): boolean | Promise<boolean> =>
       isAllowed(
         new ObjectWorld().store,
-        { caller: { type: "anonymous" }, address: "", isSecure: false, headers: { [header]: sent }, nowMs: 0 },
+        {
+          caller: s3CallerOf(memoryAccess().access, ANONYMOUS),
+          address: "",
+          isSecure: false,
+          headers: { [header]: sent },
+          nowMs: 0,
+        },
         { action: "s3:PutObject", bucket: "photos", key: "b" },
         { ...firstSettings, documents: { policy: JSON.stringify({ Statement }) } },
       );

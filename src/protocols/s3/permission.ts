@@ -5,6 +5,7 @@
  * s3-access/default-deny. A request is denied unless a user permission, a policy or an ACL allows it.
  * s3-access/deny-overrides. A `Deny` in the policy overrides a user permission. Administrators are exempt, so that they
  *     can fix a wrong policy.
+ * s3-access/narrowed-tokens. Neither a policy nor an ACL allows what a narrowed token excludes.
  * s3-access/deny-in-snapshots. A `Deny` for a file, a listed prefix or the source of a copy also applies in snapshots,
  *     which have other paths.
  * s3-access/used-values-only. A condition sees only values that the action uses. Adding `?prefix=` to a download
@@ -16,7 +17,6 @@
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { type BucketPolicy, parsePolicy } from "../../access/policy/policy.ts";
 import type { ConditionContext, ConditionKey } from "../../access/policy/policy-conditions.ts";
-import { hasPermission } from "../../access/users.ts";
 import type { BucketSettings, ObjectStore } from "../../fs/objects/object-store.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
 import type { HttpClient } from "../http/trusted-proxies.ts";
@@ -62,11 +62,15 @@ export function isAllowed(
   settings: BucketSettings | undefined,
 ): boolean | Promise<boolean> {
   const { caller } = context;
-  if (caller.type === "trusted-local") return true;
-  const user = caller.type === "user" ? caller.user : undefined;
-  if (user?.isAdmin === true) return true;
+  const { principal, access: authorizer } = caller;
+  if (authorizer.isAdministrator(principal)) return true;
   const { bucket, key, versionId, listing } = access;
   const action = versionId === undefined ? access.action : (s3Actions[access.action].version ?? access.action);
+  const { permission } = s3Actions[action];
+  const resource = { type: "bucket", name: bucket, prefix: listing?.prefix ?? key } as const;
+  if (caller.type === "guest") return authorizer.allow(principal, permission, resource);
+  if (caller.type === "user" && !authorizer.isAuthenticated(principal)) return false;
+  if (!authorizer.isWithinRestrictions(principal, permission, resource)) return false; // s3-access/narrowed-tokens
   const policy = settings?.documents["policy"];
   const verdict = policy === undefined ? undefined : evaluate(policyOf(policy, bucket), context, { ...access, action });
   if (policy !== undefined && action !== access.action && settings?.versioning === "never") {
@@ -74,11 +78,10 @@ export function isAllowed(
     if (evaluate(policyOf(policy, bucket), context, { ...access, versionId: undefined }) === "deny") return false;
   }
   if (verdict !== undefined) return verdict === "allow"; // s3-access/deny-overrides
-  const { permission } = s3Actions[action];
   const { acl } = s3Actions[access.isOfUpload === true ? "s3:PutObject" : action];
-  if (user !== undefined && hasPermission(user, permission, bucket, listing?.prefix ?? key)) return true;
+  if (authorizer.allow(principal, permission, resource)) return true;
   if (acl === undefined || (acl === "object-read" && access.isPrefix === true)) return false;
-  const isAnonymous = user === undefined;
+  const isAnonymous = caller.type === "anonymous";
   if (acl !== "object-read") {
     return aclGrants(settings?.documents["acl"], acl === "bucket-read" ? "READ" : "WRITE", isAnonymous);
   }
@@ -92,17 +95,13 @@ export function isAllowed(
 }
 
 /** Whether a list of buckets shows this one to the caller. */
-export function isBucketVisible(caller: S3Caller, bucket: string): boolean {
-  if (caller.type !== "user") return caller.type === "trusted-local";
-  return (
-    caller.user.isAdmin ||
-    caller.user.permissions.some((permission) => permission.bucket === "*" || permission.bucket === bucket)
-  );
+export function isBucketVisible({ access, principal }: S3Caller, bucket: string): boolean {
+  return access.allowPart(principal, "bucket", { name: bucket });
 }
 
 function evaluate(policy: BucketPolicy, context: RequestContext, access: Access): "allow" | "deny" | undefined {
   const { action, bucket, key, isPrefix = false } = access;
-  const user = context.caller.type === "user" ? context.caller.user.name : undefined;
+  const user = context.caller.type === "user" ? context.caller.principal.user : undefined;
   const given = conditionContextOf(context, access);
   const at = (path: string, conditionContext: ConditionContext): "allow" | "deny" | undefined => {
     const resource = s3Actions[action].on === "object" ? `${bucket}/${path}` : bucket;
@@ -135,7 +134,7 @@ function conditionContextOf(context: RequestContext, { listing, versionId }: Acc
       case "aws:useragent":
         return decoded(headers["user-agent"]);
       case "aws:username":
-        return caller.type === "user" ? caller.user.name : undefined;
+        return caller.type === "user" ? caller.principal.user : undefined;
       case "s3:prefix":
         return listing?.prefix;
       case "s3:delimiter":

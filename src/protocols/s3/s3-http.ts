@@ -9,9 +9,9 @@ import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { AssertionError } from "../../base/assert.ts";
 import { messageOf } from "../../base/errors.ts";
-import { isLoopback } from "../address.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { errorDocument, field } from "../aws/xml-writer.ts";
+import { securityOf } from "../connection-security.ts";
 import { isForwarded, TrustedProxies } from "../http/trusted-proxies.ts";
 import type { Traffic } from "../request-metrics.ts";
 import { discardBody, HttpBody, joinedHeaders } from "./http-body.ts";
@@ -21,8 +21,6 @@ import { type RawRequest, S3Service, type S3ServiceOptions } from "./s3-service.
 
 /** A client that neither sends nor reads for this long is disconnected. */
 const IDLE_MS = 60_000;
-/** The prefix of IPv4-mapped addresses on an IPv6 socket. */
-const MAPPED = "::ffff:";
 
 /** Paths that the port serves itself, and that are also valid bucket names. */
 const probes: ReadonlySet<string> = new Set(["/health", "/version", "/metrics", "/livez", "/readyz"]);
@@ -39,6 +37,7 @@ export interface S3HttpOptions extends S3ServiceOptions {
 /** A request as it was received. */
 export interface S3HttpRequest extends Pick<RawRequest, "method" | "headers" | "body" | "address"> {
   readonly url: string;
+  readonly isEncrypted: boolean;
 }
 
 /** A response as it is sent. */
@@ -94,11 +93,11 @@ export class S3Http {
   }
 
   /** Errors become responses too. Never fails, except by a failed assertion. */
-  async handle({ method, url, headers, body, address }: S3HttpRequest): Promise<S3HttpResponse> {
+  async handle({ method, url, headers, body, address, isEncrypted }: S3HttpRequest): Promise<S3HttpResponse> {
     const path = pathOf(url);
     const { traffic } = this.#options;
     const beganMs = traffic?.begin() ?? 0;
-    const client = this.#proxies.clientOf(address, headers);
+    const client = this.#proxies.clientOf(address, headers, isEncrypted);
     const result = await this.#service.handle({
       method,
       path,
@@ -107,7 +106,7 @@ export class S3Http {
       body,
       address: client.address,
       isSecure: client.isSecure,
-      isLocal: isLoopback(address.startsWith(MAPPED) ? address.slice(MAPPED.length) : address) && !isForwarded(headers),
+      isForwarded: isForwarded((name) => headers[name]),
     });
     traffic?.end("files", beganMs, result.status >= 500);
     const id = `${this.#idPrefix}${String(this.#requests++).padStart(8, "0")}`;
@@ -126,7 +125,8 @@ export class S3Http {
     const { idleMs } = this;
     const body = new HttpBody(request, response, idleMs);
     const headers = joinedHeaders(request.headers);
-    const result = await this.handle({ method, url, headers, body, address: socket.remoteAddress ?? "" });
+    const { remoteAddress: address = "", isEncrypted } = securityOf(socket);
+    const result = await this.handle({ method, url, headers, body, address, isEncrypted });
     if (response.destroyed) return;
     if (!request.complete) discardBody(request, response, result.isTimedOut || body.expectsContinue);
     try {

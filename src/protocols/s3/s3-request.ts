@@ -1,17 +1,26 @@
 /** A request and its response as the operations see them, independent of `node:http`. */
-import type { User } from "../../access/users.ts";
+import type { Authorizer } from "../../access/authorizer.ts";
+import { isUser, type Principal } from "../../access/principal.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { HttpClient } from "../http/trusted-proxies.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 
-export type S3Caller =
-  /** An unsigned request from this machine, with all permissions. S3 allows it only while there are no users. */
-  | { readonly type: "trusted-local" }
-  /** An unsigned request, which needs a bucket policy or an ACL. */
-  | { readonly type: "anonymous" }
-  | { readonly type: "user"; readonly user: User };
+export interface S3Caller {
+  /**
+   * `guest` has all permissions on files; S3 admits guests only while there are no users. `anonymous` needs a bucket
+   * policy or an ACL.
+   */
+  readonly type: "guest" | "anonymous" | "user";
+  readonly principal: Principal;
+  readonly access: Authorizer;
+}
+
+export function s3CallerOf(access: Authorizer, principal: Principal): S3Caller {
+  const { type } = principal.credential;
+  return { type: type === "none" ? "anonymous" : type === "guest" ? "guest" : "user", principal, access };
+}
 
 /** Received bytes. `next` is called only after the previous ones are consumed, which applies backpressure. */
 export interface ByteSource {
@@ -60,7 +69,7 @@ export interface S3Context {
 
 /** The owner name for resources that a caller creates. */
 export function nameOf(caller: S3Caller): string {
-  return caller.type === "user" ? caller.user.name : "";
+  return isUser(caller.principal) ? caller.principal.user : "";
 }
 
 /** The URL of the request's object, as the client reaches it. */

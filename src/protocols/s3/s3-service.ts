@@ -23,8 +23,8 @@
  *     caught up. Clients do not retry that error, and a follower or a newly started node may not have seen the key yet.
  */
 
+import type { Authenticator } from "../../access/authenticator.ts";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
-import type { Users } from "../../access/users.ts";
 import type { BucketInfo, BucketSettings } from "../../fs/objects/object-store.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { S3Error } from "../aws/s3-error.ts";
@@ -43,6 +43,7 @@ import { operationOf, type S3Operation } from "./operations.ts";
 import { type Access, isAllowed, type Listing } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
+import { revocableRequest, revocableResponse } from "./revocable-bodies.ts";
 import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
 import {
   type ByteSource,
@@ -54,7 +55,7 @@ import {
 } from "./s3-request.ts";
 
 export interface S3ServiceOptions extends S3Context {
-  readonly users: Users;
+  readonly authenticator: Authenticator;
   readonly observer: Observer;
   /** The operator has made the address public, so any host name may point to it. */
   readonly trustHosts: boolean;
@@ -67,7 +68,7 @@ export interface S3ServiceOptions extends S3Context {
 /** The request as it was received over HTTP. */
 export interface RawRequest extends SignedRequest, HttpClient {
   readonly body: ByteSource;
-  readonly isLocal: boolean;
+  readonly isForwarded: boolean;
 }
 
 export class S3Service {
@@ -76,14 +77,14 @@ export class S3Service {
 
   constructor(options: S3ServiceOptions) {
     this.#options = options;
-    this.#authentication = new Authentication(options.users, options.kernels);
+    this.#authentication = new Authentication(options.authenticator, options.kernels);
   }
 
   /** Never fails, except by a failed assertion. */
   async handle(raw: RawRequest): Promise<S3Response | S3Error> {
     let cors = NO_HEADERS;
     try {
-      const known = whenCaughtUp(this.#options.users, () => this.#authenticate(raw));
+      const known = whenCaughtUp(this.#options.authenticator.users, (isLast) => this.#authenticate(raw, isLast));
       const request = known instanceof Promise ? await known : known;
       const { origin, "sec-fetch-site": site } = raw.headers;
       const isNonBrowser = request.caller.type === "user" && origin === undefined && site === undefined;
@@ -103,14 +104,14 @@ export class S3Service {
     return s3Failure(error, { path, hasVersion, observer: this.#options.observer });
   }
 
-  #authenticate(raw: RawRequest): S3Request {
+  #authenticate(raw: RawRequest, isLast: boolean): S3Request {
     const { nowMs = Date.now } = this.#options;
     const { method, body, address, isSecure } = raw;
     const bucketInHost = this.#options.domains?.bucketOf(raw.headers["host"]);
     const { bucket, key } = addressOf(raw.path, bucketInHost);
     const query = raw.query === "" ? NO_QUERY : new Map(new URLSearchParams(raw.query));
     const now = nowMs();
-    const { caller, signer } = this.#authentication.senderOf(raw, { query, bucketInHost }, now);
+    const { caller, signer } = this.#authentication.senderOf(raw, { query, bucketInHost }, { nowMs: now, isLast });
     const headers = withHoistedHeaders(raw.headers, query);
     const isVirtualHosted = bucketInHost !== undefined;
     return {
@@ -142,7 +143,7 @@ export class S3Service {
     if (cors !== undefined) return cors;
     if (request.method === "OPTIONS") throw new S3Error("AccessForbidden");
     if (!isForm(request)) this.#rejectCrossOrigin(request); // a form has its signature in the body
-    return request.caller.type === "trusted-local" ? SAME_ORIGIN_ONLY : NO_HEADERS;
+    return request.caller.type === "guest" ? SAME_ORIGIN_ONLY : NO_HEADERS;
   }
 
   /**
@@ -152,7 +153,7 @@ export class S3Service {
   #rejectCrossOrigin({ caller, method, headers }: S3Request): void {
     const isRead = method === "GET" || method === "HEAD";
     if (caller.type === "user" || (caller.type === "anonymous" && isRead)) return;
-    // Without users every local request has full permissions, so a public name must not lead to them.
+    // Without users every guest has full permissions, so a public name must not lead to them.
     const isPublicName = caller.type === "anonymous" && this.#options.domains?.has(headers["host"]) === true;
     const verdict = checkOrigin(headers, { trustHosts: this.#options.trustHosts || isPublicName, allowsLinks: isRead });
     if (verdict.type !== "allowed") throw new S3Error("AccessForbidden", verdict.reason);
@@ -191,7 +192,7 @@ export class S3Service {
     }
     if (operation.header === "x-amz-copy-source") await this.#authorizeSource(request);
     try {
-      return await runnerOf(operation)(this.#options, request, settings);
+      return revocableResponse(request, await runnerOf(operation)(this.#options, revocableRequest(request), settings));
     } catch (error) {
       // s3/no-key-disclosure
       if (isMissing(error) && !(await this.#mayList(request, settings))) throw new S3Error("AccessDenied");
@@ -242,7 +243,9 @@ export class S3Service {
       ...request,
       key: keyOfForm(fields),
       headers: await headersOfForm(fields, request.headers),
-      caller: await whenCaughtUp(this.#options.users, () => this.#authentication.callerOfForm(request.caller, fields)),
+      caller: await whenCaughtUp(this.#options.authenticator.users, (isLast) =>
+        this.#authentication.callerOfForm(request.caller, fields, isLast),
+      ),
     };
     const { origin } = request.headers;
     if (origin === undefined || (await this.#cors(request, origin)) === undefined) this.#rejectCrossOrigin(form);
@@ -303,8 +306,10 @@ function runnerOf({ name, run }: S3Operation): NonNullable<S3Operation["run"]> {
 }
 
 function denied(caller: S3Caller, action: S3Action): S3Error {
+  const { principal, access } = caller;
+  access.record(principal, { category: "access", action, outcome: "denied" });
   if (caller.type !== "user") return new S3Error("AccessDenied");
-  const { name } = caller.user;
+  const name = principal.user;
   const next = `'althing user show ${name}' prints the user's permissions; the bucket policy may deny more`;
   return new S3Error("AccessDenied", `User ${name} may not ${s3Actions[action].permission} here (${action}): ${next}`);
 }

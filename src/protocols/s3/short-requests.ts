@@ -15,11 +15,13 @@
  * short-request/free-after-write. The memory of a part is released only after the socket has written all of it: until
  *     then the socket still reads from it.
  */
+
 import type { Socket } from "node:net";
 import { AssertionError } from "../../base/assert.ts";
 import { messageOf } from "../../base/errors.ts";
 import { http } from "../../host/node-http.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { type ConnectionSecurity, securityOf } from "../connection-security.ts";
 import { httpDate } from "./http-date.ts";
 import { type S3HttpRequest, type S3HttpResponse, SERVER } from "./s3-http.ts";
 import type { ByteSource, S3ResponseBody } from "./s3-request.ts";
@@ -87,7 +89,7 @@ export class ShortRequests {
 class Connection {
   readonly #socket: Socket;
   readonly #options: ShortRequestsOptions;
-  readonly #address: string;
+  readonly #security: ConnectionSecurity;
   /** Called once, when the socket is closed or belongs to `node:http`. */
   onDetach: () => void = () => undefined;
   #unread: Buffer = EMPTY;
@@ -101,7 +103,7 @@ class Connection {
   constructor(socket: Socket, options: ShortRequestsOptions) {
     this.#socket = socket;
     this.#options = options;
-    this.#address = socket.remoteAddress ?? "";
+    this.#security = securityOf(socket);
     socket.setTimeout(IDLE_CLOSE_MS);
     socket.on("timeout", this.#onTimeout).on("end", this.#onEnd).on("close", this.#onClose).on("data", this.#onData);
   }
@@ -183,7 +185,8 @@ class Connection {
     this.#state = "handling";
     const { method, url, headers, body } = request;
     const source = sourceOf(body);
-    const result = await this.#options.handle({ method, url, headers, body: source, address: this.#address });
+    const { remoteAddress: address = "", isEncrypted } = this.#security;
+    const result = await this.#options.handle({ method, url, headers, body: source, address, isEncrypted });
     const socket = this.#socket;
     if (socket.destroyed) return;
     this.#state = "sending";

@@ -175,6 +175,7 @@ export function memoryEtcd(): MemoryEtcd {
       },
       timeToLive: async ({ id }) => m.LeaseTimeToLiveResponse.make({ header: header(), id, ttl: -1 }),
       list: headerOnly(m.LeaseLeasesResponse),
+      find: () => undefined,
     },
     locks: {
       lock: (request, options) =>

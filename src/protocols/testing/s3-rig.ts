@@ -3,18 +3,16 @@ import { createHash, createHmac } from "node:crypto";
 import { request as httpRequest, type IncomingHttpHeaders } from "node:http";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
 import { SignatureV4 } from "@smithy/signature-v4";
-import { StoredUsers } from "../../access/stored-users.ts";
-import type { AccessKey, User } from "../../access/users.ts";
+import type { StoredUsers } from "../../access/stored-users.ts";
+import { memoryAccess } from "../../access/testing/memory-access.ts";
+import type { AccessKey, NewUser } from "../../access/users.ts";
 import { INLINE_BYTES_MAX } from "../../fs/contents/content-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { MemoryContents } from "../../fs/testing/memory-contents.ts";
 import { ObjectWorld } from "../../fs/testing/object-world.ts";
-import { nodeKernels } from "../../host/node-kernels.ts";
-import { MapDirectory } from "../../node/tablets/testing/map-directory.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer, type TestServerOptions } from "../../server/testing/test-server.ts";
-import { fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { memoryEtcd } from "./memory-etcd.ts";
 
 export interface S3RigOptions extends TestServerOptions {
@@ -35,13 +33,12 @@ export class S3Rig {
   static async open({ hasUsers = true, ...options }: S3RigOptions = {}): Promise<S3Rig> {
     const contents = new MemoryContents({ inlineMax: INLINE_BYTES_MAX, blobBytes: 8 * 1024 * 1024 });
     const world = new ObjectWorld({ contents, tuning: {} }); // the sizes of real nodes
-    const ports = { clock: world.cluster.link.clock, kernels: nodeKernels, random: fakeRandom(1) };
-    const users = new StoredUsers({ directory: new MapDirectory(), ports, clusterSecret: () => new Uint8Array(32) });
+    const { users, authenticator } = memoryAccess();
     const events: ObservedEvent[] = [];
     const server = await openTestServer({
       coordination: memoryEtcd(),
       observer: { observe: (event) => events.push(event) },
-      users,
+      authenticator,
       objects: world.store,
       ...options,
     });
@@ -75,7 +72,7 @@ export class S3Rig {
     return this.#admin;
   }
 
-  async addUser(user: User): Promise<AccessKey> {
+  async addUser(user: NewUser): Promise<AccessKey> {
     await this.users.create(user);
     return await this.users.createKey(user.name);
   }

@@ -16,6 +16,7 @@ import {
   type AutoCompaction,
   type ConsensusEngine,
   checkNodeConfig,
+  type GuestAccess,
   type InitialMember,
   type NodeConfig,
   nodeDefaults,
@@ -74,6 +75,13 @@ export interface NodeConfigFile {
   readonly domains?: readonly string[];
   /** Addresses or CIDR networks of reverse proxies whose `X-Forwarded-For` and `-Proto` headers are trusted. */
   readonly trustedProxies?: readonly string[];
+  /**
+   * The permissions of clients without credentials: `none`, `data` or `all`. Default: `data` if the node listens on
+   * loopback, and otherwise `none`, which is then the only valid value.
+   */
+  readonly guestAccess?: GuestAccess;
+  /** A file with the administrator's token. Default: `admin.token` in the data directory, which the node creates. */
+  readonly adminTokenFile?: string;
   /** Concurrent job tasks on this node. Default: 1 if only this machine can reach the node, else 0. */
   readonly jobSlots?: number;
   readonly autoCompaction?: AutoCompaction;
@@ -96,6 +104,8 @@ export interface NodeSettings {
   readonly insecure: boolean;
   readonly domains: readonly string[];
   readonly trustedProxies: readonly string[];
+  readonly guestAccess?: GuestAccess | undefined;
+  readonly adminTokenFile?: string | undefined;
   readonly jobSlots: number;
   /** `node.clusterSecret` is read from it. */
   readonly clusterSecretFile?: string | undefined;
@@ -167,6 +177,7 @@ export async function readConfigFile(file: string): Promise<NodeConfigFile> {
   return {
     ...config,
     ...(dir === undefined ? {} : { dir: resolvePath(dir) }),
+    ...(config.adminTokenFile === undefined ? {} : { adminTokenFile: resolvePath(config.adminTokenFile) }),
     ...(secret === undefined ? {} : { clusterSecretFile: resolvePath(secret) }),
   };
 }
@@ -200,6 +211,8 @@ const variables: Readonly<
   ALTHING_INSECURE: { key: "insecure", read: readFlag },
   ALTHING_DOMAINS: { key: "domains", read: readList },
   ALTHING_TRUSTED_PROXIES: { key: "trustedProxies", read: readList },
+  ALTHING_GUEST_ACCESS: { key: "guestAccess", read: String },
+  ALTHING_ADMIN_TOKEN_FILE: { key: "adminTokenFile", read: String },
   ALTHING_JOB_SLOTS: { key: "jobSlots", read: readNumber },
 };
 
@@ -321,6 +334,8 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     insecure: merged.insecure ?? false,
     domains: merged.domains ?? [],
     trustedProxies: merged.trustedProxies ?? [],
+    guestAccess: merged.guestAccess,
+    adminTokenFile: merged.adminTokenFile,
     // Submitting a job runs code on the nodes. Remote users may do that only if the operator opts in.
     jobSlots: merged.jobSlots ?? (exposure === "loopback" ? 1 : 0),
     clusterSecretFile: merged.clusterSecretFile,

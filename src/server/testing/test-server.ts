@@ -1,40 +1,30 @@
-/** The public port on loopback, with only the protocols whose services a test provides. */
+/** The public port on loopback, with only the protocols whose services a test provides. Guests may do everything. */
+import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { ETCD_VERSION } from "../../coordination/coordination.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import type { Port, Protocol } from "../protocol-router.ts";
 import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
 import type { ProtocolServerOptions } from "../protocol-server-options.ts";
-import {
-  acceptorProtocols,
-  blobCopy,
-  type DataServices,
-  fileContents,
-  fileGuard,
-  keyspaceApi,
-  s3,
-} from "../protocols.ts";
+import { acceptorProtocols, blobCopy, type DataServices, fileContents, keyspaceApi, s3 } from "../protocols.ts";
 
-export type TestServerOptions = Partial<
-  ProtocolServerOptions & Pick<DataServices, "keyspace" | "users" | "objects" | "blobs">
->;
+export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "blobs">>;
 
 export function openTestServer(
   options: TestServerOptions & Pick<ProtocolServerOptions, "coordination">,
 ): Promise<ProtocolServer> {
-  const { keyspace, users, objects, blobs } = options;
+  const { keyspace, objects, blobs } = options;
   const protocolsOf = (port: Port): readonly Protocol[] => {
-    const files = users && objects && { users, objects };
-    const guard = files && fileGuard(port, files);
     return [
       ...acceptorProtocols(port),
-      keyspace && keyspaceApi(port, { ...options, keyspace }, guard),
-      objects && fileContents(port, { objects }, guard),
-      blobs && blobCopy(port, { blobs }, guard),
-      files && s3(port, files),
+      keyspace && keyspaceApi(port, { ...options, keyspace }),
+      objects && fileContents(port, { objects }),
+      blobs && blobCopy(port, { blobs }),
+      objects && s3(port, { objects }),
     ].filter((protocol) => protocol !== undefined);
   };
   const defaults = {
+    authenticator: options.authenticator ?? memoryAccess().authenticator,
     address: "127.0.0.1:0",
     limits: defaultLimits,
     observer: noopObserver,

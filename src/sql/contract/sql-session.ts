@@ -40,6 +40,17 @@ export interface SqlSessionOptions {
   readonly listener: SqlListener;
   /** Results may have rows that are already in the wire format (`ENCODED_ROW`). Default false. */
   readonly acceptsDataRows?: boolean;
+  /** Default: the session may do everything, as an application in the node's own process may. */
+  readonly permissions?: SqlPermissions | undefined;
+}
+
+export type SqlAction = "connect" | "read" | "write" | "ddl";
+
+/** The current permissions of a session's client. `execution/statement-permissions.ts` maps statements to them. */
+export interface SqlPermissions {
+  allows(action: SqlAction, database: string): boolean;
+  /** Fails with 42501. */
+  require(action: SqlAction, database: string): void;
 }
 
 /** Receives the messages that a session sends to its client in addition to results. */

@@ -7,7 +7,7 @@ import type { CatalogLeases } from "../catalog/catalog-leases.ts";
 import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
-import type { SqlListener, StatementDescription } from "../contract/sql-session.ts";
+import type { SqlListener, SqlPermissions, StatementDescription } from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import type { LogLanes } from "../dml/change-log.ts";
@@ -64,6 +64,7 @@ export interface SessionContext {
   readonly services: SharedServices;
   readonly database: SqlDatabase;
   readonly user: string;
+  readonly permissions: SqlPermissions | undefined;
   readonly listener: SqlListener;
   readonly acceptsDataRows: boolean;
   readonly runner: StatementServices;

@@ -2,19 +2,21 @@
  * Functions that depend on the session: sequences, settings, locks and system information.
  * Source  chapter 9 of PostgreSQL's documentation: sections 9.17, 9.26 and 9.27.
  */
+
 import { sleep } from "../../ports/clock.ts";
 import type { Sequence } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { andThen } from "../maybe-promise.ts";
 import type { Execution, SessionFunction } from "../query/query-plan.ts";
 import type { Sequences } from "../services/sequence-values.ts";
-import { hasState, readOnly, SqlError } from "../sql-error.ts";
+import { hasState, SqlError } from "../sql-error.ts";
 import { serverVersion } from "../state/settings.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
 import { queueNotification, warn } from "./notices.ts";
-import type { SessionExecution } from "./session-context.ts";
+import type { SessionContext, SessionExecution } from "./session-context.ts";
+import { checkWritable } from "./statement-permissions.ts";
 import { changeSetting, formatSetting, resetSetting } from "./transaction-settings.ts";
 
 /** The cast is safe: the session creates every execution. */
@@ -55,7 +57,7 @@ function sequenceOf({ catalog }: SessionExecution, oid: SqlValue): Sequence {
 const sequencesOf = ({ sequences, owner }: SessionExecution): Sequences => sequences ?? owner.services.sequences;
 
 function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promise<SqlValue> {
-  if (execution.block.isReadOnly) throw readOnly("nextval()");
+  checkWritable(execution.owner, execution.block, "nextval()");
   const sequence = sequenceOf(execution, oid);
   const { owner } = execution;
   const note = (value: bigint): bigint => {
@@ -75,7 +77,7 @@ async function setValue(
   value: SqlValue,
   isCalled: boolean,
 ): Promise<SqlValue> {
-  if (execution.block.isReadOnly) throw readOnly("setval()");
+  checkWritable(execution.owner, execution.block, "setval()");
   const sequence = sequenceOf(execution, oid);
   await execution.checked.check();
   await sequencesOf(execution).set(sequence, value as bigint, isCalled);
@@ -100,6 +102,13 @@ function lastValue({ owner }: SessionExecution): SqlValue {
   const value = owner.sequenceValues.get(owner.lastSequence);
   if (value !== undefined) return value;
   throw new SqlError("55000", "lastval is not yet defined in this session");
+}
+
+/** A session may signal those of its own user, and those on a database where it may run DDL. Fails with 42501. */
+function sessionToSignal(owner: SessionContext, id: SqlValue): SessionContext | undefined {
+  const found = [...owner.services.sessions()].find(({ processId }) => processId === id);
+  if (found !== undefined && found.user !== owner.user) owner.permissions?.require("ddl", found.database.name);
+  return found;
 }
 
 function setting({ owner }: SessionExecution, name: SqlValue, isOptional: boolean): SqlValue {
@@ -193,6 +202,7 @@ const all: readonly SessionFunction[] = [
     "pg_notify(text,text)",
     "void",
     ({ owner }, channel, payload) => {
+      owner.permissions?.require("write", owner.database.name);
       queueNotification(owner, textOf(channel), textOf(payload));
       return "";
     },
@@ -208,12 +218,12 @@ const all: readonly SessionFunction[] = [
     return "";
   }),
   define("pg_cancel_backend(int4)", "bool", ({ owner }, id) => {
-    const found = [...owner.services.sessions()].find(({ processId }) => processId === id);
+    const found = sessionToSignal(owner, id);
     found?.cancel();
     return found !== undefined;
   }),
   define("pg_terminate_backend(int4)", "bool", ({ owner }, id) => {
-    const found = [...owner.services.sessions()].find(({ processId }) => processId === id);
+    const found = sessionToSignal(owner, id);
     found?.terminate(new SqlError("57P01", "terminating connection due to administrator command"));
     return found !== undefined;
   }),

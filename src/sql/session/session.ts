@@ -17,6 +17,7 @@ import type {
   DirectResult,
   ParameterReader,
   SqlListener,
+  SqlPermissions,
   SqlResult,
   SqlSession,
   SqlSessionOptions,
@@ -66,6 +67,7 @@ export class Session implements SqlSession, SessionContext {
   readonly services: SharedServices;
   readonly database: SqlDatabase;
   readonly user: string;
+  readonly permissions: SqlPermissions | undefined;
   readonly listener: SqlListener;
   readonly acceptsDataRows: boolean;
   readonly runner: StatementRunner;
@@ -103,6 +105,7 @@ export class Session implements SqlSession, SessionContext {
     this.services = services;
     this.database = database;
     this.user = options.user;
+    this.permissions = options.permissions;
     this.listener = options.listener;
     this.acceptsDataRows = options.acceptsDataRows === true;
     this.processId = identity.processId;

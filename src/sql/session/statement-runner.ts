@@ -33,6 +33,7 @@ import {
   shapeOf,
 } from "../execution/planned-statement.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "../execution/session-context.ts";
+import { checkStatement, checkWritable } from "../execution/statement-permissions.ts";
 import { hasSameTypes, StatementPlans } from "../execution/statement-plans.ts";
 import { Attempts, afterWrites, isRetryable, StatementSetup } from "../execution/statement-setup.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
@@ -93,6 +94,7 @@ export class StatementRunner implements StatementServices {
     usesCachedCatalog = false,
   ): Promise<StatementDescription> {
     if (!isPlannable(statement.node)) return { parameterTypes: [], columns: undefined };
+    this.session.permissions?.require("read", this.session.database.name);
     const block = this.session.begin();
     const { plans, pause } = this.session.services;
     // Yield to the event loop between decoding a large parse tree, scanning it, planning it and running it.
@@ -124,6 +126,7 @@ export class StatementRunner implements StatementServices {
     const session = this.session;
     session.checkNotFailed(statement);
     const { node } = statement;
+    checkStatement(session, node);
     if (isPlannable(node)) {
       const isSingle = options.mayCommit && session.begin().isUntouched;
       const run = runCoroutine(this.#runWithRetry(statement, options, isSingle));
@@ -287,9 +290,10 @@ export class StatementRunner implements StatementServices {
     { statement, parameterTypes, description: described }: DirectStatement,
     read: ParameterReader,
   ): MaybePromise<DirectResult | undefined> {
-    const { services, database, settings } = this.session;
+    const { services, database, settings, permissions } = this.session;
     const catalog = services.store.newest(database.oid);
     if (statement === undefined || catalog === undefined) return undefined;
+    if (permissions?.allows("read", database.name) === false) return undefined;
     const planned = this.#plans.get(statement, catalog, parameterTypes, described);
     if (planned?.type !== "query" || !planned.plan.isDirect) return undefined;
     const { plan } = planned;
@@ -366,7 +370,7 @@ export class StatementRunner implements StatementServices {
       if (isSingleStatement && !execution.block.hasChanged) this.session.rollBack(); // it has only read
       return runOfRows(columns, [], "SELECT", false);
     }
-    if (execution.block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
+    checkWritable(this.session, execution.block, "SELECT FOR UPDATE");
     const all = new BufferedRows(execution, columns);
     try {
       yield* all.collect(rows);

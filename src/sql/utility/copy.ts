@@ -10,9 +10,10 @@ import { PIECE_LENGTH, runSteps } from "../budget/steps.ts";
 import type { CopyInResult, CopyOutResult, LongLine } from "../contract/sql-session.ts";
 import { copiedColumns, TableLoader } from "../dml/table-loader.ts";
 import type { SessionContext } from "../execution/session-context.ts";
+import { checkWritable } from "../execution/statement-permissions.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
 import { quotedName } from "../functions/quote.ts";
-import { notSupported, readOnly, SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { booleanOption } from "../syntax/option-value.ts";
@@ -342,7 +343,7 @@ async function openLoader(
   const { setup } = session.runner;
   const block = session.begin();
   block.isUsed = true;
-  if (block.isReadOnly) throw readOnly("COPY FROM");
+  checkWritable(session, block, "COPY FROM");
   return await setup.withCurrent(block, async (catalog) => {
     const table = setup.relation(catalog, range);
     if (table === undefined) throw missingRelation(range);

@@ -6,12 +6,13 @@ import type { Oid } from "../catalog/relation.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { changesInWith, isChange, planChange } from "../dml/plan-change.ts";
 import type { BoundParameters, SessionContext } from "../execution/session-context.ts";
+import { checkWritable } from "../execution/statement-permissions.ts";
 import { Attempts, afterWrites, isRetryable } from "../execution/statement-setup.ts";
 import { changeOperator, type ExplainOptions, explain, type TablePlacement } from "../query/explain.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { Execution } from "../query/query-plan.ts";
 import type { Operator } from "../query/run/operator.ts";
-import { notSupported, readOnly, SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { as } from "../syntax/node-tag.ts";
@@ -38,7 +39,7 @@ export async function explainQuery(
       if ("SelectStmt" in query) {
         ({ statement } = execution);
         const { operator, isWriting, reads } = planQuery(query.SelectStmt, text, context);
-        if (options.isAnalyzed && isWriting && block.isReadOnly) throw readOnly("SELECT FOR UPDATE");
+        if (options.isAnalyzed && isWriting) checkWritable(session, block, "SELECT FOR UPDATE");
         const lines = await explain(
           { operator, placements: placementsOf(reads, catalog, placement) },
           execution,
@@ -48,7 +49,7 @@ export async function explainQuery(
         return lines;
       }
       const plan = planChange({ node: query, text }, context);
-      if (options.isAnalyzed && block.isReadOnly) throw readOnly(plan.verb.split(" ")[0] ?? "");
+      if (options.isAnalyzed) checkWritable(session, block, plan.verb.split(" ")[0] ?? "");
       // The planner created it
       const operator = changeOperator(plan.description.title, plan.description.source as Operator | undefined);
       const run = async (measured: Execution): Promise<void> => {

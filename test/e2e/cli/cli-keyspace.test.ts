@@ -103,7 +103,7 @@ describe("the keyspace of a cluster of three", () => {
   test("users get permissions and keys, whose secrets are printed once", async () => {
     expect(await run(["user", "create", "anna", "--password"], "geheim\n")).toMatchObject({ code: 0 });
     const granted = await run(["user", "grant", "anna", "read,list", "photos/2024/"]);
-    expect(granted).toEqual({ code: 0, stdout: "anna has permissions: read,list photos/2024/\n", stderr: "" });
+    expect(granted).toEqual({ code: 0, stdout: "anna has permissions: read,list bucket:photos/2024/\n", stderr: "" });
     expect(await run(["user", "grant", "anna", "read"])).toMatchObject({ code: 2 });
     const made = await run(["key", "create", "anna"]);
     const [, id = "", secret = ""] =
@@ -112,7 +112,7 @@ describe("the keyspace of a cluster of three", () => {
     const { code, stdout } = await run(["user", "show", "anna"]);
     expect([code, stdout]).toEqual([
       0,
-      `anna, with a password\n  allow read,list photos/2024/\n  key   ${id}\n  key   from-before\n`,
+      `anna, with a password\n  allow read,list bucket:photos/2024/\n  key   ${id}\n  key   from-before\n`,
     ]);
     expect(await json("key", "list")).toEqual({
       accessKeys: [id, "from-before"].map((one) => ({ id: one, user: "anna", usable: true })),

@@ -137,12 +137,32 @@ async function users(shell: Shell): Promise<void> {
   await shell.run(["auth", "disable"]);
   await shell.run(["auth", "enable"], { code: 1 });
   await shell.run(["get", "none", "--user=nobody:password"]);
-  await shell.run(["user", "add", "someone:password"], { differs: "users and roles" });
-  await shell.run(["role", "add", "something"], { differs: "users and roles" });
-  if (shell.make === "etcd") {
-    await shell.ctl.run(["user", "delete", "someone"]);
-    await shell.ctl.run(["role", "delete", "something"]);
-  }
+  const run = (line: string, code = 0): Promise<unknown> => shell.run(line.split(" "), { code });
+  const key = `${shell.prefix}open/key`;
+  for (const line of ["user add root:secret", "user add anna:pässword", "user add bo --no-password", "role add app"])
+    await run(line);
+  for (const line of ["user add anna:again", "role add app", "user grant-role anna none", "user revoke-role anna app"])
+    await run(line, 1);
+  await run(`role grant-permission app read ${shell.prefix}open/ --prefix`);
+  await run(`role grant-permission app readwrite ${shell.prefix}open/ --prefix`); // replaces the first
+  await run(`role grant-permission app read ${shell.prefix}a`);
+  await run(`role grant-permission app write ${shell.prefix}z --from-key`);
+  await run(`role revoke-permission app ${shell.prefix}b`, 1);
+  for (const line of ["user grant-role anna app", "role get app", "user get anna --detail", "user list"])
+    await run(line);
+  await run("auth enable"); // etcdctl creates and grants the role root
+  await run(`get ${key}`, 1);
+  for (const user of ["anna:wrong", "nobody:wrong"]) await run(`get ${key} --user=${user}`, 1);
+  for (const line of [`put ${key} 1`, `get ${key}`, `del ${key}`, "user get anna", "role get app"])
+    await run(`${line} --user=anna:pässword`);
+  for (const line of [`put ${shell.prefix}a 1`, `get ${shell.prefix} --prefix`, "user list", "auth disable"])
+    await run(`${line} --user=anna:pässword`, 1);
+  for (const line of ["user delete root", "user revoke-role root root"]) await run(`${line} --user=root:secret`, 1);
+  for (const line of ["user get root", "role list", "role delete app", "user get anna"])
+    await run(`${line} --user=root:secret`);
+  await run(`get ${key} --user=anna:pässword`, 1);
+  await run("auth disable --user=root:secret");
+  for (const line of ["user delete root", "user delete anna", "user delete bo", "role delete root"]) await run(line);
 }
 
 describe(`etcdctl ${etcdctlVersion()} on Althing as on etcd`, () => {

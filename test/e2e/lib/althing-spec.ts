@@ -7,6 +7,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { CLI } from "../../../src/cli/testing/run-cli.ts";
+import { accessEnvironment } from "./admin-token.ts";
 import type { ClusterSpec, NodePlan } from "./cluster.ts";
 import type { NodeCommand } from "./node-process.ts";
 
@@ -71,6 +72,7 @@ function nodeCommand(program: string, self: NodePlan, more: readonly string[]): 
   return {
     file: process.execPath,
     args: [...v8FlagsOf(program), program, "node", "--json", "--exit-with-parent", ...args, ...beyondLoopback, ...more],
+    env: accessEnvironment(self.host),
   };
 }
 

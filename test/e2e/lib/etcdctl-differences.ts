@@ -11,11 +11,6 @@ interface Difference {
 }
 
 export const differences = {
-  "users and roles": {
-    why: "Althing keeps no users or roles yet: it reports this instead of accepting one that would protect nothing",
-    etcd: /^exit 0\n/,
-    althing: /^exit 1\n[\s\S]*Cannot change users or roles: this server has no authentication yet/,
-  },
   "more than one learner": {
     why: "etcd 3.4 allows a single learner at a time, because each costs the leader much; in Althing flow control limits this cost",
     etcd: /^exit 1\n[\s\S]*too many learner members in cluster/,

@@ -3,7 +3,9 @@
  * distinguishes what matters to a checker: an `unsent` call certainly did nothing, an `unknown` one may have taken
  * effect.
  */
+
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from "node:http2";
+import { authorizationFor } from "./admin-token.ts";
 
 export type UnaryResult =
   /** The server responded. `status` 0 is success, and only then there is a `body`. */
@@ -34,6 +36,7 @@ export class GrpcConnection {
         ":path": path,
         "content-type": "application/grpc",
         te: "trailers",
+        ...authorizationFor(this.endpoint),
       });
       const call = new UnaryCall(session, stream, resolve);
       const timer = setTimeout(() => {

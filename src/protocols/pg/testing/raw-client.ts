@@ -84,11 +84,10 @@ export class TestPort {
     const observer = { observe: (event: ObservedEvent) => void this.events.push(event) };
     this.pg = new PgServer({
       sql: this.memory.newServer(1, { observer, ...sql }, path),
-      users: undefined,
+      authenticator: "in-process",
       kernels: nodeKernels,
       random: new NodeRandom(),
       observer,
-      trustsLocal: true,
       startMs: 10_000,
       ...options,
     });

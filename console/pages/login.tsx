@@ -1,0 +1,52 @@
+/** The login with a password or a token. */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { Alert } from "../components/basics.tsx";
+import { useAction } from "../data/hooks.ts";
+import { logIn } from "../data/login.ts";
+import { useObservable } from "../data/observable.ts";
+import { navigate, route } from "../data/route.ts";
+import { session } from "../data/session.ts";
+
+export function Login(): JSX.Element {
+  const now = useObservable(session);
+  const { isBusy, error, run } = useAction();
+  const [name, setName] = useState("");
+  const [secret, setSecret] = useState("");
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    run(async () => {
+      await logIn(name, secret);
+      if (route.value.page === "login") navigate("overview");
+    });
+  };
+  const problem = error ?? (now.type === "login" ? now.reason : undefined);
+  return (
+    <section aria-label="Log in" class="login">
+      <h1>Log in</h1>
+      {problem !== undefined && <Alert>{problem}</Alert>}
+      <form onSubmit={submit}>
+        <label>
+          User
+          <input autocomplete="username" value={name} onInput={(event) => setName(event.currentTarget.value)} />
+        </label>
+        <label>
+          Password or token
+          <input
+            type="password"
+            autocomplete="current-password"
+            value={secret}
+            onInput={(event) => setSecret(event.currentTarget.value)}
+          />
+        </label>
+        <button type="submit" class="main" disabled={isBusy || secret === ""}>
+          Log in
+        </button>
+      </form>
+      <p class="quiet">
+        For a token, leave the user empty. The administrator’s token is in <code>admin.token</code> in the node’s data
+        directory.
+      </p>
+    </section>
+  );
+}

@@ -1,0 +1,203 @@
+/** Users and roles with their permissions, equivalent to `althing user` and `althing role`. */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { PermissionJson } from "../../src/protocols/api/permission-json.ts";
+import { Alert, ConfirmButton, Pager } from "../components/basics.tsx";
+import { useAction, usePolling } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
+
+interface Holder {
+  readonly name: string;
+  readonly permissions: readonly PermissionJson[];
+}
+
+interface UserRow extends Holder {
+  readonly admin: boolean;
+  readonly roles: readonly string[];
+  readonly password: boolean;
+  readonly accessKeys: readonly unknown[];
+  readonly tokens: readonly unknown[];
+}
+
+/** Sends a POST, and calls `then` if it succeeds. */
+type Post = (path: string, body: object, then?: () => void) => void;
+
+export function Users(): JSX.Element {
+  const [starts, setStarts] = useState<readonly string[]>([""]);
+  const after = encodeURIComponent(starts.at(-1) ?? "");
+  const users = usePolling<{ readonly users: readonly UserRow[]; readonly more: boolean }>(`users?after=${after}`);
+  const roles = usePolling<{ readonly roles: readonly Holder[] }>("roles");
+  const { error: failure, run } = useAction();
+  const post: Post = (path, body, then) =>
+    run(async () => {
+      await request(path, { body });
+      then?.();
+      users.refresh();
+      roles.refresh();
+    });
+  const error = failure ?? users.error ?? roles.error;
+  const last = users.value?.more === true ? users.value.users.at(-1)?.name : undefined;
+  return (
+    <>
+      <section aria-label="Users">
+        <header>
+          <h1>Users</h1>
+          {users.value !== undefined && <CreateForm kind="user" post={post} />}
+        </header>
+        {error !== undefined && <Alert>{error}</Alert>}
+        {users.value?.users.length === 0 && <p class="empty">No users yet.</p>}
+        <HolderTable kind="user" rows={users.value?.users ?? []} post={post} />
+        <Pager
+          text={`Page ${starts.length}`}
+          onBack={starts.length === 1 ? undefined : () => setStarts(starts.slice(0, -1))}
+          onNext={last === undefined ? undefined : () => setStarts([...starts, last])}
+        />
+      </section>
+      {roles.value !== undefined && (
+        <section aria-label="Roles">
+          <header>
+            <h2>Roles</h2>
+            <CreateForm kind="role" post={post} />
+          </header>
+          {roles.value.roles.length === 0 && <p class="empty">No roles yet.</p>}
+          <HolderTable kind="role" rows={roles.value.roles} post={post} />
+          <p class="quiet">
+            Grant actions on a resource, such as <code>read,write etcd:/app/*</code> or <code>all database:shop</code>.
+            For a user, also <code>role NAME</code> or <code>admin</code>.
+          </p>
+        </section>
+      )}
+    </>
+  );
+}
+
+interface Props {
+  readonly kind: "user" | "role";
+  readonly post: Post;
+}
+
+function CreateForm({ kind, post }: Props): JSX.Element {
+  const [name, setName] = useState("");
+  const [password, setPassword] = useState("");
+  const create = (event: Event): void => {
+    event.preventDefault();
+    post(`${kind}s`, password === "" ? { name } : { name, password }, () => {
+      setName("");
+      setPassword("");
+    });
+  };
+  return (
+    <form onSubmit={create}>
+      <input
+        aria-label={`Name of the new ${kind}`}
+        placeholder="name"
+        value={name}
+        onInput={(event) => setName(event.currentTarget.value)}
+      />
+      {kind === "user" && (
+        <input
+          type="password"
+          autocomplete="new-password"
+          aria-label="Password of the new user"
+          placeholder="password (optional)"
+          value={password}
+          onInput={(event) => setPassword(event.currentTarget.value)}
+        />
+      )}
+      <button type="submit" disabled={name === ""}>
+        Create {kind}
+      </button>
+    </form>
+  );
+}
+
+function HolderTable({
+  kind,
+  rows,
+  post,
+}: Props & { readonly rows: readonly (Holder | UserRow)[] }): JSX.Element | null {
+  if (rows.length === 0) return null;
+  return (
+    <div class="scroll">
+      <table>
+        <thead>
+          <tr>
+            <th>Name</th>
+            <th>Permissions</th>
+            {kind === "user" && <th>Credentials</th>}
+            <th>Grant</th>
+            <th />
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <HolderRow key={row.name} kind={kind} row={row} post={post} />
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow }): JSX.Element {
+  const [text, setText] = useState("");
+  const path = `${kind}s/${encodeURIComponent(row.name)}`;
+  const grants = [
+    ...("admin" in row && row.admin ? ["admin"] : []),
+    ...("roles" in row ? row.roles.map((role) => `role ${role}`) : []),
+    ...row.permissions.map(({ actions, resource }) => `${actions.join(",")} ${resource}`),
+  ];
+  const grant = (event: Event): void => {
+    event.preventDefault();
+    post(`${path}/grant`, changeOf(text), () => setText(""));
+  };
+  return (
+    <tr>
+      <th scope="row">{row.name}</th>
+      <td class="wrap">
+        {grants.map((one) => (
+          <div key={one}>
+            <code>{one}</code>{" "}
+            <ConfirmButton
+              label="Revoke"
+              of={`${one} from ${row.name}`}
+              onConfirm={() => post(`${path}/revoke`, changeOf(one))}
+            />
+          </div>
+        ))}
+      </td>
+      {"password" in row && <td>{credentialsOf(row)}</td>}
+      <td>
+        <form onSubmit={grant}>
+          <input
+            aria-label={`Grant to ${row.name}`}
+            placeholder="read etcd:/app/*"
+            value={text}
+            onInput={(event) => setText(event.currentTarget.value)}
+          />
+        </form>
+      </td>
+      <td class="number">
+        <ConfirmButton label="Delete" of={row.name} onConfirm={() => post(`${path}/remove`, {})} />
+      </td>
+    </tr>
+  );
+}
+
+/** The request for `admin`, `role NAME` or `ACTIONS RESOURCE`. The node validates it. */
+function changeOf(text: string): object {
+  const [, first = "", rest = ""] = /^\s*(\S*) *(.*)$/s.exec(text) ?? [];
+  if (first === "admin") return { admin: true };
+  return first === "role" ? { roles: [rest] } : { permissions: [{ actions: first.split(","), resource: rest }] };
+}
+
+function credentialsOf({ password, accessKeys, tokens }: UserRow): string {
+  const counted = (count: number, noun: string): readonly string[] =>
+    count === 0 ? [] : [`${count} ${noun}${count === 1 ? "" : "s"}`];
+  const all = [
+    ...(password ? ["password"] : []),
+    ...counted(accessKeys.length, "access key"),
+    ...counted(tokens.length, "token"),
+  ];
+  return all.length === 0 ? "none" : all.join(", ");
+}

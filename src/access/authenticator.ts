@@ -1,0 +1,231 @@
+/**
+ * Turns the credentials of every protocol into a principal, and reports each attempt to the audit log and the rate
+ * limit. The protocols parse their own messages, and verify SCRAM proofs and request signatures.
+ *
+ * authenticate/no-address. The client's address has no effect on its principal. Whether clients without credentials are
+ *     guests is a setting of the node, which `auth enable` overrides for the whole cluster.
+ * authenticate/no-fallback. A client with invalid credentials is rejected. It never continues as a guest.
+ * authenticate/unknown-user. A user that does not exist, or has no password, gets a mock verifier that is the same on
+ *     all nodes. So the messages and the work are those of a wrong password.
+ */
+import { utf8 } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
+import type { GuestAccess } from "../config/node-config.ts";
+import type { Kernels } from "../ports/kernels.ts";
+import type { Random } from "../ports/random.ts";
+import type { LoginAttempt, LoginGuard } from "./audit/audit-log.ts";
+import type { Authorizer } from "./authorizer.ts";
+import { equalSecrets } from "./equal-secrets.ts";
+import { ANONYMOUS, atAddress, type Credential, GUEST, NODE, type Principal, UNRESTRICTED_GUEST } from "./principal.ts";
+import { matchesVerifier, mockVerifier } from "./scram-verifier.ts";
+import type { StoredUsers } from "./stored-users.ts";
+import type { TokenSigner } from "./token-signer.ts";
+import { PASSWORD_MAX } from "./user-rows.ts";
+import type { Users } from "./users.ts";
+
+export interface AuthenticatorOptions {
+  readonly access: Authorizer;
+  /** Undefined on an acceptor. */
+  readonly users: StoredUsers | undefined;
+  readonly signer: TokenSigner;
+  readonly ports: { readonly kernels: Kernels; readonly random: Random };
+  readonly guestAccess: GuestAccess;
+  /** The token of the principal `NODE`. Default: there is none. */
+  readonly adminToken?: string | undefined;
+  readonly logins?: LoginGuard | undefined;
+}
+
+export type Origin = Pick<LoginAttempt, "protocol" | "address">;
+
+/** The credentials of one request, other than a password or a signature. */
+export interface Client {
+  /** Empty: the connection did not come through the public port, to which `guestAccess` applies. */
+  readonly address: string;
+  readonly token: string | undefined;
+  /** Verified by TLS. A token takes precedence. */
+  readonly certificate: { readonly commonName: string; readonly expiresAtMs: number } | undefined;
+  /** The request came through a proxy, which may be reachable from other machines. */
+  readonly isForwarded: boolean;
+}
+
+/** A login with a password, whose proof the protocol verifies. */
+export interface PasswordLogin {
+  /** authenticate/unknown-user */
+  readonly verifier: string;
+  /** Fails with UNAUTHENTICATED if the proof was wrong, and as `LoginGuard` does. */
+  finish(isProven: boolean): Principal;
+}
+
+/** The lifetime of the token that a login returns. */
+export const LOGIN_TTL_MS: number = 12 * 3_600_000;
+const VERIFIED_TOKENS_MAX = 1_000;
+
+export class Authenticator {
+  readonly access: Authorizer;
+  readonly users: Users | undefined;
+  readonly guestAccess: GuestAccess;
+  readonly #options: AuthenticatorOptions;
+  /** Saves an HMAC per request. The oldest first. */
+  readonly #verified = new Map<string, Principal>();
+  /** Seeds mock verifiers until this node has the cluster secret. */
+  #ownSecret: Uint8Array | undefined;
+
+  constructor(options: AuthenticatorOptions) {
+    this.access = options.access;
+    this.users = options.users;
+    this.guestAccess = options.guestAccess;
+    this.#options = options;
+  }
+
+  get admitsGuests(): boolean {
+    return this.guestAccess !== "none" && this.access.isAuthenticated(GUEST);
+  }
+
+  /** Admits guests again, on the nodes whose `guestAccess` does. Fails with CONFLICT if this one's does not. */
+  async disableAuth(): Promise<void> {
+    if (this.guestAccess !== "none" && this.users !== undefined) return await this.users.setAuthEnabled(false);
+    const reason = "this node always requires credentials, because other machines can reach it or guestAccess is none";
+    throw new AlthingError("CONFLICT", `Cannot disable authentication: ${reason}; nothing was changed`);
+  }
+
+  /** authenticate/no-address: the principal of a client without credentials. */
+  guest({ address, isForwarded }: Pick<Client, "address" | "isForwarded">): Principal {
+    if (isForwarded || address === "" || !this.admitsGuests) return atAddress(ANONYMOUS, address);
+    return atAddress(this.guestAccess === "all" ? UNRESTRICTED_GUEST : GUEST, address);
+  }
+
+  /**
+   * Fails with UNAUTHENTICATED (authenticate/no-fallback), and as `LoginGuard` does. A promise is returned only if
+   * another node may know the user or token already, and this node has to catch up.
+   */
+  identify(client: Client, protocol: Origin["protocol"]): Principal | Promise<Principal> {
+    const { users } = this;
+    const claimed = this.#claimed(client);
+    if (claimed === undefined || users === undefined || this.access.isAuthenticated(claimed))
+      return this.#conclude(client, protocol, claimed);
+    const catchingUp = this.access.whenCurrent(claimed, false) ?? Promise.resolve();
+    return catchingUp.then(() => this.identifyNow(client, protocol));
+  }
+
+  /** As `identify`, with the users that this node knows now. */
+  identifyNow(client: Client, protocol: Origin["protocol"]): Principal {
+    return this.#conclude(client, protocol, this.#claimed(client));
+  }
+
+  /** Whether this cluster has issued the token. It may have expired. */
+  isToken(text: string): boolean {
+    return this.#ofToken(text) !== undefined;
+  }
+
+  /** The caller must have refreshed the users. Fails as `LoginGuard.check` does. */
+  beginLogin(name: string, origin: Origin): PasswordLogin {
+    const { signer, logins, users, ports } = this.#options;
+    const attempt: LoginAttempt = { ...origin, method: "password", name };
+    logins?.check(attempt);
+    const seed = signer.digest(`mock ${name}`);
+    const mock = mockVerifier(
+      seed ?? ports.kernels.hmacSha256((this.#ownSecret ??= ports.random.bytes(32)), utf8(name)),
+      ports.kernels,
+    );
+    const record = users?.record(name);
+    const finish = (isProven: boolean): Principal => {
+      const principal = userPrincipal(name, { type: "password", serial: record?.passwordSerial ?? -1 }, origin.address);
+      if (isProven && record?.verifier !== undefined && this.access.isAuthenticated(principal)) {
+        logins?.succeeded(attempt, name);
+        return principal;
+      }
+      const known = record?.verifier === undefined ? "the user has no password" : "wrong password";
+      logins?.failed(attempt, record === undefined ? "unknown user" : known);
+      throw new AlthingError("UNAUTHENTICATED", "Cannot log in: the user name or the password is wrong");
+    };
+    return { verifier: record?.verifier ?? mock, finish }; // authenticate/unknown-user
+  }
+
+  /** For protocols that send the password itself. Fails as `PasswordLogin.finish` and `Users.refresh` do. */
+  async logIn(name: string, password: string, origin: Origin): Promise<Principal> {
+    await this.users?.refresh();
+    const login = this.beginLogin(name, origin);
+    const { kernels } = this.#options.ports;
+    return login.finish(password.length <= PASSWORD_MAX && (await matchesVerifier(password, login.verifier, kernels)));
+  }
+
+  /**
+   * The user of an access key. `verify` gets the key's secret, and throws if the signature is wrong. Undefined: there is
+   * no such key; the caller may catch up and retry, and calls `unknownKey` in the end. Fails as `LoginGuard` does.
+   */
+  signedBy(id: string, origin: Origin, verify: (secret: string) => void): Principal | undefined {
+    const { users, logins } = this.#options;
+    const key = users?.accessKey(id);
+    const record = key && users?.record(key.user);
+    if (key === undefined || record === undefined) return undefined;
+    const attempt: LoginAttempt = {
+      protocol: origin.protocol,
+      address: origin.address,
+      method: "access-key",
+      name: id,
+    };
+    try {
+      verify(key.secret);
+    } catch (error) {
+      logins?.failed(attempt, "wrong signature");
+      throw error;
+    }
+    logins?.succeeded(attempt, key.user);
+    return userPrincipal(key.user, { type: "access-key", id, serial: record.serial }, origin.address);
+  }
+
+  unknownKey(id: string, origin: Origin): void {
+    this.#options.logins?.failed({ ...origin, method: "access-key", name: id }, "unknown access key");
+  }
+
+  /** The principal that a token or certificate names, whether or not it is still valid. */
+  #claimed({ token, certificate, address }: Client): Principal | undefined {
+    if (token !== undefined) {
+      const principal = this.#ofToken(token);
+      return principal && atAddress(principal, address);
+    }
+    if (certificate === undefined) return undefined;
+    const { commonName, expiresAtMs } = certificate;
+    const credential = { type: "certificate", serial: this.#options.users?.record(commonName)?.serial ?? -1 } as const;
+    return { user: commonName, credential, address, expiresAtMs, restrictions: NO_RESTRICTIONS };
+  }
+
+  #conclude(client: Client, protocol: Origin["protocol"], claimed: Principal | undefined): Principal {
+    const { token, certificate, address } = client;
+    if (token === undefined && certificate === undefined) return this.guest(client);
+    const { logins } = this.#options;
+    const method = token === undefined ? "certificate" : "token";
+    const attempt: LoginAttempt = { protocol, method, name: claimed?.user, address };
+    if (claimed !== undefined && this.access.isAuthenticated(claimed)) {
+      logins?.succeeded(attempt, claimed.user);
+      return claimed;
+    }
+    const [cause, next] =
+      claimed === undefined
+        ? ["the token was not issued by this cluster", "check ALTHING_TOKEN and the endpoint"]
+        : method === "token"
+          ? ["the token has expired or was revoked", "log in again, or use another token"]
+          : ["the client certificate has expired, or its common name is no user", "create that user, or renew it"];
+    logins?.failed(attempt, cause);
+    throw new AlthingError("UNAUTHENTICATED", `Cannot authenticate: ${cause}; ${next}`); // authenticate/no-fallback
+  }
+
+  #ofToken(token: string): Principal | undefined {
+    const cached = this.#verified.get(token);
+    if (cached !== undefined) return cached;
+    const { adminToken, signer } = this.#options;
+    const isAdmin = adminToken !== undefined && equalSecrets(utf8(adminToken), utf8(token));
+    const principal = isAdmin ? NODE : signer.verify(token);
+    if (principal === undefined) return undefined;
+    const [oldest] = this.#verified.keys();
+    if (oldest !== undefined && this.#verified.size >= VERIFIED_TOKENS_MAX) this.#verified.delete(oldest);
+    this.#verified.set(token, principal);
+    return principal;
+  }
+}
+
+const NO_RESTRICTIONS: Principal["restrictions"] = [];
+
+function userPrincipal(user: string, credential: Credential, address: string): Principal {
+  return { user, credential, address, expiresAtMs: undefined, restrictions: NO_RESTRICTIONS };
+}

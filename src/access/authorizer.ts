@@ -1,0 +1,322 @@
+/**
+ * `allow`, and the other decisions about principals. The invariants of `principal.ts` are enforced here.
+ * Owns    the compiled permissions of each user, and the subscriptions of sessions and streams.
+ * Leaves  turning credentials into a principal to `authenticator.ts`.
+ *
+ * access/revocation-notifies. When this node applies a change that takes a permission from a principal, it notifies the
+ *     principal's sessions and streams before it applies the next one.
+ */
+import { BytesError, hexOf } from "../base/bytes.ts";
+import { AlthingError, isCoreError } from "../base/errors.ts";
+import type { Clock, Timer } from "../ports/clock.ts";
+import type { AuditEvent, AuditLog } from "./audit/audit-log.ts";
+import { Grants } from "./grants.ts";
+import {
+  type AccessControl,
+  type Action,
+  ANONYMOUS,
+  ANY,
+  isUser,
+  type Permission,
+  type Principal,
+  type Resource,
+  type ResourceType,
+  type TokenOptions,
+} from "./principal.ts";
+import type { StoredUsers } from "./stored-users.ts";
+import { decodePrincipal, encodePrincipal, type TokenSigner } from "./token-signer.ts";
+import type { RoleRecord, UserRecord } from "./user-rows.ts";
+
+export interface AuthorizerOptions {
+  /** Undefined on an acceptor. There a signed token proves an identity, but a user has no permissions. */
+  readonly users: StoredUsers | undefined;
+  readonly signer: TokenSigner;
+  readonly clock: Clock;
+  readonly audit?: AuditLog | undefined;
+}
+
+interface CompiledUser {
+  readonly record: UserRecord;
+  readonly roles: readonly RoleRecord[];
+  readonly grants: Grants;
+  readonly keys: ReadonlySet<string>;
+  readonly tokens: ReadonlySet<string>;
+  /** The version of the users at which `record` and `roles` were last compared with the directory. */
+  version: number;
+}
+
+interface Subscription {
+  readonly principal: Principal;
+  readonly isAllowed: () => boolean;
+  readonly revoke: () => void;
+  /** `isAllowed` is called only when they change, because most changes of the directory concern tablets. */
+  grants: Grants | undefined;
+}
+
+const EVERYTHING = new Grants([], true);
+const NOTHING = new Grants([]);
+/** Longer timers overflow, and the wall clock may jump meanwhile. */
+const TIMER_MS_MAX = 3_600_000;
+
+const compiledRestrictions = new WeakMap<readonly Permission[], Grants>();
+
+export class Authorizer implements AccessControl {
+  readonly #users: StoredUsers | undefined;
+  readonly #clock: Clock;
+  readonly #options: AuthorizerOptions;
+  readonly #compiled = new Map<string, CompiledUser>();
+  readonly #subscriptions = new Set<Subscription>();
+  readonly #unsubscribe: (() => void) | undefined;
+  #guests = { version: -1, areAdmitted: true };
+
+  constructor(options: AuthorizerOptions) {
+    this.#options = options;
+    this.#users = options.users;
+    this.#clock = options.clock;
+    this.#unsubscribe = options.users?.onChange(() => this.#notify());
+  }
+
+  close(): void {
+    this.#unsubscribe?.();
+  }
+
+  allow(principal: Principal, action: Action, resource: Resource): boolean {
+    const grants = this.#grantsOf(principal);
+    if (grants === undefined || !grants.covers(action, resource)) return false; // access/default-deny
+    return this.isWithinRestrictions(principal, action, resource); // access/tokens-only-narrow
+  }
+
+  /** For permissions from elsewhere, such as a bucket policy, which must not widen a narrowed token. */
+  isWithinRestrictions({ restrictions }: Principal, action: Action, resource: Resource): boolean {
+    for (const permissions of restrictions) if (!compiled(permissions).covers(action, resource)) return false;
+    return true;
+  }
+
+  /** As `Grants.coversPart`. For visibility and for empty resources, never for access to data. */
+  allowPart(principal: Principal, type: ResourceType, part: Parameters<Grants["coversPart"]>[1]): boolean {
+    if (this.#grantsOf(principal)?.coversPart(type, part) !== true) return false;
+    return principal.restrictions.every((permissions) => compiled(permissions).coversPart(type, part));
+  }
+
+  /** Whether the principal's credential is still valid. */
+  isAuthenticated(principal: Principal): boolean {
+    return this.#grantsOf(principal) !== undefined;
+  }
+
+  isAdministrator(principal: Principal): boolean {
+    return principal.restrictions.length === 0 && this.#grantsOf(principal)?.isAll === true;
+  }
+
+  require(principal: Principal, action: Action, resource: Resource, operation: string): void {
+    if (!this.allow(principal, action, resource)) throw this.denial(principal, operation, [action, resource]);
+  }
+
+  /** Records a denial in the audit log, and returns its error. `missing`: the permission, or another cause. */
+  denial(principal: Principal, operation: string, missing: readonly [Action, Resource] | string = ""): AlthingError {
+    const lacked = typeof missing === "string" ? undefined : `${missing[0]} on ${describe(missing[1])}`;
+    this.record(principal, {
+      category: "access",
+      action: typeof missing === "string" ? "request" : `${missing[1].type}.${missing[0]}`,
+      outcome: "denied",
+      target: typeof missing === "string" ? undefined : describe(missing[1]),
+    });
+    if (!this.isAuthenticated(principal)) return unauthenticated(principal, operation);
+    const who = principal.credential.type === "guest" ? "a client without credentials" : principal.user;
+    const subject = isUser(principal) && principal.restrictions.length > 0 ? `${who}, with this token,` : who;
+    const next = isUser(principal) ? `\`althing user show ${who}\` lists the permissions` : CREDENTIALS_HINT;
+    const cause = lacked === undefined ? String(missing) : `${subject} lacks the permission ${lacked}; ${next}`;
+    return new AlthingError("ACCESS_DENIED", `Cannot ${operation}: ${cause}`);
+  }
+
+  /** Records an action of the principal in the audit log. */
+  record({ user, credential, address }: Principal, event: Omit<AuditEvent, "user" | "address">): void {
+    const who = { user: credential.type === "none" ? undefined : user, address: address === "" ? undefined : address };
+    this.#options.audit?.record({ ...event, ...who });
+  }
+
+  /** Runs an administrative action, and records its outcome. A denial is recorded by `denial`. */
+  async audited<T>(
+    principal: Principal,
+    event: Omit<AuditEvent, "user" | "address" | "outcome">,
+    work: () => Promise<T>,
+  ): Promise<T> {
+    try {
+      const result = await work();
+      this.record(principal, { ...event, outcome: "success" });
+      return result;
+    } catch (error) {
+      const code = error instanceof AlthingError ? error.code : undefined;
+      if (code !== "ACCESS_DENIED")
+        this.record(principal, { ...event, outcome: "failure", details: { ...event.details, code } });
+      throw error;
+    }
+  }
+
+  /**
+   * Resolves when a decision about the principal may be final. A node that has just started catches up first. If the
+   * request is not allowed so far, the node catches up too, because another node may have just granted the permission.
+   * Undefined: there is nothing to wait for. Fails as `Users.refresh` does.
+   */
+  whenCurrent(principal: Principal, isAllowed: boolean): Promise<void> | undefined {
+    const users = this.#users;
+    const { type } = principal.credential;
+    if (users === undefined || type === "node" || type === "none") return undefined;
+    if (!users.isCurrent) return users.refresh();
+    if (isAllowed || type === "guest") return undefined;
+    return users.refresh().catch((error: unknown) => {
+      if (!isCoreError(error)) throw error; // without a leader, the denial stands
+    });
+  }
+
+  watch(principal: Principal, isAllowed: () => boolean, onRevoked: () => void): () => void {
+    let timer: Timer | undefined;
+    const unsubscribe = (): void => {
+      this.#subscriptions.delete(subscription);
+      timer?.cancel();
+    };
+    const revoke = (): void => {
+      unsubscribe();
+      onRevoked();
+    };
+    const subscription = { principal, isAllowed, revoke, grants: this.#grantsOf(principal) };
+    const { expiresAtMs } = principal;
+    const awaitExpiry = (delayMs: number): void => {
+      timer = this.#clock.timer(Math.max(0, Math.min(delayMs, TIMER_MS_MAX)), () => {
+        if (expiresAtMs === undefined || !this.isAuthenticated(principal) || !isAllowed()) revoke();
+        else awaitExpiry(expiresAtMs - this.#clock.wallMs());
+      });
+    };
+    this.#subscriptions.add(subscription);
+    if (subscription.grants === undefined) awaitExpiry(0);
+    else if (expiresAtMs !== undefined) awaitExpiry(expiresAtMs - this.#clock.wallMs());
+    return unsubscribe;
+  }
+
+  /** Like `watch`, for a principal that loses any permission. For work that uses too many resources to list them. */
+  watchAll(principal: Principal, onRevoked: () => void): () => void {
+    let before = this.#grantsOf(principal) ?? NOTHING;
+    const retainsAll = (): boolean => {
+      const now = this.#grantsOf(principal) ?? NOTHING;
+      const isRetained = now.includes(before);
+      before = now;
+      return isRetained;
+    };
+    return this.watch(principal, retainsAll, onRevoked);
+  }
+
+  issueToken(principal: Principal, { ttlMs, permissions }: TokenOptions): string {
+    const expiresAtMs = Math.min(this.#clock.wallMs() + ttlMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY);
+    const restrictions = permissions === undefined ? principal.restrictions : [...principal.restrictions, permissions];
+    return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions }); // access/tokens-only-narrow
+  }
+
+  delegate(principal: Principal): Uint8Array {
+    return encodePrincipal({ ...principal, expiresAtMs: undefined });
+  }
+
+  resume(delegation: Uint8Array): Principal {
+    try {
+      return decodePrincipal(delegation);
+    } catch (error) {
+      if (error instanceof BytesError) return ANONYMOUS;
+      throw error;
+    }
+  }
+
+  /** The owner of leases: the same for all credentials of a user, and different for a later user of that name. */
+  ownerOf(principal: Principal): string {
+    const { user } = principal;
+    return isUser(principal) ? `${user}#${this.#user(user)?.record.serial.toString(36) ?? ""}` : user;
+  }
+
+  /** The owner of transaction handles. Principals with the same one have the same permissions. */
+  sessionOwnerOf(principal: Principal): string {
+    const owner = this.ownerOf(principal);
+    const { restrictions } = principal;
+    if (restrictions.length === 0) return owner;
+    const text = restrictionTexts.get(restrictions) ?? hexOf(encodePrincipal({ ...ANONYMOUS, restrictions }));
+    restrictionTexts.set(restrictions, text);
+    return `${owner} ${text}`;
+  }
+
+  /** access/current-permissions. Undefined: the credential is not valid. */
+  #grantsOf({ user, credential, expiresAtMs }: Principal): Grants | undefined {
+    if (expiresAtMs !== undefined && expiresAtMs <= this.#clock.wallMs()) return undefined;
+    if (credential.type === "none") return undefined;
+    if (credential.type === "node") return EVERYTHING;
+    if (credential.type === "guest") return this.#admitsGuests() ? EVERYTHING : undefined; // `GUEST` is restricted
+    if (this.#users === undefined) return NOTHING;
+    const found = this.#user(user);
+    if (found === undefined) return undefined;
+    const { record, grants } = found;
+    if (credential.serial !== (credential.type === "password" ? record.passwordSerial : record.serial))
+      return undefined;
+    if (credential.type === "access-key" && !found.keys.has(credential.id)) return undefined;
+    return credential.type === "token" && !found.tokens.has(credential.id) ? undefined : grants;
+  }
+
+  #admitsGuests(): boolean {
+    const users = this.#users;
+    if (users !== undefined && this.#guests.version !== users.version)
+      this.#guests = { version: users.version, areAdmitted: !users.isAuthEnabled };
+    return this.#guests.areAdmitted;
+  }
+
+  #user(name: string): CompiledUser | undefined {
+    const users = this.#users;
+    if (users === undefined) return undefined;
+    const { version } = users;
+    const cached = this.#compiled.get(name);
+    if (cached?.version === version) return cached;
+    const record = users.record(name);
+    if (record === undefined) return void this.#compiled.delete(name);
+    const roles = users.roles.resolve(record.roles);
+    if (cached?.record === record && isSameList(cached.roles, roles)) {
+      cached.version = version;
+      return cached;
+    }
+    const grants = record.isAdmin ? EVERYTHING : new Grants([record, ...roles].flatMap((one) => one.permissions));
+    const [keys, tokens] = [new Set(record.keys), new Set(record.tokens.map(({ id }) => id))];
+    const user = { record, roles, grants, keys, tokens, version };
+    this.#compiled.set(name, user);
+    return user;
+  }
+
+  /** access/revocation-notifies */
+  #notify(): void {
+    for (const subscription of this.#subscriptions) {
+      const grants = this.#grantsOf(subscription.principal);
+      if (grants !== undefined && grants === subscription.grants) continue;
+      subscription.grants = grants;
+      if (grants === undefined || !subscription.isAllowed()) subscription.revoke();
+    }
+  }
+}
+
+const restrictionTexts = new WeakMap<Principal["restrictions"], string>();
+
+function compiled(permissions: readonly Permission[]): Grants {
+  let grants = compiledRestrictions.get(permissions);
+  if (grants === undefined) compiledRestrictions.set(permissions, (grants = new Grants(permissions)));
+  return grants;
+}
+
+const isSameList = <T>(a: readonly T[], b: readonly T[]): boolean =>
+  a.length === b.length && a.every((one, i) => one === b[i]);
+
+const CREDENTIALS_HINT = "use a token (ALTHING_TOKEN), such as the one in admin.token in the node's data directory";
+
+function unauthenticated({ credential }: Principal, operation: string): AlthingError {
+  const cause =
+    credential.type === "none" || credential.type === "guest"
+      ? `this node requires credentials; ${CREDENTIALS_HINT}`
+      : "the credentials have expired or were revoked; log in again, or use another token";
+  return new AlthingError("UNAUTHENTICATED", `Cannot ${operation}: ${cause}`);
+}
+
+/** Omits keys, which may contain data. */
+function describe(resource: Resource): string {
+  if (resource.type === "cluster") return "the cluster";
+  if (!("name" in resource)) return resource.type === "etcd" ? "these etcd keys" : "these keys of the keyspace";
+  return resource.name === ANY ? `every ${resource.type}` : `the ${resource.type} ${resource.name.slice(0, 128)}`;
+}

@@ -1,0 +1,38 @@
+/** `althing auth status | enable | disable`: who the caller is, and whether clients need credentials on loopback. */
+import * as v from "valibot";
+import { apiClient } from "../api-client.ts";
+import type { ClientOptions, CommandContext } from "../context.ts";
+import { anyResponse } from "../keyspace/responses.ts";
+
+const identityResponse = v.looseObject({
+  user: v.string(),
+  admin: v.boolean(),
+  guests: v.picklist(["none", "data", "all"]),
+});
+
+const guestTexts = {
+  none: "Every client of this node needs credentials",
+  data: "Clients without credentials may use all data, but not submit jobs or administer",
+  all: "Clients without credentials have all permissions",
+} as const;
+
+export async function status(context: CommandContext, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  const identity = await (await apiClient(context, options)).get("whoami", identityResponse);
+  output.record({ ...identity });
+  output.line(`You are ${identity.user}${identity.admin ? ", an administrator" : ""}`);
+  output.line(guestTexts[identity.guests]);
+}
+
+export async function set(
+  change: "enable" | "disable",
+  context: CommandContext,
+  options: ClientOptions,
+): Promise<void> {
+  const { output } = context;
+  await (await apiClient(context, options)).post(`auth/${change}`, {}, anyResponse);
+  output.record({ enabled: change === "enable" });
+  output.line(
+    change === "enable" ? "every client needs credentials now" : "nodes that listen on loopback admit guests again",
+  );
+}

@@ -1,0 +1,63 @@
+/** `althing role create | list | show | delete | grant | revoke`: named sets of permissions. */
+import { apiClient } from "../api-client.ts";
+import type { ClientOptions, CommandContext } from "../context.ts";
+import { hint } from "../invocation.ts";
+import { anyResponse } from "../keyspace/responses.ts";
+import type { Column } from "../table.ts";
+import { permissionOf, showPermission } from "../users/permission-text.ts";
+import { roleResponse, rolesResponse } from "../users/user-responses.ts";
+
+const columns: readonly Column[] = [{ title: "NAME" }, { title: "PERMISSIONS", shrink: true }];
+
+const pathOf = (name: string): string => `roles/${encodeURIComponent(name)}`;
+
+export async function create(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  await (await apiClient(context, options)).post("roles", { name }, anyResponse);
+  output.record({ name });
+  output.line(`created the role ${name}`);
+  output.note(`Grant it permissions: ${hint(`role grant ${name} all database:althing`)}`);
+  output.note(`Grant it to a user: ${hint(`user grant USER role ${name}`)}`);
+}
+
+export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  const { roles } = await (await apiClient(context, options)).get("roles", rolesResponse);
+  output.record({ roles });
+  if (roles.length === 0) return output.note(`No roles yet: ${hint("role create NAME")}`);
+  output.table(
+    columns,
+    roles.map(({ name, permissions }) => [name, permissions.map(showPermission).join("; ")]),
+  );
+}
+
+export async function show(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  const role = await (await apiClient(context, options)).get(pathOf(name), roleResponse);
+  output.record({ ...role });
+  output.line(role.name);
+  for (const permission of role.permissions) output.line(`  allow ${showPermission(permission)}`);
+}
+
+export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  await (await apiClient(context, options)).post(`${pathOf(name)}/remove`, {}, anyResponse);
+  output.record({ name, deleted: true });
+  output.line(`deleted the role ${name}, and revoked it from all users`);
+}
+
+export async function changePermissions(
+  change: "grant" | "revoke",
+  context: CommandContext,
+  name: string,
+  actions: string,
+  resource: string,
+  options: ClientOptions,
+): Promise<void> {
+  const { output } = context;
+  const request = { permissions: [permissionOf(actions, resource)] };
+  const role = await (await apiClient(context, options)).post(`${pathOf(name)}/${change}`, request, roleResponse);
+  output.record({ ...role });
+  const permissions = role.permissions.map(showPermission);
+  output.line(`${name} has ${permissions.length === 0 ? "no permissions" : `permissions: ${permissions.join("; ")}`}`);
+}

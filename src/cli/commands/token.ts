@@ -1,0 +1,79 @@
+/** `althing token create | login | list | delete`: bearer tokens for the command line, clients and the HTTP API. */
+import * as v from "valibot";
+import { apiClient } from "../api-client.ts";
+import type { ClientOptions, CommandContext } from "../context.ts";
+import { anyResponse } from "../keyspace/responses.ts";
+import { showDuration, showTime } from "../parse.ts";
+import type { Column } from "../table.ts";
+import { readSecret } from "../users/password.ts";
+import { type PermissionJson, showPermission } from "../users/permission-text.ts";
+import { type TokenJson, userResponse } from "../users/user-responses.ts";
+import { allUsers, pathOf } from "./user.ts";
+
+interface TokenCreateOptions extends ClientOptions {
+  readonly expiresIn?: number;
+  readonly description?: string;
+  readonly allow?: readonly PermissionJson[];
+}
+
+const createdResponse = v.looseObject({ id: v.string(), token: v.string() });
+const loginResponse = v.looseObject({ token: v.string(), ttlMs: v.number() });
+const columns: readonly Column[] = [
+  { title: "TOKEN" },
+  { title: "USER" },
+  { title: "EXPIRES" },
+  { title: "RESTRICTED TO", shrink: true },
+  { title: "DESCRIPTION", shrink: true },
+];
+
+/** Prints the token as a shell variable. It cannot be retrieved later. */
+export async function create(context: CommandContext, user: string, options: TokenCreateOptions): Promise<void> {
+  const { output } = context;
+  const request = { description: options.description, ttlMs: options.expiresIn, permissions: options.allow };
+  const created = await (await apiClient(context, options)).post(`${pathOf(user)}/tokens`, request, createdResponse);
+  output.record({ ...created });
+  output.line(`ALTHING_TOKEN=${created.token}`);
+  output.note(`Save the token now: it is not shown again. Its id is ${created.id}`);
+}
+
+export async function login(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  const password = await readSecret(context, `password of ${name}`, { isNew: false });
+  const client = await apiClient(context, options);
+  const { token, ttlMs } = await client.post("login", { name, password }, loginResponse, { reads: true });
+  output.record({ token, ttlMs });
+  output.line(`ALTHING_TOKEN=${token}`);
+  output.note(`It is valid for ${showDuration(ttlMs)}, or until the password changes`);
+}
+
+export async function list(context: CommandContext, user: string | undefined, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  const client = await apiClient(context, options);
+  const users = user === undefined ? await allUsers(client) : [await client.get(pathOf(user), userResponse)];
+  const tokens = users.flatMap(({ name, tokens: all }) => all.map((token) => ({ ...token, user: name })));
+  output.record({ tokens });
+  if (tokens.length === 0) return;
+  output.table(
+    columns,
+    tokens.map((token) => [
+      token.id,
+      token.user,
+      expiryOf(token),
+      token.permissions?.map(showPermission).join("; ") ?? "",
+      token.description,
+    ]),
+  );
+}
+
+function expiryOf({ usable, expiresAtMs }: TokenJson): string {
+  if (!usable) return "not usable: signed by another cluster";
+  return expiresAtMs === null ? "never" : showTime(expiresAtMs);
+}
+
+export async function remove(context: CommandContext, user: string, id: string, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  const path = `${pathOf(user)}/tokens/${encodeURIComponent(id)}/remove`;
+  await (await apiClient(context, options)).post(path, {}, anyResponse);
+  output.record({ id, deleted: true });
+  output.line(`deleted ${id}`);
+}

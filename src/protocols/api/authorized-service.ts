@@ -1,0 +1,156 @@
+/**
+ * The permissions that a client needs for the steps of a transaction, checked on the encoded keys.
+ *
+ * keyspace-access/every-key. Each key and range is checked before its step or commit reaches the gateway. A lock needs
+ *     the permission to write, because it blocks writers. A write that depends on whether the key exists also needs the
+ *     permission to read.
+ * keyspace-access/application-rows. A permission on the keyspace covers no reserved row (`database/reserved-rows.ts`).
+ */
+
+import type { Authorizer } from "../../access/authorizer.ts";
+import { type ActionOn, ANY, CLUSTER, type Principal } from "../../access/principal.ts";
+import type { TransactionCall } from "../../database/remote/call-wire.ts";
+import type { TransactionOwner } from "../../database/remote/open-transactions.ts";
+import { SERVICE_ROWS, SQL_ROWS } from "../../database/reserved-rows.ts";
+import { containsKey, containsRange, type KeyRange, rangesOverlap, singleKeyRange } from "../../keyspace/key-range.ts";
+import { tupleRange } from "../../keyspace/tuple.ts";
+import type {
+  PlainTransaction,
+  PlainTransactionOptions,
+  TransactionService,
+  TransactionStep,
+  WriteStatement,
+} from "../../txn/transaction-service.ts";
+
+type KeyAction = ActionOn<"keyspace">;
+
+const SAGA_ROWS = tupleRange(["althing saga"]);
+const OPERATION = "execute the transaction";
+
+/** Each method throws ACCESS_DENIED or UNAUTHENTICATED. `checkRows` rejects the rows of files and SQL in addition. */
+export class KeyspaceAccess implements TransactionOwner {
+  readonly #access: Authorizer;
+  readonly #principal: Principal;
+
+  constructor(access: Authorizer, principal: Principal) {
+    this.#access = access;
+    this.#principal = principal;
+  }
+
+  get name(): string {
+    return this.#access.sessionOwnerOf(this.#principal);
+  }
+
+  watch(onRevoked: () => void): () => void {
+    return this.#access.watchAll(this.#principal, onRevoked);
+  }
+
+  checkCall({ action, options }: TransactionCall): void {
+    this.#checkOptions(options);
+    if (action.type === "watch") for (const { key } of action.keys) this.#checkKey("read", key);
+    if ("writes" in action) this.#checkWrites(action.writes);
+    if ("step" in action) this.#checkStep(action.step);
+  }
+
+  /** A view of the service in which every transaction is checked. It has none of the optional methods. */
+  restrict(service: TransactionService): TransactionService {
+    const begin = (options: PlainTransactionOptions): PlainTransaction => {
+      this.#checkOptions(options);
+      const plain = service.begin(options);
+      const checked = (check: () => void): void => {
+        try {
+          check();
+        } catch (error) {
+          plain.abort(); // the buffered writes are lost, so the transaction cannot continue
+          throw error;
+        }
+      };
+      return {
+        run: async (writes, step) => {
+          checked(() => {
+            this.#checkWrites(writes);
+            this.#checkStep(step);
+          });
+          return await plain.run(writes, step);
+        },
+        commit: async (writes) => {
+          checked(() => this.#checkWrites(writes));
+          return await plain.commit(writes);
+        },
+        abort: () => plain.abort(),
+      };
+    };
+    return { limits: service.limits, begin };
+  }
+
+  #checkOptions({ readBefore }: PlainTransactionOptions): void {
+    for (const key of readBefore?.keys ?? []) this.#checkKey("read", key);
+  }
+
+  /** keyspace-access/every-key */
+  #checkStep(step: TransactionStep): void {
+    switch (step.type) {
+      case "read":
+        for (const key of step.keys) this.#checkKey("read", key);
+        if (step.lock !== undefined) for (const key of step.keys) this.#checkKey("write", key);
+        return;
+      case "scan":
+        this.#checkRange("read", step.range);
+        if (step.lock !== undefined) this.#checkRange("write", step.range);
+        return;
+      case "lock":
+        for (const key of step.keys) this.#checkKey("write", key);
+        return;
+      case "write":
+        return this.#checkWrites(step.writes);
+      case "savepoint":
+      case "release":
+      case "roll-back-to":
+        return;
+      case "compute":
+      case "ingest":
+      case "lease":
+      case "lock-rows":
+      case "locked-read":
+      case "scan-ranges":
+      case "undo-writes":
+        throw this.#access.denial(this.#principal, OPERATION, `only a node may execute the step ${step.type}`);
+    }
+  }
+
+  #checkWrites(writes: readonly WriteStatement[]): void {
+    for (const { key, ifAbsent } of writes) {
+      this.#checkKey("write", key);
+      if (ifAbsent === true) this.#checkKey("read", key);
+    }
+  }
+
+  #checkKey(action: KeyAction, key: Uint8Array): void {
+    if (containsKey(SERVICE_ROWS, key)) this.#checkServiceRows(action, singleKeyRange(key));
+    else this.#access.require(this.#principal, action, { type: "keyspace", key }, OPERATION);
+  }
+
+  /** keyspace-access/application-rows */
+  #checkRange(action: KeyAction, range: KeyRange): void {
+    if (rangesOverlap(SERVICE_ROWS, range)) this.#checkServiceRows(action, range);
+    if (containsRange(SQL_ROWS, range)) this.#checkTables(range);
+    else if (!containsRange(SERVICE_ROWS, range))
+      this.#access.require(this.#principal, action, { type: "keyspace", ...range }, OPERATION);
+  }
+
+  #checkServiceRows(action: KeyAction, range: KeyRange): void {
+    const [access, principal] = [this.#access, this.#principal];
+    if (containsRange(SAGA_ROWS, range))
+      access.require(principal, action === "read" ? "read" : "work", { type: "saga", name: ANY }, OPERATION);
+    else if (!access.isAdministrator(principal))
+      throw access.denial(principal, OPERATION, "only an administrator may use the rows of jobs and held snapshots");
+  }
+
+  /** The range does not reveal the database. A node may issue a token for the range of one table. */
+  #checkTables(range: KeyRange): void {
+    const [access, principal] = [this.#access, this.#principal];
+    if (principal.credential.type === "node" && access.allow(principal, "read", { type: "keyspace", ...range })) return;
+    if (access.allow(principal, "backup", CLUSTER)) return;
+    access.require(principal, "read", { type: "database", name: ANY }, "read tables without SQL");
+  }
+}

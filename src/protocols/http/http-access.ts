@@ -1,0 +1,118 @@
+/**
+ * Authenticates and authorizes the HTTP requests under `/_althing/` and for metrics. A request has a bearer token, a
+ * signature with an access key (`aws/signature.ts`), a client certificate, or no credentials.
+ *
+ * http-access/rule-first. Every route has a rule, which is checked before any part of the request's body is read.
+ */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Authenticator } from "../../access/authenticator.ts";
+import type { Authorizer } from "../../access/authorizer.ts";
+import { type Action, ANONYMOUS, atAddress, CLUSTER, type Principal, type Resource } from "../../access/principal.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { Kernels } from "../../ports/kernels.ts";
+import { S3Error } from "../aws/s3-error.ts";
+import { readClaim, SignatureVerifier } from "../aws/signature.ts";
+import { httpClientOf } from "../request-credentials.ts";
+import { principalOfKey, whenCaughtUp } from "../s3/authentication.ts";
+import { joinedHeaders } from "../s3/http-body.ts";
+import type { TrustedProxies } from "./trusted-proxies.ts";
+
+export type Requirement = readonly [action: Action, resource: Resource];
+
+export type AccessRule =
+  /** Credentials are ignored, and the principal is anonymous. */
+  | "public"
+  /** Any valid credentials, or a guest. */
+  | "authenticated"
+  /** As `authenticated`, and the handler requires the permissions that depend on the request. */
+  | "handler"
+  | Requirement;
+
+export const MONITOR: Requirement = ["monitor", CLUSTER];
+export const OPERATE: Requirement = ["operate", CLUSTER];
+export const BACKUP: Requirement = ["backup", CLUSTER];
+
+/** A token in this query parameter authorizes the download of a file, for links in a browser. */
+const TOKEN_PARAMETER = /[?&]access_token=([\w-]+)/;
+
+export class HttpAccess {
+  readonly authenticator: Authenticator;
+  readonly access: Authorizer;
+  readonly proxies: TrustedProxies;
+  readonly #verifier: SignatureVerifier;
+
+  constructor(authenticator: Authenticator, proxies: TrustedProxies, kernels: Kernels) {
+    this.authenticator = authenticator;
+    this.access = authenticator.access;
+    this.proxies = proxies;
+    this.#verifier = new SignatureVerifier(kernels);
+  }
+
+  /**
+   * http-access/rule-first. `acceptsLink`: a narrowed token in the URL is accepted. Fails with UNAUTHENTICATED,
+   * ACCESS_DENIED, GROUP_OVERLOADED (too many failed logins), and as `Users.refresh` does.
+   */
+  async authorize(
+    request: IncomingMessage,
+    rule: AccessRule,
+    operation: string,
+    acceptsLink = false,
+  ): Promise<Principal> {
+    if (rule === "public") return atAddress(ANONYMOUS, httpClientOf(request, this.proxies).address);
+    const identified = this.#identify(request, acceptsLink);
+    const principal = identified instanceof Promise ? await identified : identified;
+    const isAllowed = this.#satisfies(principal, rule);
+    // A node reports its state even if it cannot catch up.
+    if (isAllowed && (rule === "authenticated" || rule === MONITOR)) return principal;
+    const catchingUp = this.access.whenCurrent(principal, isAllowed);
+    if (catchingUp !== undefined) await catchingUp;
+    if (this.#satisfies(principal, rule)) return principal;
+    throw this.access.denial(principal, operation, typeof rule === "string" ? undefined : rule);
+  }
+
+  /** Aborts the connection when the principal's credential, or one of these permissions that it has now, is revoked. */
+  abortOnRevocation(response: ServerResponse, principal: Principal, used: readonly Requirement[]): void {
+    if (response.destroyed) return;
+    const held = used.filter((one) => this.#satisfies(principal, one));
+    const isAllowed = (): boolean => held.every((one) => this.#satisfies(principal, one));
+    response.once(
+      "close",
+      this.access.watch(principal, isAllowed, () => response.destroy()),
+    );
+  }
+
+  #satisfies(principal: Principal, rule: AccessRule): boolean {
+    return typeof rule === "string" ? this.access.isAuthenticated(principal) : this.access.allow(principal, ...rule);
+  }
+
+  #identify(request: IncomingMessage, acceptsLink: boolean): Principal | Promise<Principal> {
+    const client = httpClientOf(request, this.proxies);
+    const { url = "" } = request;
+    const isSigned = client.token === undefined ? /[?&]X-Amz-Signature=/.test(url) : client.token.startsWith("AWS");
+    if (isSigned) return this.#signer(request, client.address);
+    const token = acceptsLink && client.token === undefined ? TOKEN_PARAMETER.exec(url)?.[1] : undefined;
+    if (token === undefined) return this.authenticator.identify(client, "http");
+    const principal = this.authenticator.identifyNow({ ...client, token }, "http");
+    if (principal.restrictions.length > 0 && principal.expiresAtMs !== undefined) return principal;
+    const reason = "URLs appear in logs, so a token in one must be narrowed and must expire; use POST tokens/narrow";
+    throw new AlthingError("UNAUTHENTICATED", `Cannot authenticate: ${reason}`);
+  }
+
+  async #signer(request: IncomingMessage, address: string): Promise<Principal> {
+    const { authenticator } = this;
+    const { method = "", url = "" } = request;
+    const [path = "", ...query] = url.split("?");
+    const signed = { method, path, query: query.join("?"), headers: joinedHeaders(request.headers) };
+    try {
+      const claim = readClaim(signed, Date.now());
+      if (claim === undefined) throw new S3Error("AccessDenied", "the signature is incomplete");
+      const verify = (secret: string): void => this.#verifier.verify(signed, claim, secret);
+      return await whenCaughtUp(authenticator.users, (isLast) =>
+        principalOfKey(authenticator, claim.accessKeyId, { protocol: "http", address, isLast }, verify),
+      );
+    } catch (cause) {
+      if (!(cause instanceof S3Error)) throw cause;
+      throw new AlthingError("UNAUTHENTICATED", `Cannot authenticate: ${cause.message}`, { cause });
+    }
+  }
+}

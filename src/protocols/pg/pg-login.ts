@@ -1,0 +1,52 @@
+/**
+ * Selects how a PostgreSQL client authenticates. In this order: a token in the startup message, which only Althing's
+ * client sends; a client certificate for the requested user; the password, if the user has one or the node admits no
+ * guests; otherwise the client is a guest, under any name.
+ */
+import type { Authenticator } from "../../access/authenticator.ts";
+import type { Principal } from "../../access/principal.ts";
+import { hasCode } from "../../base/errors.ts";
+import { hasState, SqlError } from "../../sql/sql-error.ts";
+import type { ConnectionSecurity } from "../connection-security.ts";
+
+export interface PgLogin {
+  readonly user: string;
+  readonly token: string | undefined;
+  readonly security: ConnectionSecurity;
+  /** Runs the SCRAM exchange up to the client's proof, and returns the server's last message. Fails with 28P01. */
+  readonly prove: (verifier: string) => Promise<Uint8Array>;
+}
+
+/** `signature` must be sent to the client. Fails with 28P01, 28000, 08P01, and as `Users.refresh` and `LoginGuard` do. */
+export async function authenticate(
+  authenticator: Authenticator,
+  { user, token, security, prove }: PgLogin,
+): Promise<{ readonly principal: Principal; readonly signature?: Uint8Array }> {
+  const { users } = authenticator;
+  const { remoteAddress: address = "", clientCertificate } = security;
+  if (users?.isEmpty !== true || !authenticator.admitsGuests) await users?.refresh();
+  const certificate = clientCertificate?.commonName === user ? clientCertificate : undefined;
+  if (token !== undefined || certificate !== undefined) {
+    try {
+      return {
+        principal: authenticator.identifyNow({ address, token, certificate, isForwarded: false }, "postgresql"),
+      };
+    } catch (cause) {
+      throw hasCode(cause, "UNAUTHENTICATED") ? new SqlError("28000", cause.message, { cause }) : cause;
+    }
+  }
+  if (authenticator.admitsGuests && users?.passwordVerifier(user) === undefined)
+    return { principal: authenticator.guest({ address, isForwarded: false }) };
+  const login = authenticator.beginLogin(user, { protocol: "postgresql", address });
+  const signature = await prove(login.verifier).catch((error: unknown) => {
+    if (!hasState(error, "28P01")) throw error;
+    return undefined;
+  });
+  try {
+    const principal = login.finish(signature !== undefined);
+    return signature === undefined ? { principal } : { principal, signature };
+  } catch (cause) {
+    if (!hasCode(cause, "UNAUTHENTICATED")) throw cause;
+    throw new SqlError("28P01", `password authentication failed for user "${user}"`);
+  }
+}

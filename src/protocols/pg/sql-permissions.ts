@@ -1,0 +1,51 @@
+/** The permissions of a SQL session, for the PostgreSQL protocol and the console. */
+import type { Authorizer } from "../../access/authorizer.ts";
+import type { Principal, Resource } from "../../access/principal.ts";
+import type { SqlAction, SqlPermissions } from "../../sql/contract/sql-session.ts";
+import { SqlError } from "../../sql/sql-error.ts";
+
+export class SessionPermissions implements SqlPermissions {
+  readonly #access: Authorizer;
+  readonly #principal: Principal;
+  readonly #database: Extract<Resource, { readonly name: string }>;
+  /** The actions that the session has performed on its database. */
+  readonly #used = new Set<SqlAction>();
+
+  /** Fails with 42501 unless the principal may connect to the database, whether or not it exists. */
+  constructor(access: Authorizer, principal: Principal, database: string) {
+    this.#access = access;
+    this.#principal = principal;
+    this.#database = { type: "database", name: database };
+    this.require("connect", database);
+  }
+
+  allows(action: SqlAction, database: string): boolean {
+    const isOwn = database === this.#database.name;
+    const isAllowed = this.#access.allow(
+      this.#principal,
+      action,
+      isOwn ? this.#database : { type: "database", name: database },
+    );
+    if (isAllowed && isOwn) this.#used.add(action);
+    return isAllowed;
+  }
+
+  require(action: SqlAction, database: string): void {
+    if (this.allows(action, database)) return;
+    const { user } = this.#principal;
+    this.#access.denial(this.#principal, "run the statement", [action, { type: "database", name: database }]);
+    throw new SqlError("42501", `permission denied for database "${database}"`, {
+      detail: `User "${user}" does not have the permission ${action}.`,
+      hint: `An administrator can run: althing user grant ${user} ${action} database:${database}`,
+    });
+  }
+
+  /** Calls `onRevoked` when the credential, or an action that the session has used, is revoked. */
+  watch(onRevoked: (error: SqlError) => void): () => void {
+    const isAllowed = (): boolean =>
+      [...this.#used].every((action) => this.#access.allow(this.#principal, action, this.#database));
+    return this.#access.watch(this.#principal, isAllowed, () =>
+      onRevoked(new SqlError("57P01", "terminating connection because its credentials or permissions were revoked")),
+    );
+  }
+}

@@ -1,0 +1,307 @@
+/** No permission can be widened, and a revoked one ends what has used it. On a complete node in memory. */
+import { once } from "node:events";
+import { GetObjectCommand, S3Client } from "@aws-sdk/client-s3";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { encodeKey, encodeSpan } from "../database/database-key.ts";
+import { type CallAction, decodeCallResponse, encodeCall } from "../database/remote/call-wire.ts";
+import { SQL_ROWS } from "../database/reserved-rows.ts";
+import { type Account, PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
+
+let node: SecuredNode;
+let count = 0;
+const addUser = (...grants: readonly string[]): Promise<Account> => node.addUser(`user-${count++}`, ...grants);
+const statusOf = async (who: Account, path: string, body: object): Promise<number> =>
+  (await node.post(who, path, body)).status;
+
+beforeAll(async () => {
+  node = await SecuredNode.open();
+  await node.administer("/v3/kv/put", { key: btoa("secret"), value: btoa("canary") });
+});
+afterAll(() => node.close());
+
+/** Opens a stream of the JSON gateway. Each call of the result returns the next line, or undefined at the end. */
+async function openStream(who: Account, path: string, ...requests: object[]): Promise<() => Promise<unknown>> {
+  const body = requests.map((one) => JSON.stringify(one)).join("\n");
+  const reader = (await node.fetch(who, path, { method: "POST", body })).body
+    ?.pipeThrough(new TextDecoderStream())
+    .getReader();
+  let text = "";
+  return async () => {
+    while (!text.includes("\n")) {
+      const part = await reader?.read();
+      if (part?.done !== false) return undefined;
+      text += part.value;
+    }
+    const [line = "", ...rest] = text.split("\n");
+    text = rest.join("\n");
+    return JSON.parse(line) as unknown;
+  };
+}
+
+describe("etcd", () => {
+  const [own, secret] = [{ key: btoa("a/1") }, { key: btoa("secret") }];
+
+  test("etcd-access/whole-txn: comparisons, the branch that is not taken, and nested transactions", async () => {
+    const anna = await addUser("all etcd:a/*");
+    const denied = [
+      { compare: [{ ...secret, target: "VALUE", value: btoa("canary") }] },
+      { compare: [{ ...own, range_end: btoa("\0"), target: "VERSION", version: 0 }] },
+      { failure: [{ request_range: secret }] },
+      { success: [{ request_txn: { failure: [{ request_delete_range: secret }] } }] },
+      { success: [{ request_put: own }, { request_range: { ...own, range_end: btoa("b") } }] },
+    ];
+    for (const txn of denied) expect(await statusOf(anna, "/v3/kv/txn", txn), JSON.stringify(txn)).toBe(403);
+    expect((await node.post(anna, "/v3/kv/range", own)).json["kvs"]).toBeUndefined();
+    expect(
+      await statusOf(anna, "/v3/kv/txn", { success: [{ request_range: { ...own, range_end: btoa("a0") } }] }),
+    ).toBe(200);
+  });
+
+  test("etcd-access/previous-values: a writer cannot read through prev_kv or an election", async () => {
+    const anna = await addUser("write etcd:secret", "all etcd:a/*");
+    expect(await statusOf(anna, "/v3/kv/put", { ...secret, ignore_value: true, prev_kv: true })).toBe(403);
+    expect(await statusOf(anna, "/v3/kv/deleterange", { ...secret, prev_kv: true })).toBe(403);
+    expect(await statusOf(anna, "/v3/election/resign", { leader: { name: btoa("a/e"), ...secret, rev: 2 } })).toBe(403);
+    expect(await statusOf(anna, "/v3/kv/put", { ...secret, ignore_value: true })).toBe(200);
+  });
+
+  test("etcd-access/lease-owner: another user can neither use nor list a lease, and its keys stay protected", async () => {
+    const [anna, bo] = [await addUser("all etcd:a/*"), await addUser("all etcd:a/*")];
+    const { ID } = (await node.post(anna, "/v3/lease/grant", { TTL: 600 })).json;
+    expect(await statusOf(anna, "/v3/kv/put", { ...own, lease: ID })).toBe(200);
+    for (const path of ["revoke", "timetolive", "keepalive"])
+      expect(await statusOf(bo, `/v3/lease/${path}`, { ID }), path).toBe(403);
+    expect(await statusOf(bo, "/v3/kv/put", { ...own, lease: ID })).toBe(403);
+    expect(await statusOf(bo, "/v3/lock/lock", { name: btoa("a/l"), lease: ID })).toBe(403);
+    const leasesOf = async (who: Account): Promise<unknown> =>
+      (await node.post(who, "/v3/lease/leases", {})).json["leases"];
+    expect([await leasesOf(anna), await leasesOf(bo)]).toEqual([[{ ID }], undefined]);
+    await node.administer("/v3/kv/put", { key: btoa("attached"), lease: ID });
+    expect(await statusOf(anna, "/v3/lease/timetolive", { ID })).toBe(200);
+    expect(await statusOf(anna, "/v3/lease/timetolive", { ID, keys: true })).toBe(403);
+    expect(await statusOf(anna, "/v3/lease/revoke", { ID })).toBe(403);
+    await node.administer("/v3/kv/deleterange", { key: btoa("attached") });
+    expect(await statusOf(anna, "/v3/lease/revoke", { ID })).toBe(200);
+  });
+
+  test("a watcher needs all of its keys, and is canceled alone when they are revoked", async () => {
+    const anna = await addUser("read etcd:w/1", "read etcd:w/2");
+    const watchers = [{ key: btoa("w/1") }, { key: btoa("w/2") }, { key: btoa("w/1"), range_end: btoa("w/3") }];
+    const next = await openStream(anna, "/v3/watch", ...watchers.map((one) => ({ create_request: one })));
+    const denied = { result: { canceled: true, cancel_reason: expect.stringContaining("permission denied") } };
+    expect([await next(), await next(), await next()]).toMatchObject([{}, { result: { watch_id: "1" } }, denied]);
+    await node.revoke(anna, "read etcd:w/1");
+    for (const key of ["w/1", "w/2"]) await node.administer("/v3/kv/put", { key: btoa(key) });
+    expect([await next(), await next()]).toMatchObject([
+      denied,
+      { result: { events: [{ kv: { key: btoa("w/2") } }] } },
+    ]);
+    await node.users.remove(anna.name);
+    expect([await next(), await next()]).toMatchObject([{ error: { grpc_code: 16 } }, undefined]);
+  });
+
+  test("etcd-access/revocable: an observer and a waiter for a lock end, and the waiter leaves the queue", async () => {
+    const anna = await addUser("all etcd:q/*");
+    const name = btoa("q/lock");
+    await node.administer("/v3/lock/lock", { name });
+    const next = await openStream(anna, "/v3/election/observe", { name });
+    await next();
+    const waiting = statusOf(anna, "/v3/lock/lock", { name });
+    const queued = async (): Promise<unknown> =>
+      (await node.administer("/v3/kv/range", { key: name, range_end: btoa("r") }))["count"];
+    await expect.poll(queued).toBe("2");
+    await node.revoke(anna, "all etcd:q/*");
+    expect([await waiting, await next()]).toMatchObject([403, { error: { grpc_code: 7 } }]);
+    await expect.poll(queued).toBe("1");
+  });
+
+  test("Authenticate returns a token that ends with the password, and accepts a token as the password", async () => {
+    const anna = await addUser("read etcd:a/*");
+    const logIn = (name: string, password: string) =>
+      node.post({ name, token: "" }, "/v3/auth/authenticate", { name, password });
+    expect(await logIn("nobody", PASSWORD)).toEqual(await logIn(anna.name, "wrong"));
+    expect((await logIn("any", anna.token)).json["token"]).toBe(anna.token);
+    const login = { ...anna, token: String((await logIn(anna.name, PASSWORD)).json["token"]) };
+    expect(await statusOf(login, "/v3/kv/range", own)).toBe(200);
+    await node.users.setPassword(anna.name, "another");
+    expect((await node.post(login, "/v3/kv/range", own)).json).toMatchObject({
+      message: "etcdserver: invalid auth token",
+    });
+  });
+});
+
+describe("the keyspace", () => {
+  const put = (text: string) => ({ type: "put", key: { text }, value: { text: "1" } });
+  const stored = (key: string | readonly string[]): Uint8Array => encodeKey("use", key, 100);
+  async function send(
+    who: Account,
+    action: CallAction,
+    number = 1,
+    handle = crypto.getRandomValues(new Uint8Array(16)),
+  ) {
+    const body = Buffer.from(
+      encodeCall({ handle, number, isRetry: false, options: { level: "serializable" }, action }),
+    );
+    const response = await node.fetch(who, "calls", { method: "POST", body });
+    return response.ok ? decodeCallResponse(new Uint8Array(await response.arrayBuffer())) : response.status;
+  }
+
+  test("keyspace-access/every-key: reads, scans, locks, watches and buffered writes", async () => {
+    const anna = await addUser("all keyspace:a/*", "read keyspace:r/*");
+    const scan = { type: "scan", reverse: false, limit: 1 } as const;
+    const own = { type: "read", keys: [stored("a/1")] } as const;
+    const denied: readonly CallAction[] = [
+      { type: "read", step: { type: "read", keys: [stored("a/1"), stored("b/1")] } },
+      { type: "read", step: { ...scan, range: encodeSpan("scan", { prefix: "a" }, 100) } },
+      { type: "watch", watcher: 1, keys: [{ key: stored("b/1"), after: 0 as never }] },
+      { type: "run", writes: [], step: { type: "read", keys: [stored("r/1")], lock: "update" } },
+      { type: "run", writes: [], step: { type: "lock", keys: [stored("r/1")], strength: "update" } },
+      { type: "run", writes: [{ key: stored("r/1"), value: undefined }], step: own },
+      { type: "commit", writes: [{ key: stored("r/1"), value: undefined }] },
+    ];
+    for (const [i, action] of denied.entries()) expect(await send(anna, action), `call ${i}`).toBe(403);
+    expect(await send(anna, { type: "read", step: own })).toMatchObject({ type: "result" });
+    expect(await statusOf(anna, "transactions/run", { statements: [put("a/partial"), put("r/1")] })).toBe(403);
+    const { json } = await node.post(anna, "transactions/run", {
+      statements: [{ type: "get", key: { text: "a/partial" } }],
+    });
+    expect(json).toEqual({ results: [{ value: null }] });
+  });
+
+  test("keyspace-access/application-rows: the whole keyspace includes no tables, sagas or jobs", async () => {
+    const anna = await addUser("all keyspace:*");
+    expect(await send(anna, { type: "read", step: { type: "scan", range: SQL_ROWS, reverse: false, limit: 1 } })).toBe(
+      403,
+    );
+    for (const space of ["althing saga", "althing job", "althing history", "fs"])
+      expect(
+        await send(anna, { type: "commit", writes: [{ key: stored([space, "x"]), value: undefined }] }),
+        space,
+      ).toBe(403);
+  });
+
+  test("open-txn/owned: a handle is useless to others, and to a narrowed token of its user", async () => {
+    const [anna, bo] = [await addUser("all keyspace:a/*"), await addUser("all keyspace:a/*")];
+    const narrowed = await node.post(anna, "tokens/narrow", { ttlMs: 600_000, permissions: [] });
+    const path = `transactions/${String((await node.post(anna, "transactions/begin", {})).json["handle"])}`;
+    for (const other of [bo, { ...anna, token: String(narrowed.json["token"]) }])
+      expect(await statusOf(other, `${path}/commit`, { statements: [put("a/2")] })).toBe(404);
+    expect(await statusOf(anna, `${path}/commit`, { statements: [put("a/2")] })).toBe(200);
+    const handle = new Uint8Array(16).fill(7);
+    await send(anna, { type: "run", writes: [], step: { type: "read", keys: [stored("a/2")] } }, 1, handle);
+    await send(bo, { type: "abort" }, 2, handle);
+    expect(await send(anna, { type: "commit", writes: [] }, 2, handle)).toMatchObject({
+      outcome: { type: "committed" },
+    });
+  });
+
+  test("open-txn/owned: a revocation rolls back what was written before it", async () => {
+    const anna = await addUser("all keyspace:a/*");
+    const handle = new Uint8Array(16).fill(8);
+    const writes = [{ key: stored("a/3"), value: Uint8Array.of(1) }];
+    await send(anna, { type: "run", writes, step: { type: "read", keys: [stored("a/3")] } }, 1, handle);
+    const path = `transactions/${String((await node.post(anna, "transactions/begin", {})).json["handle"])}`;
+    expect(
+      await statusOf(anna, `${path}/run`, { statements: [put("a/4"), { type: "get", key: { text: "a/5" } }] }),
+    ).toBe(200);
+    await node.revoke(anna, "write keyspace:a/*");
+    expect(await send(anna, { type: "commit", writes: [] }, 2, handle)).toMatchObject({ outcome: { type: "retry" } });
+    expect(await statusOf(anna, `${path}/commit`, {})).toBe(404);
+  });
+});
+
+describe("SQL", () => {
+  test("a session ends when a permission that it has used is revoked, or its user is removed", async () => {
+    const anna = await addUser("all database:althing");
+    const [writer, reader] = [await node.connectSql(anna.name), await node.connectSql(anna.name)];
+    await writer.query("create table notes (n int primary key)");
+    await writer.query("begin; insert into notes values (1)");
+    const [writerEnded, readerEnded] = [once(writer, "error"), once(reader, "error")];
+    await node.revoke(anna, "write database:althing");
+    expect(await writerEnded).toMatchObject([{ code: "57P01" }]);
+    expect((await reader.query("select * from notes")).rows).toEqual([]);
+    await expect(reader.query("insert into notes values (1)")).rejects.toMatchObject({ code: "42501" });
+    await node.users.remove(anna.name);
+    expect(await readerEnded).toMatchObject([{ code: "57P01" }]);
+    await expect(node.connectSql(anna.name)).rejects.toMatchObject({ code: "28P01" });
+  });
+
+  test("connect alone reads nothing, describes nothing, and signals no other user", async () => {
+    const [anna, bo] = [await addUser("connect database:althing"), await addUser("connect,read database:althing")];
+    const [client, other] = [await node.connectSql(anna.name), await node.connectSql(bo.name)];
+    for (const text of ["select 1", "copy notes to stdout", "listen c", "explain select * from notes"])
+      await expect(client.query(text), text).rejects.toMatchObject({ code: "42501" });
+    await expect(client.query("select * from none where n = $1", [1])).rejects.toMatchObject({ code: "42501" });
+    const { processID } = client as unknown as { readonly processID: number };
+    await expect(other.query(`select pg_terminate_backend(${processID})`)).rejects.toMatchObject({ code: "42501" });
+    await expect(node.connectSql(anna.name, "none")).rejects.toMatchObject({ code: "42501" });
+  });
+
+  test("a guest needs no password until authentication is enabled, whichever users exist", async () => {
+    const open = await SecuredNode.open({ guestAccess: "data" });
+    try {
+      await open.addUser("ann", "admin");
+      await expect(open.connectSql("ann", "althing", "wrong")).rejects.toMatchObject({ code: "28P01" });
+      const guestEnded = once(await open.connectSql("anybody", "althing", "wrong"), "error");
+      await open.administer("auth/enable", {});
+      expect(await guestEnded).toMatchObject([{ code: "57P01" }]);
+      await open.users.remove("ann");
+      await expect(open.connectSql("anybody")).rejects.toMatchObject({ code: "28P01" });
+    } finally {
+      await open.close();
+    }
+  });
+});
+
+describe("files and backups", () => {
+  const SIZE = 24 * 1024 * 1024; // more than the socket buffers hold
+  beforeAll(async () => {
+    await node.administer("files/create-bucket", { bucket: "big" });
+    await node.fetch(node.root, "files/big/file", { method: "PUT", body: Buffer.alloc(SIZE) });
+    await node.fetch(node.root, "files/big/small", { method: "PUT", body: "small" });
+  });
+
+  test("a download of the file API, one of S3, and a hold end when their permission is revoked", async () => {
+    const anna = await addUser("read bucket:big", "backup cluster");
+    const { id, secret } = await node.users.createKey(anna.name);
+    const credentials = { accessKeyId: id, secretAccessKey: secret };
+    const s3 = new S3Client({ endpoint: node.endpoint, region: "us-east-1", credentials, maxAttempts: 1 });
+    const object = await s3.send(new GetObjectCommand({ Bucket: "big", Key: "file" }));
+    const responses = [await node.fetch(anna, "files/big/file"), await node.fetch(anna, "blobs/hold")];
+    await node.revoke(anna, "read bucket:big", "backup cluster");
+    const ends = await Promise.allSettled([
+      object.Body?.transformToByteArray(),
+      ...responses.map((one) => one.bytes()),
+    ]);
+    expect(ends.map(({ status }) => status)).toEqual(["rejected", "rejected", "rejected"]);
+    s3.destroy();
+  });
+
+  test("a URL may carry only a narrowed token, and only for a download", async () => {
+    const anna = await addUser("all bucket:big");
+    const permissions = permissionsOf(["read,delete bucket:big/small"]);
+    const token = String((await node.post(anna, "tokens/narrow", { ttlMs: 600_000, permissions })).json["token"]);
+    const status = async (path: string, given: string, method = "GET"): Promise<number> =>
+      (await node.fetch({ name: "", token: "" }, `${path}?access_token=${given}`, { method })).status;
+    expect([await status("files/big/small", token), await status("files/big/file", token)]).toEqual([200, 403]);
+    expect([await status("files/big/small", anna.token), await status("whoami", token)]).toEqual([401, 401]);
+    expect(await status("files/big/small", token, "DELETE")).toBe(400);
+  });
+
+  test("a snapshot contains nothing that authenticates: no password, token or key secret", async () => {
+    const anna = await addUser("backup cluster");
+    const { secret } = await node.users.createKey(anna.name);
+    const next = await openStream(anna, "/v3/maintenance/snapshot", {});
+    const parts: Buffer[] = [];
+    for (let line = await next(); line !== undefined; line = await next())
+      parts.push(Buffer.from((line as { result: { blob?: string } }).result.blob ?? "", "base64"));
+    const snapshot = Buffer.concat(parts);
+    const signature = Buffer.from(anna.token.slice("alt_".length), "base64url").subarray(-32);
+    const found = ["canary", PASSWORD, secret, anna.token, signature, node.root.token].map((one) =>
+      snapshot.includes(one),
+    );
+    expect(found).toEqual([true, false, false, false, false, false]);
+    const password = node.users.passwordVerifier(anna.name) ?? "";
+    expect(await statusOf(anna, "login", { name: anna.name, password })).toBe(401);
+  });
+});

@@ -1,0 +1,55 @@
+/**
+ * The permission that each class of statement needs on the session's database, before it is analyzed.
+ *
+ * sql-access/default-ddl. A statement that is not listed here needs `ddl`.
+ * sql-access/nested-writes. A statement that can write without being a change, such as a query with `nextval`, FOR
+ *     UPDATE or a data-modifying WITH, needs `write` at the point where a read-only transaction would reject it.
+ */
+import type { Node } from "@pgsql/types";
+import type { SqlAction } from "../contract/sql-session.ts";
+import { readOnly } from "../sql-error.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
+import { tagOf } from "../syntax/node-tag.ts";
+import type { SessionContext } from "./session-context.ts";
+
+type Session = Pick<SessionContext, "permissions" | "database">;
+
+const classes: Readonly<Record<Exclude<SqlAction, "ddl">, readonly string[]>> = {
+  connect: [
+    ...["TransactionStmt", "VariableSetStmt", "VariableShowStmt", "DiscardStmt", "DeallocateStmt", "ClosePortalStmt"],
+    ...["UnlistenStmt", "ConstraintsSetStmt", "CheckPointStmt"],
+  ],
+  read: [
+    ...["SelectStmt", "PrepareStmt", "ExecuteStmt", "DeclareCursorStmt", "FetchStmt", "CopyStmt", "ExplainStmt"],
+    "ListenStmt",
+  ],
+  write: ["InsertStmt", "UpdateStmt", "DeleteStmt", "MergeStmt", "NotifyStmt", "VacuumStmt"],
+};
+
+export const statementActions: ReadonlyMap<string, SqlAction> = new Map(
+  Object.entries(classes).flatMap(([action, tags]) => tags.map((tag) => [tag, action as SqlAction] as const)), // its keys
+);
+
+const ACCESS_SHARE = 1;
+
+/** Fails with 42501. Writes and DDL also need `read`, because their conditions, errors and RETURNING reveal rows. */
+export function checkStatement({ permissions, database }: Session, node: Node): void {
+  if (permissions === undefined) return;
+  if ("CreatedbStmt" in node) return permissions.require("ddl", node.CreatedbStmt.dbname ?? "");
+  if ("DropdbStmt" in node) return permissions.require("ddl", node.DropdbStmt.dbname ?? "");
+  const action = actionOf(node);
+  permissions.require(action, database.name);
+  if (action === "write" || action === "ddl") permissions.require("read", database.name);
+}
+
+function actionOf(node: Node): SqlAction {
+  if ("SelectStmt" in node) return "read";
+  if ("LockStmt" in node) return node.LockStmt.mode === ACCESS_SHARE ? "read" : "write"; // pg_dump takes ACCESS SHARE
+  return statementActions.get(tagOf(node)) ?? "ddl"; // sql-access/default-ddl
+}
+
+/** sql-access/nested-writes. Fails with 42501 or 25006. `what` names the statement or function. */
+export function checkWritable({ permissions, database }: Session, block: TransactionBlock, what: string): void {
+  permissions?.require("write", database.name);
+  if (block.isReadOnly) throw readOnly(what);
+}
