@@ -5,6 +5,13 @@ export interface ChecksummedFrame extends Uint8Array {
   readonly release?: () => void;
 }
 
+/** A node, as its certificate names it. */
+export interface NodeIdentity {
+  /** The cluster's name. */
+  readonly cluster: string;
+  readonly nodeId: number;
+}
+
 /**
  * Connections between nodes that carry frames in both directions. A frame arrives complete, in order and unchanged, or
  * the connection closes. The implementation decides how frames are separated and protected (`host/`: length, CRC-32 and
