@@ -10,9 +10,13 @@
  * `kv`, `db`, `sql` and `files` have the same interfaces as those of an embedded node (`start` in `althing`). The guide
  * is `docs/guide/choosing-an-api.md`.
  */
+
+import { AlthingError } from "./base/errors.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
 import { clock } from "./client/clock.ts";
-import { DEFAULT_PORT, urlsOf } from "./client/endpoint-url.ts";
+import { resolveConnection } from "./client/connection-settings.ts";
+import { credentialsByEndpoints } from "./client/credentials.ts";
+import { endpointList, urlsOf } from "./client/endpoint-url.ts";
 import { type KeyValue, KvClient } from "./client/etcd/key-value.ts";
 import { RemoteKv } from "./client/etcd/remote-kv.ts";
 import { openHttpFiles } from "./client/http-files.ts";
@@ -72,29 +76,49 @@ export interface Client extends AsyncDisposable {
 
 /** `signal` and `timeoutMs` apply to the `connect` call only. */
 export interface ConnectOptions extends WaitOptions {
-  /** Credentials for `files`, which nodes on other machines require. `althing key create` creates them. */
+  /**
+   * The path of a profile with endpoints, a CA and credentials, as `althing init` writes it. Default: `ALTHING_PROFILE`,
+   * else the directory of the nearest `althing dev`, for that cluster's endpoints.
+   */
+  readonly profile?: string;
+  /** The CA certificates that verify the nodes, in PEM. Default: `ALTHING_CA_FILE`, the profile, or those of Node.js. */
+  readonly ca?: string;
+  /** A client certificate in PEM, whose common name is the user. Default: `ALTHING_CERT_FILE`, or the profile. */
+  readonly cert?: string;
+  /** The private key of `cert`, in PEM. Default: `ALTHING_KEY_FILE`, or the profile. */
+  readonly key?: string;
+  /** A token for `kv`, `db` and `files`. Default: `ALTHING_TOKEN`, `ALTHING_TOKEN_FILE`, or the profile. */
+  readonly token?: string;
+  /** Signs the requests of `db` and `files`. `althing key create` creates one. */
   readonly accessKey?: AccessKey;
   /** The login for `sql`. */
   readonly sql?: SqlLogin;
 }
 
+const STRING_OPTIONS = ["profile", "ca", "cert", "key", "token"] as const;
+
 /**
- * Connects to a cluster. `endpoints` names some of its nodes, as an array or separated by commas. The client uses the
- * first node that responds, and fails over to the next one. Fails with AlthingError CONFIG_INVALID, UNREACHABLE, or
- * REQUEST_INVALID if another kind of server responds.
+ * Connects to a cluster. `endpoints` names some of its nodes, as an array or separated by commas; the default is those
+ * of the profile, else `127.0.0.1:7400`. The client uses the first node that responds, and fails over to the next one.
+ * Fails with AlthingError CONFIG_INVALID, UNREACHABLE, or REQUEST_INVALID if another kind of server responds.
  */
-export async function connect(
-  endpoints: string | readonly string[] = `127.0.0.1:${DEFAULT_PORT}`,
-  options: ConnectOptions = {},
-): Promise<Client> {
-  const urls = urlsOf(endpoints);
-  checkKnownOptions("connect", options, ["accessKey", "sql", "signal", "timeoutMs"]);
+export async function connect(endpoints?: string | readonly string[], options: ConnectOptions = {}): Promise<Client> {
+  const listed = endpoints === undefined ? undefined : endpointList(endpoints);
+  checkKnownOptions("connect", options, [...STRING_OPTIONS, "accessKey", "sql", "signal", "timeoutMs"]);
+  for (const name of STRING_OPTIONS) {
+    if (options[name] !== undefined && typeof options[name] !== "string")
+      throw new AlthingError("CONFIG_INVALID", `Cannot connect: ${name} must be a string`);
+  }
+  const settings = resolveConnection({ ...options, endpoints: listed }, process.env, process.cwd());
+  const { credentials } = settings;
+  const urls = urlsOf(settings.endpoints);
+  credentialsByEndpoints.set(urls, credentials);
   // These three connect on first use.
-  const files = openHttpFiles(urls, options);
-  const sessions = remoteSqlSessions(urls, options.sql);
-  const kv = new RemoteKv(urls);
+  const files = openHttpFiles(urls, credentials);
+  const sessions = remoteSqlSessions(urls, options.sql, credentials);
+  const kv = new RemoteKv(urls, credentials);
   const transactions = await withDeadline(clock, "connect", options, async (signal) => {
-    const opened = await openRemoteTransactions(urls);
+    const opened = await openRemoteTransactions(urls, credentials);
     if (signal?.aborted === true) opened.close();
     return opened;
   });

@@ -27,6 +27,7 @@
 import { AlthingError } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
+import { credentialsByEndpoints } from "./client/credentials.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
 import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
@@ -205,7 +206,7 @@ const isEmbedded = (source: JournalSource): source is JournalSource & Embedded =
 function addressOf(source: JournalSource): JournalAddress | undefined {
   if (typeof source === "string") return { postgres: source };
   const urls = source.endpoints ?? [];
-  return urls.length === 0 ? undefined : { urls };
+  return urls.length === 0 ? undefined : { urls, credentials: credentialsByEndpoints.get(urls) };
 }
 
 async function journalOf(source: JournalSource, home: Home | undefined): Promise<Journal> {

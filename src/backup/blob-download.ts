@@ -10,8 +10,8 @@
 import { setMaxListeners } from "node:events";
 import { AlthingError, type CoreError, type ErrorCode, isCoreError } from "../base/errors.ts";
 import { clock } from "../client/clock.ts";
+import type { Credentials } from "../client/credentials.ts";
 import { HttpTransport } from "../client/http/transport.ts";
-import type { AccessKey } from "../client/request-signer.ts";
 import { type RetryPolicy, retry } from "../ports/retry.ts";
 import { BLOBS_PATH, HOLD_PATH } from "../protocols/api/blob-copy.ts";
 import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
@@ -61,9 +61,9 @@ export class BlobDownload {
   /** Acquires the hold (backup/hold-covers-copy). */
   static async open(
     url: string,
-    { signal, accessKey }: { readonly signal: AbortSignal; readonly accessKey?: AccessKey | undefined },
+    { signal, credentials }: { readonly signal: AbortSignal; readonly credentials?: Credentials | undefined },
   ): Promise<BlobDownload> {
-    const transport = new HttpTransport({ accessKey, idleTimeoutMs: IDLE_TIMEOUT_MS });
+    const transport = new HttpTransport({ credentials, idleTimeoutMs: IDLE_TIMEOUT_MS });
     const download = new BlobDownload(url, signal, transport);
     await download.#hold();
     return download;

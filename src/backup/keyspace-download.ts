@@ -4,8 +4,8 @@
  * Source  RFC 9112, section 8 (an incomplete chunked response is detectable).
  */
 import { AlthingError, isCoreError } from "../base/errors.ts";
+import type { Credentials } from "../client/credentials.ts";
 import { type HttpResponse, HttpTransport } from "../client/http/transport.ts";
-import type { AccessKey } from "../client/request-signer.ts";
 import { COPY_FAILURE, COPY_PATH } from "../protocols/api/keyspace-copy.ts";
 
 export interface KeyspaceCopy {
@@ -18,14 +18,13 @@ export interface KeyspaceCopy {
 interface CopyOptions {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
-  /** An administrator's key. Required to copy files and SQL tables from another machine. */
-  readonly accessKey?: AccessKey | undefined;
+  readonly credentials?: Credentials | undefined;
 }
 
 /** Returns undefined if the endpoint has no keyspace. Fails with `AlthingError`. */
 export async function openKeyspaceCopy(endpoint: string, options: CopyOptions): Promise<KeyspaceCopy | undefined> {
-  const { signal, timeoutMs, accessKey } = options;
-  const transport = new HttpTransport({ accessKey, idleTimeoutMs: timeoutMs });
+  const { signal, timeoutMs, credentials } = options;
+  const transport = new HttpTransport({ credentials, idleTimeoutMs: timeoutMs });
   try {
     const response = await transport.open(endpoint, { method: "GET", path: COPY_PATH, signal });
     if (response.status === 200) return { chunks: chunksOf(response), close: () => transport.close() };

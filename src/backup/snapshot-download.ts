@@ -16,7 +16,6 @@ import { AlthingError, hasCode } from "../base/errors.ts";
 import { kv, maintenance } from "../client/etcd/api.ts";
 import type { GrpcClient } from "../client/grpc/client.ts";
 import { GrpcError } from "../client/grpc/status.ts";
-import type { AccessKey } from "../client/request-signer.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
 import { describeSnapshotFile, type SnapshotSummary } from "../coordination/snapshot-file.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
@@ -35,8 +34,6 @@ import { describeKeyspace } from "./keyspace-rows.ts";
 
 export interface DownloadOptions {
   readonly signal: AbortSignal;
-  /** Required by nodes on other machines if the cluster has files. */
-  readonly accessKey?: AccessKey | undefined;
   /** Called with the number of bytes received so far. */
   readonly onProgress: (bytes: number) => void;
 }
@@ -51,13 +48,14 @@ export async function downloadBackup(
   options: DownloadOptions,
 ): Promise<BackupSummary> {
   const { signal } = options;
+  const { credentials, timeoutMs } = client;
   let copy: KeyspaceCopy | undefined;
   let blobs: BlobDownload | undefined;
   const partial = `${file}.part`;
   try {
     await revisionOf(client, signal); // a linearizable read, so the node knows of a recently created keyspace
-    blobs = await BlobDownload.open(client.endpoint, options);
-    copy = await openKeyspaceCopy(client.endpoint, { ...options, timeoutMs: client.timeoutMs });
+    blobs = await BlobDownload.open(client.endpoint, { signal, credentials });
+    copy = await openKeyspaceCopy(client.endpoint, { signal, credentials, timeoutMs });
     const handle = await open(partial, "w", 0o600); // readable by the owner only: a backup holds every value
     let summary: BackupSummary;
     try {

@@ -10,6 +10,6 @@ export async function apiClient(
   options: ClientOptions,
   timeoutMs: number = DEFAULT_TIMEOUT_MS,
 ): Promise<ApiClient> {
-  const { urls } = await resolveEndpoints(options.endpoints, context.env, process.cwd());
-  return new ApiClient(urls, { timeoutMs: options.timeout ?? timeoutMs, signal: context.signal });
+  const { urls, credentials } = resolveEndpoints(options, context.env, process.cwd());
+  return new ApiClient(urls, { timeoutMs: options.timeout ?? timeoutMs, signal: context.signal, credentials });
 }

@@ -15,6 +15,11 @@ export interface ClientOptions extends GlobalOptions {
   readonly endpoints?: string;
   /** Milliseconds. */
   readonly timeout?: number;
+  readonly profile?: string;
+  readonly caFile?: string;
+  readonly certFile?: string;
+  readonly keyFile?: string;
+  readonly tokenFile?: string;
 }
 
 export interface CommandContext {
@@ -54,8 +59,8 @@ export async function runCommand(
         import("../client/grpc/client.ts"),
         import("./endpoints.ts"),
       ]);
-      const { urls } = await resolveEndpoints(clientOptions.endpoints, process.env, process.cwd());
-      opened = new GrpcClient(urls, { timeoutMs: clientOptions.timeout ?? DEFAULT_TIMEOUT_MS });
+      const { urls, credentials } = resolveEndpoints(clientOptions, process.env, process.cwd());
+      opened = new GrpcClient(urls, { timeoutMs: clientOptions.timeout ?? DEFAULT_TIMEOUT_MS, credentials });
       return opened;
     },
   };

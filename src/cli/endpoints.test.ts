@@ -33,17 +33,17 @@ describe("resolveEndpoints()", () => {
   });
   afterAll(() => rm(root, { recursive: true }));
 
-  test("uses the flag, else ALTHING_ENDPOINTS, ETCDCTL_ENDPOINTS, the nearest profile, the default", async () => {
+  test("uses the flag, else ALTHING_ENDPOINTS, ETCDCTL_ENDPOINTS, the nearest profile, the default", () => {
     const below = path.join(root, "a", "b");
     const both = { ALTHING_ENDPOINTS: "a:1", ETCDCTL_ENDPOINTS: "b:2" };
-    expect((await resolveEndpoints("c:3", both, below)).urls).toEqual(["http://c:3"]);
-    expect((await resolveEndpoints(undefined, both, below)).urls).toEqual(["http://a:1"]);
-    expect((await resolveEndpoints(undefined, { ETCDCTL_ENDPOINTS: "b:2" }, below)).urls).toEqual(["http://b:2"]);
-    expect(await resolveEndpoints(undefined, {}, below)).toEqual({
+    expect(resolveEndpoints({ endpoints: "c:3" }, both, below).urls).toEqual(["http://c:3"]);
+    expect(resolveEndpoints({}, both, below).urls).toEqual(["http://a:1"]);
+    expect(resolveEndpoints({}, { ETCDCTL_ENDPOINTS: "b:2" }, below).urls).toEqual(["http://b:2"]);
+    expect(resolveEndpoints({}, {}, below)).toMatchObject({
       urls: ["http://127.0.0.1:7777"],
       source: "the profile",
     });
-    expect((await resolveEndpoints(undefined, {}, os.tmpdir())).urls).toEqual(["http://127.0.0.1:7400"]);
+    expect(resolveEndpoints({}, {}, os.tmpdir()).urls).toEqual(["http://127.0.0.1:7400"]);
   });
 
   test("a broken profile is an error that names the file", async () => {

@@ -1,10 +1,15 @@
 /**
- * Finds the cluster that a command talks to: from `--endpoints`, else ALTHING_ENDPOINTS, else ETCDCTL_ENDPOINTS, else
- * the profile of the nearest `althing dev`, else the default port on loopback.
+ * Finds the cluster that a command talks to: from `--endpoints`, else ALTHING_ENDPOINTS, else ETCDCTL_ENDPOINTS, else a
+ * profile, else the default port on loopback. `client/connection-settings.ts` resolves the profile and the credentials.
  */
-import { DEFAULT_PORT, parseEndpointUrl } from "../client/endpoint-url.ts";
+import type { FoundProfile } from "../client/client-profile.ts";
+import { resolveConnection } from "../client/connection-settings.ts";
+import type { Credentials } from "../client/credentials.ts";
+import { parseEndpointUrl } from "../client/endpoint-url.ts";
+import type { AccessKey } from "../client/request-signer.ts";
+import { isLoopback } from "../protocols/address.ts";
+import type { ClientOptions, CommandContext } from "./context.ts";
 import { CliFailure } from "./failure.ts";
-import { findProfile } from "./profile.ts";
 
 export type EndpointSource = "--endpoints" | "ALTHING_ENDPOINTS" | "ETCDCTL_ENDPOINTS" | "the profile" | "the default";
 
@@ -12,32 +17,45 @@ export interface Endpoints {
   /** URLs, at least one. */
   readonly urls: readonly string[];
   readonly source: EndpointSource;
+  readonly credentials: Credentials;
+  readonly profile: FoundProfile | undefined;
 }
 
-export async function resolveEndpoints(
-  flag: string | undefined,
-  env: Readonly<Record<string, string | undefined>>,
-  directory: string,
-): Promise<Endpoints> {
-  if (flag !== undefined) return { urls: parseEndpoints(flag, "--endpoints"), source: "--endpoints" };
-  for (const name of ["ALTHING_ENDPOINTS", "ETCDCTL_ENDPOINTS"] as const) {
-    const value = env[name];
-    if (value !== undefined && value.trim() !== "") return { urls: parseEndpoints(value, name), source: name };
-  }
-  const profile = await findProfile(directory);
-  if (profile !== undefined && profile.endpoints.length > 0) {
-    return { urls: parseEndpoints(profile.endpoints.join(","), "the profile"), source: "the profile" };
-  }
-  return { urls: [`http://127.0.0.1:${DEFAULT_PORT}`], source: "the default" };
+export function resolveEndpoints(options: ClientOptions, env: CommandContext["env"], directory: string): Endpoints {
+  const variable = (["ALTHING_ENDPOINTS", "ETCDCTL_ENDPOINTS"] as const).find(
+    (name) => (env[name] ?? "").trim() !== "",
+  );
+  const given = options.endpoints === undefined ? variable : "--endpoints";
+  const list = options.endpoints ?? (variable && env[variable]);
+  const { caFile, certFile, keyFile, tokenFile } = options;
+  const request = { caFile, certFile, keyFile, tokenFile, profile: options.profile };
+  const listed = list === undefined ? undefined : entriesOf(list);
+  const { endpoints, credentials, profile } = resolveConnection({ ...request, endpoints: listed }, env, directory);
+  const source = given ?? ((profile?.endpoints.length ?? 0) > 0 ? "the profile" : "the default");
+  const urls = parseEndpoints(endpoints.join(","), source);
+  const accessKey = (credentials.token ?? credentials.cert) === undefined ? accessKeyFor(urls, env) : undefined;
+  return { urls, source, credentials: { ...credentials, accessKey }, profile };
 }
+
+/**
+ * Reads the access key for remote nodes from the variables that `althing key create` prints. For a local node the
+ * variables may belong to another cluster or to AWS.
+ */
+function accessKeyFor(urls: readonly string[], env: CommandContext["env"]): AccessKey | undefined {
+  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = env;
+  const isLocal = urls.every((url) => isLoopback(new URL(url).hostname.replace(/^\[|\]$/g, "")));
+  return isLocal || id === undefined || secret === undefined ? undefined : { id, secret };
+}
+
+const entriesOf = (list: string): readonly string[] =>
+  list
+    .split(",")
+    .map((part) => part.trim())
+    .filter((part) => part !== "");
 
 /** Parses a comma-separated list of `host:port`, `host` or URLs into URLs without a path. */
 export function parseEndpoints(list: string, source: EndpointSource): readonly string[] {
-  const urls = list
-    .split(",")
-    .map((part) => part.trim())
-    .filter((part) => part !== "")
-    .map((part) => parseEndpoint(part, source));
+  const urls = entriesOf(list).map((part) => parseEndpoint(part, source));
   if (urls.length === 0) throw new CliFailure("usage", `Cannot use ${source}: it contains no endpoint`);
   return [...new Set(urls)];
 }

@@ -2,14 +2,13 @@
  * The profile: a small file that `althing dev` writes into its data directory. Other commands, run anywhere in the
  * project, find the cluster through it without a flag. A later `dev` in the same directory starts from it too.
  */
+
 import { mkdir, rename, writeFile } from "node:fs/promises";
 import path from "node:path";
 import * as v from "valibot";
+import { DEV_PROFILE_FILE } from "../client/client-profile.ts";
 import { CliFailure } from "./failure.ts";
 import { readJsonFile } from "./local-files.ts";
-
-export const DEFAULT_DIRECTORY = ".althing";
-export const PROFILE_FILE = "cluster.json";
 
 export interface ProfileNode {
   readonly id: number;
@@ -53,7 +52,7 @@ const schema: v.GenericSchema<unknown, Profile> = v.object({
 
 /** The profile in a data directory; undefined if there is none. Fails if the file exists but is not a valid profile. */
 export async function readProfile(directory: string): Promise<Profile | undefined> {
-  const file = path.join(directory, PROFILE_FILE);
+  const file = path.join(directory, DEV_PROFILE_FILE);
   const content = await readJsonFile(file, "usage");
   if (content === undefined) return undefined;
   const parsed = v.safeParse(schema, content);
@@ -67,15 +66,7 @@ export async function readProfile(directory: string): Promise<Profile | undefine
 /** Replaces the profile atomically, so that a reader never sees a partial file. */
 export async function writeProfile(directory: string, profile: Profile): Promise<void> {
   await mkdir(directory, { recursive: true });
-  const file = path.join(directory, PROFILE_FILE);
+  const file = path.join(directory, DEV_PROFILE_FILE);
   await writeFile(`${file}.new`, `${JSON.stringify(profile, null, 2)}\n`);
   await rename(`${file}.new`, file);
-}
-
-/** The nearest profile, in this directory or a parent. */
-export async function findProfile(from: string): Promise<Profile | undefined> {
-  for (let directory = path.resolve(from); ; directory = path.dirname(directory)) {
-    const profile = await readProfile(path.join(directory, DEFAULT_DIRECTORY));
-    if (profile !== undefined || directory === path.dirname(directory)) return profile;
-  }
 }

@@ -42,8 +42,8 @@ export async function main(argv: readonly string[]): Promise<void> {
   }
 }
 
-const LEADING_FLAG = /^(?:--json|-q|--quiet|--(?:endpoints|timeout)(?:=.*)?)$/s;
-const FLAG_WITH_VALUE = /^--(?:endpoints|timeout)$/;
+const LEADING_FLAG = /^(?:--json|-q|--quiet|--(?:endpoints|timeout|profile|(?:ca|cert|key|token)-file)(?:=.*)?)$/s;
+const FLAG_WITH_VALUE = /^--(?:endpoints|timeout|profile|(?:ca|cert|key|token)-file)$/;
 
 /** `althing --json status` means `althing status --json`. Flags after a `--` stay there. */
 export function commonFlagsLast(argv: readonly string[]): string[] {

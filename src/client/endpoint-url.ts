@@ -25,22 +25,24 @@ export function parseEndpointUrl(text: string): { readonly url: string } | { rea
   return { url: `${url.protocol}//${url.hostname}:${port}` };
 }
 
-/** Parses the `endpoints` argument of the public API. Fails with CONFIG_INVALID. */
-export function urlsOf(endpoints: string | readonly string[]): readonly string[] {
+/** Splits the `endpoints` argument of the public API. Fails with CONFIG_INVALID. */
+export function endpointList(endpoints: string | readonly string[]): readonly string[] {
   const entries = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
   if (!Array.isArray(entries) || entries.some((text) => typeof text !== "string")) {
     const expected = 'a string or an array of strings, as in connect("127.0.0.1:7400")';
     throw new AlthingError("CONFIG_INVALID", `Cannot connect: the endpoints must be ${expected}`);
   }
-  const urls = entries
-    .map((text: string) => text.trim())
-    .filter((text) => text !== "")
-    .map((text) => {
-      const read = parseEndpointUrl(text);
-      if ("url" in read) return read.url;
-      const next = "write host:port, for example 127.0.0.1:7400";
-      throw new AlthingError("CONFIG_INVALID", `Cannot use the endpoint ${text}: ${read.reason}; ${next}`);
-    });
+  return entries.map((text: string) => text.trim()).filter((text) => text !== "");
+}
+
+/** Parses the `endpoints` argument of the public API. Fails with CONFIG_INVALID. */
+export function urlsOf(endpoints: string | readonly string[]): readonly string[] {
+  const urls = endpointList(endpoints).map((text) => {
+    const read = parseEndpointUrl(text);
+    if ("url" in read) return read.url;
+    const next = "write host:port, for example 127.0.0.1:7400";
+    throw new AlthingError("CONFIG_INVALID", `Cannot use the endpoint ${text}: ${read.reason}; ${next}`);
+  });
   if (urls.length === 0) throw new AlthingError("CONFIG_INVALID", "Cannot connect: no endpoint is given");
   return [...new Set(urls)];
 }

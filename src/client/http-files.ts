@@ -27,18 +27,17 @@ import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { Clock } from "../ports/clock.ts";
 import { clock as sharedClock } from "./clock.ts";
+import type { Credentials } from "./credentials.ts";
 import { Failover } from "./http/failover.ts";
 import { jsonOf } from "./http/response-error.ts";
 import { type HttpRequest, type HttpResponse, HttpTransport } from "./http/transport.ts";
-import type { AccessKey } from "./request-signer.ts";
 
 export interface HttpFilesOptions {
   /** The URLs of the nodes, without a path. */
   readonly urls: readonly string[];
   /** Its timers must keep the process alive between retries. */
   readonly clock: Clock;
-  /** Required by nodes on other machines. Default: requests are not signed. */
-  readonly accessKey?: AccessKey | undefined;
+  readonly credentials?: Credentials | undefined;
   /** How long a request is retried while the cluster is unavailable. Default 30 s. */
   readonly retryForMs?: number;
   /** A request fails when no data moves for this long. Default 30 s. */
@@ -46,8 +45,8 @@ export interface HttpFilesOptions {
 }
 
 /** `urls` are the URLs of the nodes, without a path. Opens no connection. */
-export function openHttpFiles(urls: readonly string[], { accessKey }: Pick<HttpFilesOptions, "accessKey"> = {}): Files {
-  const service = new HttpFiles({ urls, accessKey, clock: sharedClock });
+export function openHttpFiles(urls: readonly string[], credentials?: Credentials): Files {
+  const service = new HttpFiles({ urls, credentials, clock: sharedClock });
   return new Files(service, { clock: sharedClock, kernels: nodeKernels, random: new NodeRandom() });
 }
 
@@ -85,8 +84,8 @@ export class HttpFiles implements FileService {
   readonly #failover: Failover;
   readonly #retryForMs: number;
 
-  constructor({ urls, clock, accessKey, retryForMs = 30_000, idleTimeoutMs = 30_000 }: HttpFilesOptions) {
-    this.#transport = new HttpTransport({ accessKey, idleTimeoutMs });
+  constructor({ urls, clock, credentials, retryForMs = 30_000, idleTimeoutMs = 30_000 }: HttpFilesOptions) {
+    this.#transport = new HttpTransport({ credentials, idleTimeoutMs });
     this.#failover = new Failover(urls, clock);
     this.#retryForMs = retryForMs;
   }

@@ -10,9 +10,9 @@ import { API_PREFIX, CALLS_PATH, LIMITS_NAME } from "../database/remote/api-path
 import type { CallLink } from "../database/remote/remote-transactions.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
+import type { Credentials } from "./credentials.ts";
 import { fieldOf, jsonOf } from "./http/response-error.ts";
 import { type HttpResponse, HttpTransport } from "./http/transport.ts";
-import type { AccessKey } from "./request-signer.ts";
 
 type Limits = TransactionService["limits"];
 
@@ -24,8 +24,7 @@ export interface HttpLinkOptions {
   readonly probeAfterMs?: number;
   /** A node that does not respond to a probe within this time is considered hung. Default 5 s. */
   readonly probeTimeoutMs?: number;
-  /** Signs each call. Required only to scan SQL tables from another machine. */
-  readonly accessKey?: AccessKey | undefined;
+  readonly credentials?: Credentials | undefined;
 }
 
 const CALL_HEADERS = { "content-type": "application/octet-stream" };
@@ -37,10 +36,10 @@ export class HttpLink implements CallLink {
   readonly #probeAfterMs: number;
   readonly #probeTimeoutMs: number;
 
-  constructor({ urls, clock, probeAfterMs = 3_000, probeTimeoutMs = 5_000, accessKey }: HttpLinkOptions) {
+  constructor({ urls, clock, probeAfterMs = 3_000, probeTimeoutMs = 5_000, credentials }: HttpLinkOptions) {
     this.#urls = urls;
     // The node's configured limits bound the size of a response.
-    this.#transport = new HttpTransport({ accessKey, maxResponseBytes: Number.POSITIVE_INFINITY });
+    this.#transport = new HttpTransport({ credentials, maxResponseBytes: Number.POSITIVE_INFINITY });
     this.#clock = clock;
     this.#probeAfterMs = probeAfterMs;
     this.#probeTimeoutMs = probeTimeoutMs;

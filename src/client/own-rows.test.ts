@@ -93,7 +93,11 @@ test("keyspace-copy/backup-only: a user without permissions neither reads tables
     return (await post(`users/${name}/access-keys`, {})) as AccessKey;
   };
   const copy = async (accessKey: AccessKey): Promise<string> => {
-    const opened = await openKeyspaceCopy(url, { signal: new AbortController().signal, timeoutMs: 60_000, accessKey });
+    const opened = await openKeyspaceCopy(url, {
+      signal: new AbortController().signal,
+      timeoutMs: 60_000,
+      credentials: { accessKey },
+    });
     return opened === undefined ? "" : Buffer.concat(await collected(opened.chunks)).toString("latin1");
   };
   const [anna, ben] = [await keyOf("anna", true), await keyOf("ben", false)];

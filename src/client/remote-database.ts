@@ -5,15 +5,15 @@ import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { clock } from "./clock.ts";
+import type { Credentials } from "./credentials.ts";
 import { HttpLink } from "./http-link.ts";
-import type { AccessKey } from "./request-signer.ts";
 
 /** Fails with UNREACHABLE, or with REQUEST_INVALID if another kind of server responds. */
 export async function openRemoteTransactions(
   urls: readonly string[],
-  accessKey?: AccessKey,
+  credentials?: Credentials,
 ): Promise<RemoteTransactions> {
-  const link = new HttpLink({ urls, clock: new NodeClock(), accessKey });
+  const link = new HttpLink({ urls, clock: new NodeClock(), credentials });
   return new RemoteTransactions({
     link,
     limits: await limitsOf(link),

@@ -1,3 +1,5 @@
+import { certificateProblem } from "../host/tls/handshake-error.ts";
+
 /** Returns a short description of a connection error. */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
@@ -13,6 +15,8 @@ export function reasonOf(error: unknown): string {
       case "EHOSTUNREACH":
       case "ENETUNREACH":
         return "no route to the host";
+      case "ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE":
+      case "ERR_SSL_SSL/TLS_ALERT_HANDSHAKE_FAILURE":
       case "EPROTO":
       case "ERR_SSL_WRONG_VERSION_NUMBER":
       case "ERR_SSL_PACKET_LENGTH_TOO_LONG":
@@ -22,6 +26,7 @@ export function reasonOf(error: unknown): string {
       case "ERR_HTTP2_ERROR":
         return "the endpoint does not speak HTTP/2";
     }
+    return certificateProblem(error.code) ?? error.message;
   }
   return error.message;
 }

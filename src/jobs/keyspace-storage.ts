@@ -209,7 +209,7 @@ export class KeyspaceStorage implements JobStorage {
   }
 
   async #open(): Promise<Opened> {
-    const service = await openRemoteTransactions(this.#urls, this.#accessKey);
+    const service = await openRemoteTransactions(this.#urls, { accessKey: this.#accessKey });
     const ports = { clock: this.#clock, random: new NodeRandom() };
     return { ...ports, service, db: openDatabase(service, ports) };
   }

@@ -56,7 +56,7 @@ export class S3Storage implements JobStorage {
   constructor(access: S3Access) {
     const { accessKey, region } = access;
     this.#access = access;
-    this.#transport = new HttpTransport({ accessKey, region, idleTimeoutMs: IDLE_TIMEOUT_MS });
+    this.#transport = new HttpTransport({ credentials: { accessKey }, region, idleTimeoutMs: IDLE_TIMEOUT_MS });
   }
 
   async list(path: string): Promise<readonly StoredFile[]> {

@@ -7,17 +7,18 @@
  * staging/deletes-only-own-files. A restore deletes the files of an interrupted restore, and nothing else: the lock
  *     file must identify a staging directory, and every name in it must be one that a restore creates.
  */
+
 import { readdir, rename, rm } from "node:fs/promises";
 import path from "node:path";
 import { syncDirectory } from "../../backup/snapshot-download.ts";
+import { DEV_PROFILE_FILE } from "../../client/client-profile.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import type { DiskLock } from "../../ports/disk.ts";
 import { DEV_LOCK_FILE, lockDirectory } from "../dev/directory-lock.ts";
 import { CliFailure } from "../failure.ts";
-import { PROFILE_FILE } from "../profile.ts";
 
 const OWNER_FILE = `${DEV_LOCK_FILE}.owner`;
-const OWN_NAMES = new RegExp(`^(node-[0-9]+|${PROFILE_FILE.replace(".", "\\.")}(\\.new)?)$`);
+const OWN_NAMES = new RegExp(`^(node-[0-9]+|${DEV_PROFILE_FILE.replace(".", "\\.")}(\\.new)?)$`);
 
 export class StagingDirectory {
   /** The parent of the nodes' data directories. */

@@ -5,7 +5,6 @@ import { downloadBackup } from "../../backup/snapshot-download.ts";
 import { summaryJson, summaryText } from "../backup/summary.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { accessKeyFor } from "../files/connection.ts";
 import { hint, shellWord } from "../invocation.ts";
 import { showBytes } from "../parse.ts";
 
@@ -30,7 +29,6 @@ export async function backup(context: CommandContext, name: string, options: Bac
   const client = await context.client(options);
   const summary = await downloadBackup(client, file, {
     signal,
-    accessKey: accessKeyFor([client.endpoint], context.env),
     onProgress: (bytes) => output.progress(`Saving, ${showBytes(bytes)} so far`),
   });
   output.progress("");

@@ -2,9 +2,10 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { DEV_PROFILE_FILE } from "../../client/client-profile.ts";
 import type { CommandContext } from "../context.ts";
 import { planCluster, profileOf } from "../dev/plan.ts";
-import { PROFILE_FILE, writeProfile } from "../profile.ts";
+import { writeProfile } from "../profile.ts";
 import { runDev } from "./dev.ts";
 
 test("dev rejects a cluster of an older format before it writes anything", async () => {
@@ -16,7 +17,7 @@ test("dev rejects a cluster of an older format before it writes anything", async
   );
   mkdirSync(join(directory, "node-1"));
   writeFileSync(join(directory, "node-1", "identity"), JSON.stringify({ format: 2 }));
-  const contents = () => [readdirSync(directory, { recursive: true }), readFileSync(join(directory, PROFILE_FILE))];
+  const contents = () => [readdirSync(directory, { recursive: true }), readFileSync(join(directory, DEV_PROFILE_FILE))];
   const before = contents();
   const startsNoNode = (): never => expect.unreachable("a node was started");
   const options = { dir: directory, port: 17_400 };

@@ -6,6 +6,8 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { createInterface } from "node:readline";
+import { hasCode } from "../../base/errors.ts";
+import { findDevProfile } from "../../client/client-profile.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import { fieldOf } from "../../client/http/response-error.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
@@ -38,7 +40,7 @@ import { clientHint, hint, hintDirectory, mainFile } from "../invocation.ts";
 import { readJsonFile } from "../local-files.ts";
 import type { Output } from "../output.ts";
 import { showDuration } from "../parse.ts";
-import { findProfile, type ProfileNode, readProfile, writeProfile } from "../profile.ts";
+import { type ProfileNode, readProfile, writeProfile } from "../profile.ts";
 import { showTerm } from "../show-term.ts";
 import { StopRequests } from "../stop-signal.ts";
 import { nodeV8Flags } from "../v8-flags.ts";
@@ -93,7 +95,7 @@ export async function runDev(
     await requireFreePorts(plan, existing !== undefined);
     await writeProfile(directory, profileOf(plan));
     const token = hasUsers ? await openAdminToken(path.join(directory, ADMIN_TOKEN_FILE)) : undefined;
-    const reporter = new EventReporter(output, plan, existing !== undefined, await endpointsFlag(plan), token);
+    const reporter = new EventReporter(output, plan, existing !== undefined, endpointsFlag(plan), token);
     const cluster: DevCluster = new DevCluster({
       plan,
       command: commandFor(plan),
@@ -297,11 +299,12 @@ async function requireFreePorts(plan: ClusterPlan, hasData: boolean): Promise<vo
 }
 
 /** Must run after the directory's profile was written. */
-async function endpointsFlag(plan: ClusterPlan): Promise<string> {
-  const { endpoints } = profileOf(plan);
-  // A broken profile elsewhere must not prevent the start.
-  const found = await findProfile(hintDirectory()).catch(() => undefined);
-  if (found?.endpoints.join() === endpoints.join()) return "";
+function endpointsFlag(plan: ClusterPlan): string {
+  try {
+    if (findDevProfile(hintDirectory())?.endpoints.join() === profileOf(plan).endpoints.join()) return "";
+  } catch (error) {
+    if (!hasCode(error, "CONFIG_INVALID")) throw error; // a broken profile elsewhere must not prevent the start
+  }
   return ` --endpoints ${plan.nodes.map((node) => `${HOST}:${node.port}`).join(",")}`;
 }
 

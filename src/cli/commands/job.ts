@@ -7,7 +7,6 @@ import type { StreamingCommands } from "../../jobs/shipped-commands.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
-import { accessKeyFor } from "../files/connection.ts";
 
 interface JobRunOptions extends GlobalOptions {
   readonly input?: readonly string[];
@@ -41,8 +40,8 @@ export async function run(
   options: JobRunOptions,
 ): Promise<void> {
   const { input, param = [], executors, memory, taskTimeout } = options;
-  const { urls, source } = await resolveEndpoints(options.endpoints, env, process.cwd());
-  const accessKey = accessKeyFor(urls, env);
+  const { urls, source, credentials } = resolveEndpoints(options, env, process.cwd());
+  const { accessKey } = credentials;
   const startedMs = performance.now();
   const progress = new ProgressLine();
   const result = await runJobFile(programOf(file, options), {

@@ -86,7 +86,7 @@ async function withStore<T>(
   options: ClientOptions,
   work: (store: JobStore) => Promise<T>,
 ): Promise<T> {
-  const { urls } = await resolveEndpoints(options.endpoints, context.env, process.cwd());
+  const { urls } = resolveEndpoints(options, context.env, process.cwd());
   return await withJobStore(urls, work);
 }
 

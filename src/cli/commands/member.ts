@@ -1,6 +1,7 @@
 /** `althing member list | add | promote | remove | quorums | update`. */
 import { existsSync } from "node:fs";
 import path from "node:path";
+import { DEFAULT_DIRECTORY } from "../../client/client-profile.ts";
 import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { formatId } from "../../client/etcd/format-id.ts";
 import { nodeDefaults } from "../../config/node-config.ts";
@@ -10,7 +11,6 @@ import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
 import { hint, hintDirectory, shellWord } from "../invocation.ts";
-import { DEFAULT_DIRECTORY } from "../profile.ts";
 
 interface MemberAddOptions extends ClientOptions {
   readonly peer: string;

@@ -20,7 +20,7 @@ import { printable, textWidth } from "../text-width.ts";
 interface SqlOptions extends ClientOptions {
   readonly command?: readonly string[];
   readonly file?: readonly string[];
-  readonly user: string;
+  readonly user?: string;
   readonly database: string;
   readonly csv?: boolean;
 }
@@ -58,14 +58,16 @@ async function textOfFile(path: string): Promise<string> {
 }
 
 async function connectTo({ env, output }: CommandContext, options: SqlOptions): Promise<PgSession> {
-  const { urls } = await resolveEndpoints(options.endpoints, env, process.cwd());
+  const { urls, credentials } = resolveEndpoints(options, env, process.cwd());
+  const { user = credentials.user ?? "althing" } = options;
   try {
     return await PgSession.open(urls, {
-      user: options.user,
+      user,
+      credentials,
       database: options.database,
       applicationName: "althing sql",
       connectTimeoutMs: options.timeout ?? CONNECT_MS,
-      password: () => passwordFor(options.user, env),
+      password: () => passwordFor(user, credentials.password),
       onNotice: (severity, notice) => output.note(noticeText(severity, notice)),
     });
   } catch (error) {
@@ -74,8 +76,7 @@ async function connectTo({ env, output }: CommandContext, options: SqlOptions): 
   }
 }
 
-function passwordFor(user: string, env: CommandContext["env"]): string {
-  const password = env["PGPASSWORD"];
+function passwordFor(user: string, password: string | undefined): string {
   if (password !== undefined) return password;
   throw new CliFailure("permission", `Cannot log in as ${user}: a password is required`, {
     next: "set PGPASSWORD for this command",

@@ -57,8 +57,9 @@ interface MemberTasks {
 
 export async function statusTasks(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output, signal } = context;
-  const limits = { timeoutMs: options.timeout ?? PER_MEMBER_MS, signal };
-  const reports = await queryMembers(await context.client(options), limits);
+  const client = await context.client(options);
+  const limits = { timeoutMs: options.timeout ?? PER_MEMBER_MS, signal, credentials: client.credentials };
+  const reports = await queryMembers(client, limits);
   const dataNodes = reports.filter(({ member }) => !member.isAcceptor);
   const members = await Promise.all(dataNodes.map((report) => tasksOf(report, limits)));
   const problems = members.flatMap(problemsOf);

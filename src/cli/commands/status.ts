@@ -19,10 +19,11 @@ export async function status(context: CommandContext, options: ClientOptions & {
   const { output } = context;
   const client = await context.client(options);
   const timeoutMs = Math.min(options.timeout ?? PER_MEMBER_MS, PER_MEMBER_MS);
-  const reports = await queryMembers(client, { timeoutMs, signal: context.signal });
+  const limits = { timeoutMs, signal: context.signal, credentials: client.credentials };
+  const reports = await queryMembers(client, limits);
   const [tablets, details] = await Promise.all([
     tabletAdvice(reports, context, { ...options, timeout: timeoutMs }),
-    Promise.all(reports.map((report) => nodeDetails(report, { timeoutMs, signal: context.signal }))),
+    Promise.all(reports.map((report) => nodeDetails(report, limits))),
   ]);
   const advice = [...diagnose(reports, options.endpoints), ...tablets];
   const applied = appliedBy(reports);

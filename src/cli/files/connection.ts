@@ -3,12 +3,10 @@
 import { AlthingError } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
 import { HttpFiles } from "../../client/http-files.ts";
-import type { AccessKey } from "../../client/request-signer.ts";
 import { Files } from "../../fs/files/files.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
-import { isLoopback } from "../../protocols/address.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure, toFailure } from "../failure.ts";
@@ -28,11 +26,11 @@ export async function withFiles<T>(
   options: ClientOptions,
   work: (connection: FilesConnection) => Promise<T>,
 ): Promise<T> {
-  const { urls } = await resolveEndpoints(options.endpoints, context.env, process.cwd());
+  const { urls, credentials } = resolveEndpoints(options, context.env, process.cwd());
   const service = new HttpFiles({
     urls,
     clock,
-    accessKey: accessKeyFor(urls, context.env),
+    credentials,
     retryForMs: options.timeout ?? TIMEOUT_MS,
   });
   try {
@@ -45,16 +43,6 @@ export async function withFiles<T>(
   } finally {
     service.close();
   }
-}
-
-/**
- * Reads the access key for remote nodes from the variables that `althing key create` prints. A local node requires no
- * key, and the variables may then belong to another cluster or to AWS.
- */
-export function accessKeyFor(urls: readonly string[], env: CommandContext["env"]): AccessKey | undefined {
-  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = env;
-  const isLocal = urls.every((url) => isLoopback(new URL(url).hostname.replace(/^\[|\]$/g, "")));
-  return isLocal || id === undefined || secret === undefined ? undefined : { id, secret };
 }
 
 function withHint(error: unknown): unknown {

@@ -31,7 +31,12 @@ export function clientCommand(command: Command): Command {
       "--timeout <duration>",
       "request timeout, for example 500ms, 10s or 2m (default: 5s; longer for some commands)",
       duration,
-    );
+    )
+    .option("--profile <file>", "endpoints, CA and credentials, as `althing init` writes them (env ALTHING_PROFILE)")
+    .option("--ca-file <file>", "the CA certificate that verifies the nodes (env ALTHING_CA_FILE)")
+    .option("--cert-file <file>", "a client certificate (env ALTHING_CERT_FILE)")
+    .option("--key-file <file>", "the private key of the client certificate (env ALTHING_KEY_FILE)")
+    .option("--token-file <file>", "a file with a token (env ALTHING_TOKEN_FILE, or the token in ALTHING_TOKEN)");
 }
 
 export const consensusOption = (description: string): Option =>

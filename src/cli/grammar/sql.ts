@@ -9,7 +9,10 @@ export function defineSql(program: Command): void {
     .option("-c, --command <sql>", "run this SQL and exit; repeatable", collect)
     .option("-f, --file <path>", "run the statements in a file and exit; repeatable", collect)
     .option("--csv", "print rows as CSV, with a header")
-    .option("-U, --user <name>", "the user name; the password is read from PGPASSWORD", "althing")
+    .option(
+      "-U, --user <name>",
+      "the user (default: that of the client certificate, else althing); the password is read from PGPASSWORD",
+    )
     .option("-d, --database <name>", "the database name", "althing")
     .action(oneShot(async () => (await import("../commands/sql.ts")).sql));
 }

@@ -75,8 +75,8 @@ async function openJournal(context: CommandContext, options: ClientOptions, rand
     await prepareTables(postgres);
     return { journal: new PostgresJournal(postgres), address: { postgres: url }, close: () => undefined };
   }
-  const { urls } = await resolveEndpoints(options.endpoints, context.env, process.cwd());
-  const transactions = await openRemoteTransactions(urls);
+  const { urls, credentials } = resolveEndpoints(options, context.env, process.cwd());
+  const transactions = await openRemoteTransactions(urls, credentials);
   const journal = new DatabaseJournal(openDatabase(transactions, { clock, random }));
-  return { journal, address: { urls }, close: () => transactions.close() };
+  return { journal, address: { urls, credentials }, close: () => transactions.close() };
 }

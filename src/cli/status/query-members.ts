@@ -1,5 +1,6 @@
 /** Queries every member and every given endpoint: a removed node that still runs is in no member list. */
 
+import type { Credentials } from "../../client/credentials.ts";
 import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { GrpcClient } from "../../client/grpc/client.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
@@ -18,6 +19,7 @@ export interface QueryOptions {
   /** The time limit for each node. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+  readonly credentials?: Credentials | undefined;
 }
 
 /** Returns the members in list order, then the non-members. Fails if no endpoint responds. */
@@ -46,7 +48,11 @@ async function membersOf(client: GrpcClient, signal: AbortSignal): Promise<Membe
   const response = await client.unary(cluster.memberList, { linearizable: false }, { signal });
   if (response.members.length === 0)
     throw new CliFailure("unhealthy", `Cannot show the status: ${client.endpoint} knows no members`);
-  return { members: response.members, reportedBy: response.header?.memberId ?? 0n };
+  // A node on loopback also accepts plaintext and announces that, but a client certificate requires TLS.
+  const secured = (url: string): string =>
+    client.endpoint.startsWith("https:") ? url.replace(/^http:/, "https:") : url;
+  const members = response.members.map((member) => ({ ...member, clientUrls: member.clientUrls.map(secured) }));
+  return { members, reportedBy: response.header?.memberId ?? 0n };
 }
 
 async function queryAll(

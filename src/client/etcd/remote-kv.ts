@@ -1,10 +1,12 @@
 /** The service of `connect().kv`: etcd's gRPC protocol, on whichever node responds. */
+
 import { AlthingError } from "../../base/errors.ts";
 import { EtcdError, etcdErrors, isEtcdErrorCode } from "../../coordination/etcd-error.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { WatchRequest, WatchResponse } from "../../coordination/messages.ts";
 import { sleep } from "../../ports/clock.ts";
 import { clock } from "../clock.ts";
+import type { Credentials } from "../credentials.ts";
 import { GrpcClient } from "../grpc/client.ts";
 import type { CallOptions, GrpcMethod } from "../grpc/connection.ts";
 import { GrpcError } from "../grpc/status.ts";
@@ -26,8 +28,8 @@ export class RemoteKv implements KvService {
   readonly #closing = new AbortController();
 
   /** Opens no connection yet. */
-  constructor(urls: readonly string[]) {
-    this.#client = new GrpcClient(urls, { timeoutMs: TIMEOUT_MS });
+  constructor(urls: readonly string[], credentials?: Credentials) {
+    this.#client = new GrpcClient(urls, { timeoutMs: TIMEOUT_MS, credentials });
   }
 
   async *watch(request: WatchRequest, caller: AbortSignal): AsyncGenerator<WatchResponse, void, undefined> {

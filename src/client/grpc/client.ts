@@ -12,6 +12,7 @@ import { grpcCode } from "../../coordination/grpc-code.ts";
 import { Retries } from "../../ports/retry.ts";
 import { REMOVED_TEXT } from "../../protocols/grpc/status-mapping.ts";
 import { clock } from "../clock.ts";
+import type { Credentials } from "../credentials.ts";
 import { type CallOptions, GrpcConnection, type GrpcMethod, type GrpcStream } from "./connection.ts";
 import { GrpcError } from "./status.ts";
 
@@ -29,6 +30,7 @@ const RETRY_DELAY_MS = 100;
 export class GrpcClient {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
+  readonly credentials: Credentials | undefined;
   readonly #connections = new Map<string, GrpcConnection>();
   /** Connection attempts in progress, so that concurrent calls do not open one connection each. */
   readonly #connecting = new Map<string, Promise<unknown>>();
@@ -36,9 +38,13 @@ export class GrpcClient {
   #preferred = 0;
 
   /** `endpoints` are URLs without a path. `timeoutMs` limits each unary call; Infinity means no limit. */
-  constructor(endpoints: readonly string[], options: { readonly timeoutMs: number }) {
+  constructor(
+    endpoints: readonly string[],
+    options: { readonly timeoutMs: number; readonly credentials?: Credentials | undefined },
+  ) {
     this.endpoints = endpoints;
     this.timeoutMs = options.timeoutMs;
+    this.credentials = options.credentials;
   }
 
   /** Fails with the last `GrpcError`, or with DEADLINE_EXCEEDED. */
@@ -132,7 +138,7 @@ export class GrpcClient {
   }
 
   async #open(endpoint: string, options: CallOptions): Promise<GrpcConnection> {
-    const opened = await GrpcConnection.open(endpoint, options);
+    const opened = await GrpcConnection.open(endpoint, options, this.credentials);
     const concurrent = this.#connections.get(endpoint);
     if (concurrent?.usable === true) {
       opened.close(); // another call has connected in the meantime

@@ -7,10 +7,12 @@
  * grpc-call/ends-once. A call ends exactly once: with its messages and status 0, or with a `GrpcError`.
  * grpc-call/not-sent-is-certain. `progress` of an error is `not-sent` only if no server can have seen the request.
  */
+
 import http2 from "node:http2";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { frameMessage } from "../../protocols/grpc/message.ts";
 import { DETAIL_FIELD } from "../../protocols/grpc/status.ts";
+import { bearerOf, type Credentials, tlsOptionsOf } from "../credentials.ts";
 import { reasonOf } from "../socket-error.ts";
 import { FramingError, MessageParser } from "./framing.ts";
 import { type CallProgress, decodeGrpcMessage, GrpcError, statusOfHttp } from "./status.ts";
@@ -49,13 +51,15 @@ const KEEPALIVE_TIMEOUT_MS = 5_000;
 export class GrpcConnection {
   readonly endpoint: string;
   readonly #session: http2.ClientHttp2Session;
+  readonly #credentials: Credentials | undefined;
   readonly #keepalive: NodeJS.Timeout;
   #lastAck = performance.now();
   #openCalls = 0;
 
-  private constructor(endpoint: string, session: http2.ClientHttp2Session) {
+  private constructor(endpoint: string, session: http2.ClientHttp2Session, credentials: Credentials | undefined) {
     this.endpoint = endpoint;
     this.#session = session;
+    this.#credentials = credentials;
     this.#keepalive = setInterval(() => this.#ping(), KEEPALIVE_MS);
     this.#keepalive.unref();
     session.on("close", () => clearInterval(this.#keepalive));
@@ -63,8 +67,9 @@ export class GrpcConnection {
   }
 
   /** Fails with a `GrpcError` UNAVAILABLE, `not-sent`. */
-  static async open(endpoint: string, options: CallOptions = {}): Promise<GrpcConnection> {
-    const session = http2.connect(endpoint, { settings: { initialWindowSize: WINDOW_BYTES, enablePush: false } });
+  static async open(endpoint: string, options: CallOptions = {}, credentials?: Credentials): Promise<GrpcConnection> {
+    const settings = { initialWindowSize: WINDOW_BYTES, enablePush: false };
+    const session = http2.connect(endpoint, { settings, ...tlsOptionsOf(credentials) });
     const budgetMs = Math.max(1, Math.min(CONNECT_MS, options.timeoutMs ?? CONNECT_MS));
     try {
       await new Promise<void>((resolve, reject) => {
@@ -77,7 +82,7 @@ export class GrpcConnection {
         };
         options.signal?.addEventListener("abort", onAbort, { once: true });
         if (options.signal?.aborted === true) onAbort();
-        // A peer port sends GOAWAY with an explanation immediately after its SETTINGS.
+        // A peer port, or a port that requires TLS, sends GOAWAY with an explanation right after its SETTINGS.
         session.once("goaway", (_code: number, _last: number, text?: Uint8Array) => {
           if (text !== undefined && text.length > 0) settle(() => reject(new Error(Buffer.from(text).toString())))();
         });
@@ -98,7 +103,7 @@ export class GrpcConnection {
       throw new GrpcError(grpcCode.unavailable, reasonOf(error), { progress: "not-sent", endpoint, cause: error });
     }
     session.setLocalWindowSize(WINDOW_BYTES);
-    return new GrpcConnection(endpoint, session);
+    return new GrpcConnection(endpoint, session, credentials);
   }
 
   get usable(): boolean {
@@ -141,6 +146,8 @@ export class GrpcConnection {
       te: "trailers",
       "user-agent": "althing-cli",
     };
+    const authorization = bearerOf(this.#credentials);
+    if (authorization !== undefined) headers.authorization = authorization;
     if (options.timeoutMs !== undefined) headers["grpc-timeout"] = grpcTimeout(options.timeoutMs);
     try {
       const stream = this.#session.request(headers);

@@ -6,15 +6,23 @@
  * api-client/probe-first. With several endpoints, the client first finds one that responds to a trivial request. A hung
  *     process still accepts connections, and a write sent to it would end with an unknown outcome.
  */
+
 import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
 import { clock } from "../clock.ts";
+import type { Credentials } from "../credentials.ts";
 import { Failover } from "./failover.ts";
 import { jsonOf } from "./response-error.ts";
 import { type HttpRequest, HttpTransport } from "./transport.ts";
 
 export type ResponseSchema<T> = v.GenericSchema<unknown, T>;
+
+export interface ApiClientOptions {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+  readonly credentials?: Credentials | undefined;
+}
 
 interface PostOptions {
   /** True if the request changes nothing. */
@@ -31,20 +39,24 @@ export class ApiClient {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
   readonly #signal: AbortSignal;
-  readonly #transport = new HttpTransport();
+  readonly #credentials: Credentials | undefined;
+  readonly #transport: HttpTransport;
   readonly #failover: Failover;
   #probed = false;
 
-  constructor(endpoints: readonly string[], options: { readonly timeoutMs: number; readonly signal: AbortSignal }) {
+  constructor(endpoints: readonly string[], options: ApiClientOptions) {
     this.endpoints = endpoints;
     this.timeoutMs = options.timeoutMs;
     this.#signal = options.signal;
+    this.#credentials = options.credentials;
+    this.#transport = new HttpTransport({ credentials: options.credentials });
     this.#failover = new Failover(endpoints, clock);
   }
 
   /** Returns a client pinned to the endpoint that responded last, because an open transaction lives on one node. */
   here(): ApiClient {
-    return new ApiClient([this.#failover.endpoint], { timeoutMs: this.timeoutMs, signal: this.#signal });
+    const options = { timeoutMs: this.timeoutMs, signal: this.#signal, credentials: this.#credentials };
+    return new ApiClient([this.#failover.endpoint], options);
   }
 
   /** The timeout for a transaction on the node. It is shorter than ours, so that the node can report a rollback. */

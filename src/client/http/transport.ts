@@ -13,13 +13,14 @@
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage, RequestOptions } from "node:http";
 import { AlthingError } from "../../base/errors.ts";
 import { http, KEEP_ALIVE_AGENT } from "../../host/node-http.ts";
-import { type AccessKey, RequestSigner } from "../request-signer.ts";
+import { bearerOf, type Credentials, tlsOptionsOf } from "../credentials.ts";
+import { RequestSigner } from "../request-signer.ts";
 import { reasonOf } from "../socket-error.ts";
 import { responseError } from "./response-error.ts";
 
 export interface TransportOptions {
-  /** Signs every request with this key. Default: requests are not signed. */
-  readonly accessKey?: AccessKey | undefined;
+  /** Default: requests are anonymous, and HTTPS uses the CAs of Node.js. */
+  readonly credentials?: Credentials | undefined;
   /** The region in the signature. Althing nodes accept any region. */
   readonly region?: string | undefined;
   /** Fails a request when no data moves for this long. Default: no limit. */
@@ -80,7 +81,8 @@ export class HttpTransport {
 
   constructor(options: TransportOptions = {}) {
     this.#options = options;
-    this.#signer = options.accessKey && new RequestSigner(options.accessKey, options.region);
+    const { token, accessKey } = options.credentials ?? {};
+    this.#signer = token === undefined ? accessKey && new RequestSigner(accessKey, options.region) : undefined;
   }
 
   /**
@@ -89,7 +91,9 @@ export class HttpTransport {
    */
   open(endpoint: string, request: HttpRequest): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
-      const { method, path, headers, body, signal } = request;
+      const { method, path, body, signal } = request;
+      const authorization = bearerOf(this.#options.credentials);
+      const headers = authorization === undefined ? request.headers : { ...request.headers, authorization };
       const origin = this.#originOf(endpoint);
       const outgoing = origin.request({
         method,
@@ -125,15 +129,15 @@ export class HttpTransport {
 
   #originOf(endpoint: string): Origin {
     let origin = this.#origins.get(endpoint);
-    if (origin === undefined) this.#origins.set(endpoint, (origin = createOrigin(new URL(endpoint))));
+    if (origin === undefined) this.#origins.set(endpoint, (origin = createOrigin(new URL(endpoint), this.#options)));
     return origin;
   }
 }
 
-function createOrigin({ protocol, hostname, port, host }: URL): Origin {
+function createOrigin({ protocol, hostname, port, host }: URL, { credentials }: TransportOptions): Origin {
   const secure = protocol === "https:";
   const module = secure ? process.getBuiltinModule("node:https") : http;
-  const agent: Agent = new module.Agent(KEEP_ALIVE_AGENT);
+  const agent: Agent = new module.Agent({ ...KEEP_ALIVE_AGENT, ...(secure ? tlsOptionsOf(credentials) : {}) });
   const createConnection = agent.createConnection.bind(agent);
   agent.createConnection = (options, callback) => {
     const socket = createConnection(options, callback);

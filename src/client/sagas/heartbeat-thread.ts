@@ -46,5 +46,6 @@ async function loadConnector(address: JournalAddress): Promise<() => Promise<Jou
   const { DatabaseJournal } = await import("../../saga/journals/database-journal.ts");
   const { openRemoteTransactions } = await import("../remote-database.ts");
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
-  return async () => new DatabaseJournal(openDatabase(await openRemoteTransactions(address.urls), ports));
+  const { urls, credentials } = address;
+  return async () => new DatabaseJournal(openDatabase(await openRemoteTransactions(urls, credentials), ports));
 }

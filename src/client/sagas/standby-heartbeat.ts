@@ -4,12 +4,16 @@
  *
  * The thread ends and stops with its process, so the runs of a dead or suspended process are taken over as before.
  */
+
 import { Worker } from "node:worker_threads";
 import { siblingModule } from "../../host/sibling-module.ts";
 import type { SagaEvent, StandbyHeartbeat } from "../../saga/engine/engine-options.ts";
+import type { Credentials } from "../credentials.ts";
 
 /** The location of the journal: a cluster or a PostgreSQL database. */
-export type JournalAddress = { readonly urls: readonly string[] } | { readonly postgres: string };
+export type JournalAddress =
+  | { readonly urls: readonly string[]; readonly credentials: Credentials | undefined }
+  | { readonly postgres: string };
 
 /** A message to the thread. It replaces the previous one. */
 export interface HeartbeatState {

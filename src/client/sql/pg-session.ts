@@ -5,10 +5,13 @@
  * Statements are submitted as custom query objects, as `pg-cursor` does: `pg`'s own results lack the complete command
  * tag and the data of COPY TO STDOUT, and report an error before the transaction status is known.
  */
+
 import { connect } from "node:net";
 import type { Client, Connection, FieldDef } from "pg";
-import { AlthingError, messageOf } from "../../base/errors.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { SqlError, type SqlErrorFields } from "../../sql/sql-error.ts";
+import { type Credentials, tlsOptionsOf } from "../credentials.ts";
+import { reasonOf } from "../socket-error.ts";
 import type { SqlResponse } from "./sql-service.ts";
 
 export interface PgSessionOptions {
@@ -17,6 +20,8 @@ export interface PgSessionOptions {
   readonly applicationName: string;
   /** Called only if the node requires a password. */
   readonly password: () => string;
+  /** The CA and the client certificate, for `https://` endpoints. */
+  readonly credentials?: Credentials | undefined;
   /** The timeout for each node, including the login. */
   readonly connectTimeoutMs: number;
   readonly onNotice?: (severity: string, notice: SqlError) => void;
@@ -58,10 +63,13 @@ export class PgSession {
     for (const url of urls) {
       const { hostname, port, protocol } = new URL(url);
       let passwordError: unknown;
+      const host = hostname.replace(/^\[|\]$/g, "");
       const client = new pg.Client({
-        host: hostname.replace(/^\[|\]$/g, ""),
+        host,
         port: port === "" ? (protocol === "https:" ? 443 : 80) : Number(port), // a URL omits the default port
-        ssl: false,
+        // Without `host`, `pg` verifies the certificate of an IP address against `localhost`.
+        ssl: protocol === "https:" && { ...tlsOptionsOf(options.credentials), host },
+        enableChannelBinding: true,
         keepAlive: true,
         keepAliveInitialDelayMillis: 10_000,
         user: options.user,
@@ -91,7 +99,7 @@ export class PgSession {
       }
     }
     if (failure instanceof SqlError) throw failure;
-    const message = `Cannot reach a node at ${urls.join(", ")}: ${messageOf(failure)}`;
+    const message = `Cannot reach a node at ${urls.join(", ")}: ${reasonOf(failure)}`;
     throw new AlthingError("UNREACHABLE", message, { cause: failure });
   }
 

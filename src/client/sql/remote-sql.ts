@@ -1,15 +1,17 @@
 /** The connections of `connect().sql`: PostgreSQL sessions over TCP, on the first node that responds. */
+
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import type { Credentials } from "../credentials.ts";
 import { PgSession } from "./pg-session.ts";
 import { EMPTY_RESPONSE, type SqlRequest, type SqlResponse } from "./sql-service.ts";
 import { type SqlConnection, SqlSessions, throwIfCancelled } from "./sql-sessions.ts";
 
 export interface SqlLogin {
-  /** Default `althing`. */
+  /** Default: the name in the client certificate, else `althing`. */
   readonly user?: string;
-  /** Default: the environment variable `PGPASSWORD`. */
+  /** Default: the environment variable `PGPASSWORD`, else the profile's `passwordFile`. */
   readonly password?: string;
   /** Default `althing`. */
   readonly database?: string;
@@ -21,21 +23,26 @@ const CONNECT_MS = 10_000;
 const CANCEL_MS = 5_000;
 
 /** Opens no connection yet. Throws AlthingError REQUEST_INVALID for an invalid login. */
-export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {}): SqlSessions {
+export function remoteSqlSessions(
+  urls: readonly string[],
+  login: SqlLogin = {},
+  credentials: Credentials = {},
+): SqlSessions {
   checkKnownOptions("connect: sql", login, ["user", "password", "database"]);
   for (const [name, value] of Object.entries(login)) {
     if (value === undefined || typeof value === "string") continue;
     throw new AlthingError("REQUEST_INVALID", `Cannot connect: sql.${name} must be a string`);
   }
-  const { user = "althing", database = "althing" } = login;
+  const { user = credentials.user ?? "althing", database = "althing" } = login;
   const password = (): string => {
-    const known = login.password ?? process.env["PGPASSWORD"];
+    const known = login.password ?? credentials.password;
     if (known !== undefined) return known;
     throw new SqlError("28P01", `user "${user}" needs a password`, {
       hint: "Set the option sql.password of connect().",
     });
   };
-  const options = { user, database, password, applicationName: "althing client", connectTimeoutMs: CONNECT_MS };
+  const applicationName = "althing client";
+  const options = { user, database, password, credentials, applicationName, connectTimeoutMs: CONNECT_MS };
   const endpoints = new Endpoints(urls);
   return new SqlSessions(async (signal) => {
     const order = endpoints.inOrder();

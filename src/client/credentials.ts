@@ -1,0 +1,30 @@
+/** How a client verifies the nodes and authenticates to them. `connection-settings.ts` resolves it. */
+import type { AccessKey } from "./request-signer.ts";
+
+export interface Credentials {
+  /** The CA certificates that verify the nodes, in PEM. Default: those of Node.js. */
+  readonly ca?: string | undefined;
+  /** A client certificate and its private key, in PEM. */
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+  /** Sent with every HTTP and gRPC request. A function supplies a token that is renewed. */
+  readonly token?: string | (() => string) | undefined;
+  /** Signs every HTTP request, unless there is a token. */
+  readonly accessKey?: AccessKey | undefined;
+  /** The default login for SQL. `user` is the name in `cert`. */
+  readonly user?: string | undefined;
+  readonly password?: string | undefined;
+}
+
+/** The options of `tls.connect`. */
+export function tlsOptionsOf({ ca, cert, key }: Credentials = {}): { ca?: string; cert?: string; key?: string } {
+  return { ...(ca === undefined ? {} : { ca }), ...(cert === undefined || key === undefined ? {} : { cert, key }) };
+}
+
+/** The value of the `authorization` header. Undefined: there is no token. */
+export function bearerOf({ token }: Credentials = {}): string | undefined {
+  return token === undefined ? undefined : `Bearer ${typeof token === "string" ? token : token()}`;
+}
+
+/** By `Client.endpoints`. They are not a property of the client, because applications log such objects. */
+export const credentialsByEndpoints: WeakMap<readonly string[], Credentials> = new WeakMap();
