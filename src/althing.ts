@@ -10,6 +10,7 @@
  *
  * It is the same node that `althing node` runs, with the same data directory. The guide is `docs/guide/embed.md`.
  */
+
 import { clock } from "./client/clock.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "./config/limits.ts";
 import {
@@ -30,6 +31,7 @@ import type { NodeServices } from "./embedded/services.ts";
 import { closeWriteGate } from "./host/lmdb/write-gate.ts";
 import { Deadline, type WaitOptions } from "./ports/deadline.ts";
 import { noopObserver, type Observer } from "./ports/observer.ts";
+import { clientUrlOf } from "./protocols/address.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";
@@ -105,7 +107,18 @@ export interface NodeOptions extends WaitOptions {
    * Default: majorities. An existing cluster uses its stored configuration.
    */
   readonly quorums?: string | QuorumSpec;
-  /** Allows addresses beyond loopback without encryption and credentials. Default false. */
+  /**
+   * A directory with `ca.crt`, `tls.crt` and `tls.key`, as `althing init` writes it. Addresses beyond loopback require
+   * it. Default: nodes authenticate each other with the local CA of this user, and clients do not get TLS.
+   */
+  readonly certsDir?: string;
+  /** Another certificate for the public port, in PEM. Default: the node's own. */
+  readonly publicCertFile?: string;
+  /** The private key of `publicCertFile`. */
+  readonly publicKeyFile?: string;
+  /** The CAs whose client certificates identify users. Default: `ca.crt`. */
+  readonly clientCaFile?: string;
+  /** Accepts clients without TLS from other machines too. Default false. */
   readonly insecure?: boolean;
   /**
    * Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none.
@@ -146,6 +159,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   checkStartOptions(options);
   const { cluster } = options;
   const quorums = typeof options.quorums === "string" ? parseQuorums(options.quorums) : options.quorums;
+  const { insecure = false, certsDir, publicCertFile, publicKeyFile, clientCaFile } = options;
   const id = cluster?.id ?? 1;
   const peerListen = cluster?.peerListen ?? "127.0.0.1:0";
   const name = cluster?.name ?? `node-${id}`;
@@ -157,7 +171,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     peerListen,
     consensus: options.consensus ?? nodeDefaults.consensus,
     ...(quorums === undefined ? {} : { quorums }),
-    clientUrls: typeof options.listen === "string" ? [`http://${options.listen}`] : [],
+    clientUrls: typeof options.listen === "string" ? [clientUrlOf(options.listen, { insecure })] : [],
     initialMembers: cluster === undefined ? [alone] : cluster.members,
     limits: { ...defaultLimits, ...options.limits },
     timings: { ...defaultTimings, ...options.timings },
@@ -169,7 +183,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     dir: options.dir,
     listen: options.listen ?? "127.0.0.1:0",
     listensForPeers: options.listen !== false || cluster !== undefined,
-    insecure: options.insecure ?? false,
+    ...{ insecure, certsDir, publicCertFile, publicKeyFile, clientCaFile },
     domains: options.domains,
     trustedProxies: options.trustedProxies,
     guestAccess: options.guestAccess,
@@ -192,7 +206,7 @@ async function openNode(server: ThreadOptions["server"], options: StartOptions):
     : localNodeModule().then(({ openLocalNode }) => openLocalNode({ ...server, observer: observer ?? noopObserver }));
   // The application's side loads while the node starts.
   const [services, { OpenNode }] = await Promise.all([opening, import("./embedded/embedded-node.ts")]);
-  return new OpenNode(services);
+  return new OpenNode(services, server.insecure);
 }
 
 async function openInThread(server: ThreadOptions["server"], observer: Observer | undefined): Promise<NodeServices> {

@@ -17,9 +17,8 @@ import { type Ballot, ballotOf } from "./consensus/paxos/ballot.ts";
 import { paxosWith } from "./consensus/paxos/core-factory.ts";
 import type { QuorumSpec } from "./consensus/quorum/quorum-spec.ts";
 import { type QuorumSystem, quorumSystem } from "./consensus/quorum/quorum-system.ts";
-import { openNodePorts } from "./host/node-ports.ts";
 import { openReplicatedNode, type ReplicatedNode, type ReplicateOptions } from "./node/replicated-node.ts";
-import { noopObserver } from "./ports/observer.ts";
+import { openReplicaPorts } from "./server/replica-ports.ts";
 
 export { ByteReader, ByteWriter, fromUtf8, utf8 } from "./base/bytes.ts";
 export { AlthingError, type ErrorCode } from "./base/errors.ts";
@@ -49,14 +48,14 @@ export interface PaxosOptions<Result, Query, QueryResult> extends ReplicateOptio
  * Starts this node of a replicated group. Resolves when its files are open and it accepts connections. There may be no
  * leader yet: `propose` and linearizable `read` wait for one. Fails with AlthingError: CONFIG_INVALID (also if two
  * quorums of the founders share no voter: the message names them), DATA_LOCKED, DATA_FOREIGN, DATA_OLDER, DATA_NEWER,
- * DATA_CORRUPT, ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
+ * DATA_CORRUPT, ADDRESS_IN_USE, ADDRESS_UNSAFE, DISK_FULL, DISK_FAILED.
  */
 export async function replicate<Result, Query, QueryResult>(
   options: PaxosOptions<Result, Query, QueryResult>,
 ): Promise<ReplicatedNode<Result, Query, QueryResult>> {
   checkReplicateOptions(options, "paxos");
   const { quorums, acceptorOnly = false } = options;
-  const ports = await openNodePorts({ directory: options.dir, observer: options.observer ?? noopObserver });
+  const ports = await openReplicaPorts(options);
   return openReplicatedNode(ports, options, {
     consensus: "paxos",
     quorums,

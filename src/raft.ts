@@ -8,9 +8,8 @@
  * ```
  */
 import { checkReplicateOptions } from "./config/node-options.ts";
-import { openNodePorts } from "./host/node-ports.ts";
 import { openReplicatedNode, type ReplicatedNode, type ReplicateOptions } from "./node/replicated-node.ts";
-import { noopObserver } from "./ports/observer.ts";
+import { openReplicaPorts } from "./server/replica-ports.ts";
 
 export { ByteReader, ByteWriter, fromUtf8, utf8 } from "./base/bytes.ts";
 export { AlthingError, type ErrorCode } from "./base/errors.ts";
@@ -23,12 +22,12 @@ export type { ObservedEvent, Observer } from "./ports/observer.ts";
 /**
  * Starts this node of a replicated group. Resolves when its files are open and it accepts connections. There may be no
  * leader yet: `propose` and linearizable `read` wait for one. Fails with AlthingError: CONFIG_INVALID, DATA_LOCKED,
- * DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, ADDRESS_IN_USE, DISK_FULL, DISK_FAILED.
+ * DATA_FOREIGN, DATA_OLDER, DATA_NEWER, DATA_CORRUPT, ADDRESS_IN_USE, ADDRESS_UNSAFE, DISK_FULL, DISK_FAILED.
  */
 export async function replicate<Result, Query, QueryResult>(
   options: ReplicateOptions<Result, Query, QueryResult>,
 ): Promise<ReplicatedNode<Result, Query, QueryResult>> {
   checkReplicateOptions(options, "raft");
-  const ports = await openNodePorts({ directory: options.dir, observer: options.observer ?? noopObserver });
+  const ports = await openReplicaPorts(options);
   return openReplicatedNode(ports, options, { consensus: "raft" });
 }

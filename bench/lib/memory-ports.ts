@@ -1,9 +1,17 @@
 /** A network in memory, to measure only what nodes compute. Nothing is ever lost. */
 import { AlthingError } from "../../src/base/errors.ts";
-import type { Connection, Listener, Network } from "../../src/ports/network.ts";
+import type {
+  Connection,
+  DialOptions,
+  Listener,
+  ListenOptions,
+  Network,
+  NodeIdentity,
+} from "../../src/ports/network.ts";
 
 /** One end of a connection. What is sent in one turn arrives in the next one. */
 class MemoryConnection implements Connection {
+  certified: NodeIdentity | undefined;
   readonly bufferedBytes = 0;
   receivedBytes = 0;
   onFrame: (frame: Uint8Array) => void = () => undefined;
@@ -44,20 +52,26 @@ class MemoryConnection implements Connection {
 }
 
 export class MemoryNetwork implements Network {
-  readonly #listeners = new Map<string, (connection: Connection) => void>();
+  readonly #listeners = new Map<string, ListenOptions & { readonly onConnection: (connection: Connection) => void }>();
 
-  async listen(address: string, onConnection: (connection: Connection) => void): Promise<Listener> {
-    this.#listeners.set(address, onConnection);
+  async listen(
+    address: string,
+    onConnection: (connection: Connection) => void,
+    options?: ListenOptions,
+  ): Promise<Listener> {
+    this.#listeners.set(address, { ...options, onConnection });
     return { address, close: async () => void this.#listeners.delete(address) };
   }
 
-  async dial(address: string): Promise<Connection> {
+  async dial(address: string, options?: DialOptions): Promise<Connection> {
     const listener = this.#listeners.get(address);
     if (listener === undefined) throw new AlthingError("UNREACHABLE", `Cannot dial ${address}: nothing listens there`);
     const [mine, theirs] = [new MemoryConnection(), new MemoryConnection()];
     mine.other = theirs;
     theirs.other = mine;
-    listener(theirs);
+    mine.certified = listener.as;
+    theirs.certified = options?.as;
+    listener.onConnection(theirs);
     return mine;
   }
 }

@@ -1,13 +1,18 @@
 /** Cluster problems and their remedies, computed by the same rules as `althing status`. */
+
 import type { Advice } from "../../src/client/health/diagnose-cluster.ts";
 import { diagnoseCluster } from "../../src/client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../src/client/health/member-report.ts";
+import { tlsAdvice } from "../../src/client/health/tls-advice.ts";
 import type { ClusterView, NodeView } from "./cluster.ts";
 
 export function adviceFor({ nodes, latest }: ClusterView): readonly Advice[] {
   if (latest === undefined) return [];
   const run = (words: string): string => `${latest.invocation} ${words}`;
-  return diagnoseCluster(nodes.map(reportOf), { local: run, remote: run });
+  const ofTls = nodes.flatMap(({ member, report }) =>
+    report?.tls === undefined ? [] : tlsAdvice(member.name, report.tls, { nowMs: Date.now(), command: run }),
+  );
+  return [...diagnoseCluster(nodes.map(reportOf), { local: run, remote: run }), ...ofTls];
 }
 
 function reportOf({ member, report, isUp }: NodeView): MemberReport {

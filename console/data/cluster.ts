@@ -7,6 +7,7 @@
  * console-poll/hung-node. A hung node does not delay the reports of the others, and has at most one request in flight.
  */
 
+import type { TlsReport } from "../../src/client/health/tls-advice.ts";
 import type { Member, StatusResponse } from "../../src/coordination/messages.ts";
 import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
 import type { TrafficRow } from "../../src/protocols/request-metrics.ts";
@@ -37,6 +38,7 @@ export interface NodeReport {
   readonly keys: number;
   readonly rowBytes: number;
   readonly fileBytes: number;
+  readonly tls?: TlsReport;
   readonly memoryBytes: number;
   readonly cpu: number;
   readonly upMs: number;

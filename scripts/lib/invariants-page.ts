@@ -116,8 +116,8 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "group/replica.ts": ["src/group/replica.test.ts", simulated],
   "group/requests/proposer.ts": ["src/group/requests/proposer.test.ts", simulated],
   "group/requests/read-gate.ts": ["src/group/requests/read-gate.test.ts", simulated],
-  "group/peers/handshake.ts": ["src/group/peers/enrolment.test.ts"],
-  "group/peers/unauthenticated-connections.ts": ["src/group/peers/enrolment.test.ts"],
+  "group/peers/handshake.ts": ["src/group/peers/handshake.test.ts", "src/group/peers/enrolment.test.ts"],
+  "host/network/unauthenticated-connections.ts": ["src/host/network/peer-tls.test.ts"],
   "group/peers/peers.ts": ["src/group/peers/peers.test.ts", ...scenarios("lost-disk-wiped-disk-is-a-stranger")],
   "group/members/membership.ts": ["src/group/members/membership.test.ts", "test/sim/group-members.test.ts"],
   "group/members/membership.ts members/return-as-learner": [

@@ -27,7 +27,6 @@ export class SecretBox {
 
   constructor(kernels: Kernels, clusterSecret: Uint8Array) {
     this.#kernels = kernels;
-    // The cluster secret itself is for authentication between nodes
     this.#key = kernels.hmacSha256(clusterSecret, PURPOSE);
   }
 

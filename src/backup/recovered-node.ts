@@ -2,7 +2,7 @@
  * Creates a single-node cluster from the data directory of the last surviving node of another cluster.
  * Leaves  reading the old directory to `survivor/surviving-node.ts`, and writing the new one to `restored-node.ts`.
  *
- * recover/new-cluster-key. The new directory has a new cluster key (handshake/proof-before-frames). If a lost node
+ * recover/new-cluster-key. The new directory has a new cluster key (handshake/same-cluster). If a lost node
  *     returns, it and the new cluster reject each other, so their histories never mix.
  * recover/distinct-log. Each recovery starts a different log, even from the same directory, because its digest is
  *     random.
@@ -20,7 +20,7 @@ const PAGES_PER_YIELD = 8;
 /** Used if the old cluster did not list the node yet. `althing member update` changes it. */
 const UNKNOWN_ADDRESS = "127.0.0.1:7401";
 
-export interface RecoveryPlan extends Pick<NewClusterPlan, "open" | "secret" | "signal" | "keepHistory"> {
+export interface RecoveryPlan extends Pick<NewClusterPlan, "open" | "signal" | "keepHistory"> {
   /** The data directory to create. It must be missing or empty. */
   readonly directory: string;
   readonly cluster: string;

@@ -98,8 +98,6 @@ export interface NewClusterPlan {
   /** The consensus engine of the new cluster. Default: as in `nodeDefaults`. */
   readonly consensus?: ConsensusEngine;
   readonly members: readonly RestoredMember[];
-  /** The secret that the operator chose for the new cluster. Default: a random one. */
-  readonly secret?: Uint8Array | undefined;
   /** The secret of the old cluster. Without it the access keys of S3 clients do not work in the new one. */
   readonly oldSecret?: Uint8Array | undefined;
   /** Disables restore/revision-bump: old revisions stay readable, but watches may miss changes. Default false. */
@@ -139,7 +137,7 @@ export async function restoreNodes({ file, ...plan }: RestorePlan): Promise<Rest
 /** Fails with errors of the content, the engine and the disk. Partial results are not removed. */
 export async function createCluster(plan: NewClusterPlan): Promise<Restored> {
   await using scope = new Scope();
-  const { open = openSite, secret } = plan;
+  const { open = openSite } = plan;
   let key: ClusterKey | undefined;
   const created: (DirectorySite & { readonly member: RestoredMember; readonly identity: Identity })[] = [];
   for (const member of plan.members) {
@@ -147,7 +145,7 @@ export async function createCluster(plan: NewClusterPlan): Promise<Restored> {
     const { cluster, consensus = nodeDefaults.consensus } = plan;
     const { identity, lock } = await openDataDirectory(ports, { nodeId: member.id, cluster, consensus });
     scope.own(lock);
-    key ??= generateClusterKey(ports.random, secret);
+    key ??= generateClusterKey(ports.random);
     created.push({ member, ports, engines, identity: await storeKey(ports.disk, identity, key) }); // restore/one-run
   }
   assert(key !== undefined, "restore/one-run: the directories have a key before they have a state");

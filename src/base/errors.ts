@@ -63,7 +63,7 @@ export const errors = {
   ADDRESS_IN_USE: { retry: "safe", text: "another process listens on the address" },
   ADDRESS_UNSAFE: {
     retry: "never",
-    text: "a non-loopback address requires --insecure, because there is no TLS",
+    text: "a non-loopback address requires a certificate, or --insecure",
   },
   UNREACHABLE: { retry: "safe", text: "no node of the cluster responds" },
 } as const;

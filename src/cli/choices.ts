@@ -14,3 +14,6 @@ export type DemoSystem = (typeof demoSystems)[number];
 
 export const shells = ["bash", "zsh", "fish"] as const;
 export type Shell = (typeof shells)[number];
+
+/** The default directory of `althing init` and `althing cert`. */
+export const CLUSTER_DIRECTORY = "althing-cluster";

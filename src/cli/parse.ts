@@ -75,3 +75,8 @@ export const plural = (count: number, noun: string): string => `${count} ${noun}
 
 /** `2026-12-24 18:30:00`, in UTC. */
 export const showTime = (ms: number): string => new Date(ms).toISOString().slice(0, 19).replace("T", " ");
+
+/** A flag that may be repeated, or have several values separated by commas. */
+export function commaList(text: string, previous: readonly string[] = []): readonly string[] {
+  return [...previous, ...text.split(",").map((one) => one.trim())];
+}

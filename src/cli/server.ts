@@ -12,6 +12,8 @@ import { VERSION } from "./version.ts";
 export interface ServerHooks {
   /** Called when the node's view of the leader changes; 0: none is known. */
   readonly onLeader: (leader: number, term: number) => void;
+  /** As in `ServerOptions`. */
+  readonly localTls: boolean;
   /** Absent: no program supervises this node. */
   readonly dev?: DevControl;
 }
@@ -30,6 +32,9 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     dir: settings.dir,
     listen: settings.listen,
     insecure: settings.insecure,
+    ...settings.certificates,
+    localTls: hooks.localTls,
+    administrator: settings.administrator,
     domains: settings.domains,
     trustedProxies: settings.trustedProxies,
     guestAccess: settings.guestAccess,

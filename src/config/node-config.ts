@@ -35,11 +35,6 @@ export interface NodeConfig {
   readonly name: string;
   /** Nodes with a different cluster name are rejected at the handshake. */
   readonly cluster: string;
-  /**
-   * 32 bytes that the operator gave to every node of the cluster (`group/peers/enrolment.ts`). Undefined: the nodes
-   * agree on a secret automatically, which requires a trusted network.
-   */
-  readonly clusterSecret?: Uint8Array | undefined;
   /** Where the peer port listens: `host:port`. */
   readonly peerListen: string;
   /** The address that other nodes connect to. Undefined: the address in the member list is unchanged. */

@@ -1,4 +1,5 @@
 /** The object that `start()` returns, on top of the services of a node in either thread. */
+
 import { AlthingError } from "../base/errors.ts";
 import { checkNoOptions } from "../base/known-options.ts";
 import { clock } from "../client/clock.ts";
@@ -8,6 +9,7 @@ import type { Database } from "../database/database-api.ts";
 import type { FileApi } from "../fs/files/files.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
+import { clientUrlOf } from "../protocols/address.ts";
 import { type KeyspaceServices, keyspaceServices } from "./keyspace-services.ts";
 import { localKv } from "./local-kv.ts";
 import { type PgConfig, PgSocket } from "./pg-socket.ts";
@@ -60,7 +62,7 @@ export class OpenNode implements EmbeddedNode {
   #closed: Promise<void> | undefined;
   #pgConnections = 0;
 
-  constructor(node: NodeServices) {
+  constructor(node: NodeServices, insecure: boolean) {
     this.#node = node;
     this.kv = new KvClient(localKv(node.coordination, this.#closing.signal), clock);
     this.db = node.db;
@@ -68,7 +70,7 @@ export class OpenNode implements EmbeddedNode {
     this.files = node.files;
     this.coordination = checkedCoordination(node.coordination);
     this.keyspace = keyspaceServices(node.keyspace, clock);
-    this.endpoints = node.address === "" ? [] : [`http://${node.address}`];
+    this.endpoints = node.address === "" ? [] : [clientUrlOf(node.address, { insecure })];
     this.failed = node.failed;
   }
 

@@ -1,4 +1,5 @@
 /** All ports of one node, on Node.js. */
+
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
 import { EventLoopIteration } from "./event-loop-iteration.ts";
@@ -10,6 +11,7 @@ import { type NodeDisk, openNodeDisk } from "./node-disk.ts";
 import { nodeKernels } from "./node-kernels.ts";
 import { NodeRandom } from "./node-random.ts";
 import { StallDetector } from "./stall-detector.ts";
+import type { NodeCertificates } from "./tls/node-certificates.ts";
 
 export interface NodePorts extends Ports {
   readonly disk: NodeDisk;
@@ -37,6 +39,8 @@ export interface NodePortsOptions extends ConnectionOptions {
   /** The data directory; created if it is missing. */
   readonly directory: string;
   readonly observer: Observer;
+  /** Default: from the user's local CA. */
+  readonly certificates?: NodeCertificates;
 }
 
 /** Fails with CONFIG_INVALID if the directory cannot be created. It is not locked here: the node does that first. */

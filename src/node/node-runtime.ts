@@ -3,7 +3,6 @@
  * nodes. The same code runs on Node.js and in the simulator, because it reaches the outside only through `ports`.
  */
 import { assert } from "../base/assert.ts";
-import { equalBytes } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode, isCoreError, messageOf } from "../base/errors.ts";
 import { type GroupId, META_GROUP, type NodeId, nodeId } from "../base/ids.ts";
@@ -137,7 +136,6 @@ export class NodeRuntime {
     });
     scope.own(opened.lock);
     let { identity } = opened;
-    requireSameSecret(identity, config);
     let { wal, recovery } = await openWal(ports, config);
     const found = await openRegistry(ports, recovery);
     let { registry } = found;
@@ -175,7 +173,6 @@ export class NodeRuntime {
       leaseMs: config.timings.leaseMs,
       enrolment: {
         key: identity.key,
-        configuredSecret: config.clusterSecret,
         hasJoined: identity.joined,
         isFounder: bootstrap !== undefined,
         keep: (key) => stored.storeKey(key),
@@ -334,16 +331,6 @@ export class NodeRuntime {
     if (quorums === undefined || quorums.type === "majority") return { members, outgoing: [] };
     return { members, outgoing: [], quorums };
   }
-}
-
-/** The secret of a cluster never changes, so another one in the settings is a mistake. Fails with DATA_FOREIGN. */
-function requireSameSecret({ key }: Identity, { clusterSecret }: NodeConfig): void {
-  if (key === undefined || clusterSecret === undefined || equalBytes(key.secret, clusterSecret)) return;
-  const why = "its cluster has another secret than the one in the settings; nothing was changed";
-  throw new AlthingError(
-    "DATA_FOREIGN",
-    `Cannot use the data directory: ${why}: leave the secret out, because the directory stores it, or choose another directory`,
-  );
 }
 
 /** Limits for tablets, where a transaction is one command of at most twice the size of its keys and values. */

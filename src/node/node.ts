@@ -5,6 +5,7 @@
 import type { Authenticator } from "../access/authenticator.ts";
 import type { Authorizer } from "../access/authorizer.ts";
 import { type EntranceSettings, NodeAccess } from "../access/node-access.ts";
+import { JoinTokens } from "../access/join-tokens.ts";
 import type { Users } from "../access/users.ts";
 import { type AlthingError, hasCode } from "../base/errors.ts";
 import { type Incarnation, META_GROUP, type NodeId } from "../base/ids.ts";
@@ -183,6 +184,12 @@ export class AlthingNode {
   /** Creates the authenticator for the clients of a port. */
   authenticator(settings: EntranceSettings): Authenticator {
     return this.#access.authenticator(settings);
+  }
+
+  get joinTokens(): JoinTokens {
+    const runtime = this.#runtime;
+    const { directory } = this.coordination;
+    return new JoinTokens({ directory, ports: runtime.ports, clusterSecret: () => runtime.identity.key?.secret });
   }
 
   /** `host:port` of the peer port. */

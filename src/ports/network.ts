@@ -15,9 +15,11 @@ export interface NodeIdentity {
 /**
  * Connections between nodes that carry frames in both directions. A frame arrives complete, in order and unchanged, or
  * the connection closes. The implementation decides how frames are separated and protected (`host/`: length, CRC-32 and
- * bytes over TCP).
+ * bytes over TLS).
  */
 export interface Connection {
+  /** The node that the other end has proven to be. Undefined: it is anonymous. */
+  readonly certified?: NodeIdentity | undefined;
   /** Queues one frame. All frames of an event-loop iteration are written together at its end. Ignored after close. */
   send(frame: ChecksummedFrame): void;
   /** The bytes that were queued and not yet passed to the operating system: for flow control. */
@@ -44,9 +46,21 @@ export interface Listener {
   close(): Promise<void>;
 }
 
+export interface ListenOptions {
+  /** This end authenticates as that node, and the connections are encrypted. Default: it is anonymous, and they are not. */
+  readonly as?: NodeIdentity;
+  /** Called when a connection is rejected because of a certificate. */
+  readonly onRejected?: (why: string) => void;
+}
+
+export interface DialOptions extends ListenOptions {
+  readonly signal?: AbortSignal;
+  readonly timeoutMs?: number;
+}
+
 export interface Network {
   /** `address` is `host:port`. With port 0 the system chooses a free one. Fails with ADDRESS_IN_USE. */
-  listen(address: string, onConnection: (connection: Connection) => void): Promise<Listener>;
-  /** Fails with UNREACHABLE. The caller's handshake verifies the peer's identity. */
-  dial(address: string, options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number }): Promise<Connection>;
+  listen(address: string, onConnection: (connection: Connection) => void, options?: ListenOptions): Promise<Listener>;
+  /** Fails with UNREACHABLE. The caller checks that `Connection.certified` is the node that it expects. */
+  dial(address: string, options?: DialOptions): Promise<Connection>;
 }

@@ -1,6 +1,6 @@
-/** Listen addresses (`host:port`, IPv6 hosts in brackets), and the check that only this machine can reach them. */
+/** Listen addresses (`host:port`, IPv6 hosts in brackets), and whether other machines can reach them. */
 import { AlthingError } from "../base/errors.ts";
-import { type Address, formatAddress } from "../host/network/address.ts";
+import type { Address } from "../host/network/address.ts";
 
 /** Fails with CONFIG_INVALID. */
 export function parseAddress(text: string): Address {
@@ -23,12 +23,13 @@ export function isLoopback(host: string): boolean {
   return host === "localhost" || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(host) || host === "::1";
 }
 
-/** Fails with CONFIG_INVALID, or with ADDRESS_UNSAFE if other machines can reach the address without `insecure`. */
-export function checkExposure(text: string, options: { readonly insecure: boolean }): void {
-  const address = parseAddress(text);
-  if (isLoopback(address.host) || options.insecure) return;
-  throw new AlthingError(
-    "ADDRESS_UNSAFE",
-    `Cannot listen on ${formatAddress(address)}: everyone who can reach it could read and write all data, without encryption; listen on 127.0.0.1, or set insecure (--insecure) if you trust the network`,
-  );
+/** Whether the bytes of a connection can leave this machine. This says nothing about who the client is. */
+export function crossesNetwork({ localAddress = "" }: { readonly localAddress?: string | undefined }): boolean {
+  return !isLoopback(localAddress.replace(/^::ffff:/, ""));
+}
+
+/** The URL that clients use for the public port at `host:port`. */
+export function clientUrlOf(address: string, { insecure }: { readonly insecure: boolean }): string {
+  const host = address.slice(0, address.lastIndexOf(":")).replace(/^\[|\]$/g, "");
+  return `${insecure || isLoopback(host) ? "http" : "https"}://${address}`;
 }

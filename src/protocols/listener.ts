@@ -8,15 +8,29 @@
  * listener/evict-idle. At `connectionsMax`, connections without a request are evicted for new ones, the longest idle
  *     first. If there are none, the new connection is closed immediately, and the others continue. So idle clients
  *     cannot lock others out, and no client loses a call or a watch.
+ * listener/tls-required. A connection that needs TLS reaches no server without it. The one exception is PostgreSQL's
+ *     CancelRequest, which libpq before version 17 never encrypts.
+ * listener/nothing-before-tls. After PostgreSQL's SSLRequest only a TLS handshake may follow. So bytes that an attacker
+ *     has appended to it are never taken for part of the encrypted session (CVE-2021-23214).
  */
 import { createServer, type Server, type Socket } from "node:net";
 import { AlthingError } from "../base/errors.ts";
 import { formatAddress } from "../host/network/address.ts";
 import type { Observer } from "../ports/observer.ts";
 import { parseAddress } from "./address.ts";
+import { acceptTls, type ClientTls } from "./client-tls.ts";
 import { throttleEnd } from "./disconnect-throttle.ts";
 import { type Detection, detectProtocol } from "./protocol-detection.ts";
-import { postgresqlStartup, TLS_ALERT } from "./unsupported-protocol.ts";
+import {
+  type ClientProtocol,
+  NO,
+  NO_SQL,
+  postgresqlRequest,
+  postgresqlStartup,
+  TLS_ALERT,
+  tlsRequired,
+  YES,
+} from "./unsupported-protocol.ts";
 
 export interface ListenerOptions {
   /** `host:port`; port 0 picks a free one. */
@@ -29,9 +43,20 @@ export interface ListenerOptions {
   readonly http2: (socket: Socket) => void;
   /** Absent: PostgreSQL clients are rejected, in their own protocol. */
   readonly postgresql?: (socket: Socket) => void;
+  /** Undefined: TLS is rejected. */
+  readonly tls?: ClientTls | undefined;
+  /** listener/tls-required. Default: no connection needs it. */
+  readonly needsTls?: (socket: Socket) => boolean;
   /** listener/evict-idle. Closes a server's connection unless it is in use. Default: all are in use. */
   readonly closeIfIdle?: (socket: Socket) => boolean;
 }
+
+type Detected = Exclude<Detection["type"], "undecided">;
+
+/** How far a connection has come before its protocol is known. */
+type Stage =
+  | { readonly type: "plaintext" | "gss-declined" | "ssl-requested" }
+  | { readonly type: "encrypted"; readonly allowed: readonly ClientProtocol[] };
 
 /** A rejected client has this long to read the error. */
 const LINGER_MS = 1_000;
@@ -49,6 +74,8 @@ export class Listener {
   readonly #sockets = new Map<Socket, number>();
   /** Connections whose protocol is unknown or rejected. A closing listener does not wait for them. */
   readonly #unserved = new Set<Socket>();
+  /** The TLS socket on top of a TCP socket. The servers get the former, and the limits here count the latter. */
+  readonly #encrypted = new WeakMap<Socket, Socket>();
   /** Totals of closed connections. */
   #received = 0;
   #sent = 0;
@@ -160,7 +187,8 @@ export class Listener {
       if (this.#sockets.delete(socket)) this.#count(socket);
     });
     throttleEnd(socket);
-    this.#detect(socket);
+    this.#unserved.add(socket);
+    this.#detect(socket, { type: "plaintext" });
   }
 
   #count(socket: Socket): void {
@@ -193,7 +221,7 @@ export class Listener {
     for (const socket of this.#sockets.keys()) {
       if (closed === this.#evictionCount) break;
       if (this.#unserved.has(socket)) socket.destroy();
-      else if (this.#options.closeIfIdle?.(socket) !== true) continue;
+      else if (this.#options.closeIfIdle?.(this.#encrypted.get(socket) ?? socket) !== true) continue;
       this.#sockets.delete(socket); // immediately, because `close` fires in a later event-loop iteration
       this.#count(socket);
       closed++;
@@ -203,8 +231,8 @@ export class Listener {
     return closed > 0;
   }
 
-  #detect(socket: Socket): void {
-    this.#unserved.add(socket);
+  #detect(tcp: Socket, stage: Stage): void {
+    const socket = this.#encrypted.get(tcp) ?? tcp;
     let head: Buffer = Buffer.alloc(0);
     const cleanUp = (): void => {
       clearTimeout(timer);
@@ -222,31 +250,65 @@ export class Listener {
       if (chunk === null) return;
       head = head.length === 0 ? chunk : Buffer.concat([head, chunk]);
       const detection = detectProtocol(head);
-      if (detection.type === "undecided") return;
+      const mayAskForTls = detection.type === "postgresql" && this.#options.tls !== undefined;
+      if (detection.type === "undecided" || (mayAskForTls && head.length < 8)) return;
       cleanUp();
-      this.#route(socket, head, detection.type);
+      if (stage.type !== "encrypted") this.#onPlaintext(tcp, head, detection.type, stage.type);
+      else if (stage.allowed.some((one) => one === detection.type)) this.#route(tcp, head, detection.type);
+      else socket.destroy();
     };
     socket.on("readable", onReadable);
     socket.on("end", onEnd);
     socket.on("close", cleanUp);
   }
 
-  #route(socket: Socket, head: Buffer, type: Exclude<Detection["type"], "undecided">): void {
+  #onPlaintext(socket: Socket, head: Buffer, type: Detected, stage: Exclude<Stage["type"], "encrypted">): void {
+    const { tls, needsTls } = this.#options;
+    if (type === "tls" && tls !== undefined) return this.#startTls(socket, head, tls, stage === "ssl-requested");
+    if (stage === "ssl-requested") return void socket.destroy(); // listener/nothing-before-tls
+    const request = type === "postgresql" && tls !== undefined ? postgresqlRequest(head) : undefined;
+    if (request === "ssl" || (request === "gss" && stage === "plaintext")) {
+      if (head.length > 8) return void socket.destroy(); // listener/nothing-before-tls
+      socket.write(request === "ssl" ? YES : NO);
+      return this.#detect(socket, { type: request === "ssl" ? "ssl-requested" : "gss-declined" });
+    }
+    if (type === "tls" || type === "unknown" || request === "cancel" || needsTls?.(socket) !== true)
+      return this.#route(socket, head, type);
+    // listener/tls-required
+    this.#options.observer.observe({ type: "client-protocol-rejected", level: "debug", protocol: type, why: "no TLS" });
+    if (type === "postgresql") this.#rejectPostgresql(socket, head, tlsRequired(type));
+    else this.#reject(socket, tlsRequired(type));
+  }
+
+  #startTls(tcp: Socket, head: Buffer, tls: ClientTls, afterSslRequest: boolean): void {
+    const timer = setTimeout(() => tcp.destroy(), this.#options.detectionMs ?? 10_000); // listener/detection-timeout
+    tcp.once("close", () => clearTimeout(timer));
+    tcp.unshift(head);
+    acceptTls(tcp, tls, afterSslRequest, (secure, allowed) => {
+      clearTimeout(timer);
+      this.#encrypted.set(tcp, secure);
+      throttleEnd(secure);
+      this.#detect(tcp, { type: "encrypted", allowed });
+    });
+  }
+
+  #route(tcp: Socket, head: Buffer, type: Detected): void {
+    const socket = this.#encrypted.get(tcp) ?? tcp;
     const serve = type === "tls" || type === "unknown" ? undefined : this.#options[type];
     if (serve !== undefined) {
-      this.#unserved.delete(socket);
+      this.#unserved.delete(tcp);
       socket.unshift(head);
       serve(socket);
       return;
     }
     this.#options.observer.observe({ type: "client-protocol-rejected", level: "debug", protocol: type });
-    if (type === "postgresql") this.#rejectPostgresql(socket, head);
+    if (type === "postgresql") this.#rejectPostgresql(socket, head, NO_SQL);
     else if (type === "tls") this.#reject(socket, TLS_ALERT);
     else socket.destroy();
   }
 
   /** Declines the client's requests for encryption, and responds to the startup message with an error. */
-  #rejectPostgresql(socket: Socket, first: Buffer): void {
+  #rejectPostgresql(socket: Socket, first: Buffer, rejection: Uint8Array): void {
     let head = first;
     let declined = 0;
     const timer = setTimeout(() => socket.destroy(), this.#options.detectionMs ?? 10_000);
@@ -258,7 +320,7 @@ export class Listener {
     const onEnd = (): void => void socket.destroy();
     const step = (): void => {
       for (;;) {
-        const next = postgresqlStartup(head);
+        const next = postgresqlStartup(head, rejection);
         switch (next.type) {
           case "incomplete":
             return;

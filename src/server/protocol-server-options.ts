@@ -1,9 +1,12 @@
 /** The options of the server on the public port. */
 import type { Authenticator } from "../access/authenticator.ts";
+
 import type { Limits } from "../config/limits.ts";
 import type { BackgroundLane } from "../ports/background-lane.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { TaskRegistry } from "../ports/task-registry.ts";
+import type { JoinService } from "../protocols/api/join-routes.ts";
+import type { ClientTls } from "../protocols/client-tls.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
 import type { EtcdBackend } from "../protocols/etcd/services.ts";
 import type { CallCounts } from "../protocols/grpc/call-counts.ts";
@@ -15,8 +18,10 @@ import type { ReaderLane } from "../storage/engine/reader-lane.ts";
 export interface ProtocolServerOptions {
   /** `host:port`; port 0 picks a free one. */
   readonly address: string;
-  /** Allows an address that other machines can reach, although there is no TLS and most APIs do not authenticate. */
+  /** Accepts connections without TLS from other machines too. */
   readonly insecure?: boolean;
+  /** Undefined: the port offers no TLS. */
+  readonly tls?: ClientTls | undefined;
   /**
    * Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none.
    */
@@ -40,6 +45,8 @@ export interface ProtocolServerOptions {
   readonly loadsOnDemand?: boolean;
   /** The background tasks of the node, for the JSON API. */
   readonly tasks?: TaskRegistry;
+  /** Default: the node serves no join tokens. */
+  readonly join?: JoinService;
   readonly limits: Limits;
   /** The number of job tasks that this node runs concurrently, as reported to clients. Default: none. */
   readonly jobSlots?: number | undefined;

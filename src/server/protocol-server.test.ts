@@ -593,12 +593,9 @@ describe("HTTP", () => {
 });
 
 describe("openTestServer()", () => {
-  it("rejects an address that other machines can reach, unless `insecure` is set, and names the next step", async () => {
-    const unsafe = open({ address: "0.0.0.0:0" });
-    await expect(unsafe).rejects.toMatchObject({ code: "ADDRESS_UNSAFE" });
-    await expect(unsafe).rejects.toThrow(/--insecure/);
+  it("serves any host name on an address that other machines can reach, and plaintext on loopback", async () => {
     const before = server;
-    await open({ address: "0.0.0.0:0", insecure: true });
+    await open({ address: "0.0.0.0:0" });
     expect((await call("GET", "/version", "", { host: "node1.example" })).status).toBe(200);
     await before.close({ graceMs: 0 });
   });

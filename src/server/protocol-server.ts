@@ -7,7 +7,7 @@
 import type { Socket } from "node:net";
 import { ByteBudget } from "../base/byte-budget.ts";
 import { messageOf } from "../base/errors.ts";
-import { checkExposure } from "../protocols/address.ts";
+import { crossesNetwork } from "../protocols/address.ts";
 import { etcdServices } from "../protocols/etcd/services.ts";
 import { GrpcServer } from "../protocols/grpc/grpc-server.ts";
 import { healthService } from "../protocols/grpc/health-service.ts";
@@ -30,14 +30,12 @@ export interface ProtocolServer {
 /** A message is larger than the request in it. etcd allows the same. */
 const MESSAGE_OVERHEAD_BYTES = 512 * 1024;
 
-/** `loadProtocols` imports all protocols but gRPC. Fails with ADDRESS_UNSAFE, ADDRESS_IN_USE, CONFIG_INVALID. */
+/** `loadProtocols` imports all protocols but gRPC. Fails with ADDRESS_IN_USE, CONFIG_INVALID. */
 export async function openProtocolServer(
   options: ProtocolServerOptions,
   loadProtocols: () => Promise<(port: Port) => readonly Protocol[]>,
 ): Promise<ProtocolServer> {
   const { address, limits, observer, health, mapStatus, traffic, calls, hasLeader, timings = {} } = options;
-  checkExposure(address, { insecure: options.insecure === true });
-
   const { services, routes } = etcdServices(options.coordination, options.authenticator);
   const isServing = (): boolean => health.livez().length === 0 && health.readyz().length === 0;
   const messageBytesMax = limits.requestBytesMax + MESSAGE_OVERHEAD_BYTES;
@@ -85,6 +83,8 @@ export async function openProtocolServer(
       connectionsMax: limits.connectionsMax,
       observer,
       ...(timings.detectionMs === undefined ? {} : { detectionMs: timings.detectionMs }),
+      tls: options.tls,
+      needsTls: (socket) => options.insecure !== true && crossesNetwork(socket),
       http1: (socket) => dispatch("http1", socket),
       http2: (socket) => grpc.take(socket),
       ...(options.servesSql ? { postgresql: (socket) => dispatch("postgresql", socket) } : {}),

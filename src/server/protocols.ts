@@ -113,6 +113,7 @@ export function keyspaceApi(
   const calls = new ClientCalls({ service, ...shared });
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
+    join: port.join,
     extraRoutes: consoleRoutes({
       ...{ service, store, sql },
       access: http.access,

@@ -22,13 +22,14 @@ import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { ChildSchemaMirror } from "../host/schema-mirror.ts";
 import { siblingModule } from "../host/sibling-module.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
+import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
-import { checkExposure, isLoopback, parseAddress } from "../protocols/address.ts";
+import { isLoopback, parseAddress } from "../protocols/address.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
 import { RecentEvents } from "../protocols/console/recent-events.ts";
@@ -43,6 +44,8 @@ import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
+import { certificateMetrics, openCertificates } from "./certificates.ts";
+import { createFirstAdministrator, type FirstAdministrator } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import {
   catalogLeaseMetrics,
@@ -60,7 +63,7 @@ import type { DataServices } from "./protocols.ts";
 import { scanThreadsOf, sqlBudget } from "./sql-budget.ts";
 import { withoutListening } from "./without-ports.ts";
 
-export interface ServerOptions {
+export interface ServerOptions extends CertificateFiles {
   readonly node: NodeConfig;
   /**
    * The data directory, created if it is missing. Undefined: all data is in memory, and is lost when the server closes.
@@ -70,8 +73,11 @@ export interface ServerOptions {
   readonly listen: string | false;
   /** `false`: the node opens no peer port, because it is a cluster of one. Default true. */
   readonly listensForPeers?: boolean;
-  /** Allows addresses beyond loopback without encryption and credentials. */
+  /** Accepts clients without TLS from other machines too. */
   readonly insecure: boolean;
+  /** The public port offers TLS even without configured certificates, with one from the user's local CA. */
+  readonly localTls?: boolean;
+  readonly administrator?: FirstAdministrator | undefined;
   /** As in `ProtocolServerOptions`. */
   readonly domains?: readonly string[] | undefined;
   readonly trustedProxies?: readonly string[] | undefined;
@@ -146,18 +152,17 @@ export class Server {
   }
 }
 
-/** Fails as `AlthingNode.open` and `openProtocolServer` do. */
+/** Fails as `openCertificates`, `AlthingNode.open` and `openProtocolServer` do. */
 export async function openServer(options: ServerOptions): Promise<Server> {
-  // Check both addresses before opening anything: the peer port authenticates members, but does not encrypt traffic.
-  for (const address of [options.listen, options.node.peerListen])
-    if (address !== false) checkExposure(address, options);
   const guestAccess = guestAccessOf(options);
   const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
   await using scope = new Scope();
   const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
   const events = new RecentEvents(options.node.id);
   const observer = fanOut(options.observer, metrics, events);
-  const { ports: opened, engines } = await openStorage(options.dir, observer, scanThreadsOf(options.node.limits));
+  const { cluster, id: nodeId, peerListen, limits } = options.node;
+  const certificates = openCertificates({ cluster, nodeId }, { ...options, peerListen }, observer);
+  const { ports: opened, engines } = await openStorage(options.dir, { observer, certificates }, scanThreadsOf(limits));
   const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_DIRECTORY));
   if (isNew && options.expectsRows === true) prepareWriterThread();
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
@@ -170,20 +175,29 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   scope.defer(recordClusterEvents(node, events));
   const data = dataServices(scope, node, ports, options);
   const sql = data?.sql;
+  if (options.administrator !== undefined && node.users !== undefined) {
+    const hasLeader = (): boolean => node.group.leader !== undefined;
+    const parts = { users: node.users, directory: node.coordination.directory, hasLeader };
+    scope.own(createFirstAdministrator(options.administrator, parts, { ...ports, tasks: node.tasks }));
+  }
   if (options.listen === false) return new Server({ node, files, sql }, undefined, scope.move());
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
   const adminToken =
     givenToken ?? (options.dir === undefined ? undefined : await openAdminToken(join(options.dir, ADMIN_TOKEN_FILE)));
+  const onRejected = (why: string, address: string | undefined): void =>
+    observer.observe({ type: "client-certificate-rejected", level: "warn", address, why });
+  const tls = () => ({ insecure: options.insecure, ...certificates.report() });
   const server = scope.own(
     await openProtocolServer(
       {
         address: options.listen,
         insecure: options.insecure,
+        tls: certificates.isConfigured || options.localTls === true ? { certificates, onRejected } : undefined,
         domains: options.domains,
         trustedProxies: options.trustedProxies,
         authenticator: node.authenticator({ guestAccess, adminToken }),
         coordination: node.coordination,
-        report: reportOf(options, node, { traffic, events }),
+        report: reportOf(options, node, { traffic, events, tls }),
         traffic,
         calls,
         servesSql: data !== undefined,
@@ -192,6 +206,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         timings: { unreadMs: options.node.timings.unreadMs },
         jobSlots: options.jobSlots,
         tasks: node.tasks,
+        join: { tokens: node.joinTokens, ca: () => certificates.ca },
         observer,
         lane: node.store.lane,
         ...(node.store.readers === undefined ? {} : { readers: node.store.readers }),
@@ -209,6 +224,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   );
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
+  metrics.addSource(() => certificateMetrics(certificates));
   metrics.addSource(() => taskMetrics(node.tasks.list()));
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
@@ -307,15 +323,15 @@ function dataServices(
 
 async function openStorage(
   dir: string | undefined,
-  observer: Observer,
+  shared: { readonly observer: Observer; readonly certificates: NodeCertificates },
   readersMax: number,
 ): Promise<{ readonly ports: Ports; readonly engines: EngineOpener }> {
   if (dir === undefined) {
-    const ports = openMemoryPorts({ observer });
+    const ports = openMemoryPorts(shared);
     return { ports, engines: memoryEngineOpener(ports) };
   }
   requireNoLocalCluster(dir);
-  const ports = await openNodePorts({ directory: dir, observer });
+  const ports = await openNodePorts({ directory: dir, ...shared });
   const readerModule = (directory: string): URL =>
     directory === TABLET_ENGINE_DIRECTORY
       ? siblingModule(import.meta.url, "tablet-reader-thread")
@@ -365,7 +381,7 @@ function problemsOf({ group, store }: AlthingNode): KnownProblems {
 function reportOf(
   { node: { id, name, cluster }, version, invocation = "althing", dev }: ServerOptions,
   { coordination, store, keyspace, files }: AlthingNode,
-  parts: Pick<NodeReportOptions, "traffic" | "events">,
+  parts: Pick<NodeReportOptions, "traffic" | "events" | "tls">,
 ): NodeReportOptions {
   return {
     ...{ id, name, cluster, version, invocation, dev, ...parts },

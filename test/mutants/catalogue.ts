@@ -32,6 +32,7 @@ import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { sqlMutants } from "./sql.ts";
 import { threadMutants } from "./threads.ts";
+import { tlsMutants } from "./tls.ts";
 import { txnMutants } from "./txn.ts";
 import { unitMutants } from "./unit.ts";
 import { walMutants } from "./wal.ts";
@@ -64,6 +65,7 @@ export const mutants: readonly Mutant[] = [
   ...fileSpaceMutants,
   ...fileSnapshotMutants,
   ...accessMutants,
+  ...tlsMutants,
   ...mapreduceMutants,
   ...filesMutants,
   ...fileApiMutants,

@@ -116,7 +116,8 @@ describe("joinCommand()", () => {
     peer: "http://127.0.0.1:7431",
     cluster: "althing",
     dir: ".althing/node-26",
-  };
+    security: "none",
+  } as const;
 
   test("names everything that the node needs, the id in decimal", () => {
     expect(joinCommand(member)).toBe(
@@ -124,10 +125,13 @@ describe("joinCommand()", () => {
     );
   });
 
-  test("a non-loopback address adds --insecure; an unknown cluster name is left to the reader", () => {
+  test("a non-loopback address needs a certificate; an unknown cluster name is left to the reader", () => {
     expect(joinCommand({ ...member, peer: "http://[2001:db8::1]:7401", cluster: undefined })).toMatch(
-      /--cluster CLUSTER .*--listen '\[2001:db8::1\]:7400' --peer-listen '\[2001:db8::1\]:7401' --insecure$/,
+      /--cluster CLUSTER .*--listen '\[2001:db8::1\]:7400' --peer-listen '\[2001:db8::1\]:7401' --certs-dir CERTS --insecure$/,
     );
+    const remote = { ...member, peer: "http://10.0.0.4:7401" };
+    expect(joinCommand({ ...remote, security: "certificate" })).toMatch(/:7401 --certs-dir CERTS$/);
+    expect(joinCommand({ ...remote, security: "token" })).toMatch(/:7401$/);
   });
 });
 

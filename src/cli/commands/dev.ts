@@ -3,7 +3,7 @@
  * copy. `dev/cluster.ts` manages the processes; this module is the user interface.
  */
 
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { createInterface } from "node:readline";
 import { hasCode } from "../../base/errors.ts";
@@ -11,6 +11,9 @@ import { findDevProfile } from "../../client/client-profile.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import { fieldOf } from "../../client/http/response-error.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
+import { replaceFile } from "../../host/private-file.ts";
+import { readLocalAuthority } from "../../host/tls/local-authority.ts";
+import { CA_FILE } from "../../host/tls/node-certificates.ts";
 import { checkDataFormat } from "../../node/data-directory.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken } from "../../server/config/admin-token.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
@@ -64,7 +67,7 @@ export async function dev(context: CommandContext, options: DevOptions): Promise
     (plan: ClusterPlan) =>
     (node: ProfileNode): NodeCommand => ({
       file: process.execPath,
-      args: [...nodeV8Flags, mainFile(), ...nodeFlags(plan, node)],
+      args: [...nodeV8Flags, mainFile(), ...nodeFlags(plan, node), "--local-tls"],
       env: {
         ALTHING_DOMAINS: process.env["ALTHING_DOMAINS"] ?? DOMAINS,
         ALTHING_ADMIN_TOKEN_FILE: path.join(plan.directory, ADMIN_TOKEN_FILE),
@@ -94,6 +97,7 @@ export async function runDev(
     const plan = planCluster({ directory, nodes, port, consensus, quorums }, existing);
     await requireFreePorts(plan, existing !== undefined);
     await writeProfile(directory, profileOf(plan));
+    publishAuthority(directory);
     const token = hasUsers ? await openAdminToken(path.join(directory, ADMIN_TOKEN_FILE)) : undefined;
     const reporter = new EventReporter(output, plan, existing !== undefined, endpointsFlag(plan), token);
     const cluster: DevCluster = new DevCluster({
@@ -116,6 +120,13 @@ export async function runDev(
   } finally {
     await lock.close();
   }
+}
+
+/** Copies the certificate of the local CA into the directory, for clients. This also creates the CA before the nodes do. */
+function publishAuthority(directory: string): void {
+  const file = path.join(directory, CA_FILE);
+  const pem = readLocalAuthority().certificate.toString();
+  if (!existsSync(file) || readFileSync(file, "utf8") !== pem) replaceFile(file, pem);
 }
 
 /** A cluster directory inside a node's data directory would appear to be part of it, and be deleted with it. */
@@ -434,6 +445,7 @@ class EventReporter {
     row("curl", `curl -s http://${first}/v3/kv/range -d '{"key":"${Buffer.from("greeting").toString("base64")}"}'`);
     row("etcd3", `new Etcd3({ hosts: [${endpoints.map((endpoint) => `"http://${endpoint}"`).join(", ")}] })`);
     row("database", clientHint(endpoints.join(",")));
+    row("TLS", `the same ports, verified with ${this.#displayPath(path.join(directory, CA_FILE))}`);
     const rest = nodes.length > 1 ? ` … node-${nodes.length}, logs in node-N.log` : ", log in node-1.log";
     row("data", `${this.#displayPath(directory)}/node-1${rest}`);
     this.#output.note();

@@ -1,4 +1,5 @@
 /** `althing member list | add | promote | remove | quorums | update`. */
+
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { DEFAULT_DIRECTORY } from "../../client/client-profile.ts";
@@ -7,12 +8,26 @@ import { formatId } from "../../client/etcd/format-id.ts";
 import { nodeDefaults } from "../../config/node-config.ts";
 import { formatQuorums, parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { formatAddress } from "../../host/network/address.ts";
+import { showTime } from "../../host/tls/certificate.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
+import { apiClient } from "../api-client.ts";
+import { CA_KEY_FILE, ClusterDirectory } from "../certs/cluster-directory.ts";
+import { createJoinToken } from "../certs/join.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
+import { resolveEndpoints } from "../endpoints.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
+import { CliFailure, toFailure } from "../failure.ts";
 import { hint, hintDirectory, shellWord } from "../invocation.ts";
 
-interface MemberAddOptions extends ClientOptions {
+interface TokenOptions extends ClientOptions {
+  readonly altNames?: readonly string[];
+  /** Milliseconds. */
+  readonly expiresIn?: number;
+}
+
+const TOKEN_MS = 60 * 60 * 1_000;
+
+interface MemberAddOptions extends TokenOptions {
   readonly peer: string;
   readonly learner?: boolean;
   readonly acceptor?: boolean;
@@ -40,6 +55,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
 export async function add(context: CommandContext, name: string, options: MemberAddOptions): Promise<void> {
   const { output } = context;
   const peer = peerUrl(options.peer);
+  const directory = authorityOf(context, options, (options.altNames ?? options.expiresIn) !== undefined);
   const client = await context.client(options);
   const response = await client.unary(
     cluster.memberAdd,
@@ -47,9 +63,16 @@ export async function add(context: CommandContext, name: string, options: Member
     { signal: context.signal },
   );
   const id = response.member?.id ?? 0n;
-  output.record({ member: response.member === undefined ? undefined : memberJson(response.member) });
   output.line(formatId(id));
-  const named = options.cluster ?? context.env["ALTHING_CLUSTER"];
+  const created =
+    directory &&
+    (await tokenFor(context, directory, { id, peer }, options).catch((error: unknown) => {
+      const { exit, message, code } = toFailure(error);
+      const next = `the member was added; ${hint(`member token ${formatId(id)}`)} creates its join token`;
+      throw new CliFailure(exit, message, { code, next, cause: error });
+    }));
+  output.record({ member: response.member === undefined ? undefined : memberJson(response.member), ...created });
+  const named = options.cluster ?? directory?.cluster ?? context.env["ALTHING_CLUSTER"];
   const known = await clusterName(response.header?.clusterId, named);
   const { consensus } = await client.unary(maintenance.status, {}, { signal: context.signal });
   const start = joinCommand({
@@ -60,18 +83,63 @@ export async function add(context: CommandContext, name: string, options: Member
     consensus,
     dir: unusedDirectory(id),
     acceptor: options.acceptor === true,
+    security: created !== undefined ? "token" : client.endpoint.startsWith("https:") ? "certificate" : "none",
   });
-  output.note(`Start it now: ${hint(start)}`);
+  // In the environment, because other users of the new machine can read the arguments of its processes.
+  output.note(`Start it now: ${created === undefined ? "" : `ALTHING_JOIN_TOKEN=${created.token} `}${hint(start)}`);
+  if (created !== undefined) output.note(`The token works once, until ${showTime(created.expiresAtMs)}`);
   if (known === undefined) {
     const wrong = named === undefined ? "" : `; it is not ${named}`;
     output.note(`Replace CLUSTER with the cluster's name, as given to the other nodes${wrong}`);
   }
 }
 
-/**
- * The command that starts a member after `member add`. As everywhere, its public port is its peer port - 1. An address
- * that other machines can reach needs --insecure, like the rest of the cluster.
- */
+export async function token(context: CommandContext, id: bigint, options: TokenOptions): Promise<void> {
+  const directory = authorityOf(context, options, true);
+  const client = await context.client(options);
+  const { members } = await client.unary(cluster.memberList, {}, { signal: context.signal });
+  const peer = members.find((member) => member.id === id)?.peerUrls[0];
+  if (directory === undefined || peer === undefined)
+    throw new CliFailure("notFound", `Cannot create a token: there is no member ${formatId(id)}`, {
+      next: hint("member list"),
+    });
+  const created = await tokenFor(context, directory, { id, peer }, options);
+  context.output.record(created);
+  context.output.line(created.token);
+  context.output.note(
+    `Start the node with it in ALTHING_JOIN_TOKEN. It works once, until ${showTime(created.expiresAtMs)}`,
+  );
+}
+
+/** The directory of the profile, if it has the CA's key. */
+function authorityOf(
+  { env }: CommandContext,
+  options: ClientOptions,
+  isRequired: boolean,
+): ClusterDirectory | undefined {
+  const { profile } = resolveEndpoints(options, env, process.cwd());
+  const directory = profile && new ClusterDirectory(profile.directory);
+  if (directory?.hasAuthority === true) {
+    directory.authority(); // an unusable key fails before the cluster is changed
+    return directory;
+  }
+  if (!isRequired) return undefined;
+  const next = `use --profile with the profile of ${hint("init")}`;
+  throw new CliFailure("usage", `Cannot create a join token: it requires the CA's ${CA_KEY_FILE}`, { next });
+}
+
+async function tokenFor(
+  context: CommandContext,
+  directory: ClusterDirectory,
+  { id, peer }: { readonly id: bigint; readonly peer: string },
+  options: TokenOptions,
+): ReturnType<typeof createJoinToken> {
+  const hosts = [parseAddress(peer.replace(/^https?:\/\//, "")).host, ...(options.altNames ?? [])];
+  const client = await apiClient(context, options);
+  return await createJoinToken(client, directory, { node: Number(id), hosts, ttlMs: options.expiresIn ?? TOKEN_MS });
+}
+
+/** The command that starts a member after `member add`. As everywhere, its public port is its peer port - 1. */
 export function joinCommand(member: {
   readonly id: bigint;
   readonly name: string;
@@ -83,6 +151,8 @@ export function joinCommand(member: {
   /** Absent or empty: the default. Other servers report none. */
   readonly consensus?: string;
   readonly acceptor?: boolean;
+  /** How it gets a certificate. `none`: the cluster serves clients without TLS. */
+  readonly security: "token" | "certificate" | "none";
 }): string {
   const id = BigInt.asUintN(64, member.id).toString(); // decimal, as --id expects it
   const peer = member.peer.replace(/^https?:\/\//, "");
@@ -100,7 +170,8 @@ export function joinCommand(member: {
     `--dir ${shellWord(member.dir)}`,
     `--listen ${shellWord(listen)}`,
     `--peer-listen ${shellWord(peer)}`,
-    ...(isLoopback(host) ? [] : ["--insecure"]),
+    ...(member.security === "token" || isLoopback(host) ? [] : ["--certs-dir CERTS"]),
+    ...(member.security !== "none" || isLoopback(host) ? [] : ["--insecure"]),
   ].join(" ");
 }
 

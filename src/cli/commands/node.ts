@@ -9,7 +9,6 @@ import { notifySystemd, startWatchdog } from "../../host/sd-notify.ts";
 import type { JobHost } from "../../jobs/cluster/job-host.ts";
 import { RUNS_DIRECTORY, WORK_DIRECTORY } from "../../node/jobs/job-directories.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import {
   completeSettings,
   configFromEnvironment,
@@ -34,7 +33,6 @@ interface NodeFlags extends GlobalOptions {
   readonly id?: number;
   readonly name?: string;
   readonly cluster?: string;
-  readonly clusterSecretFile?: string;
   readonly dir?: string;
   readonly listen?: string;
   readonly peerListen?: string;
@@ -46,6 +44,11 @@ interface NodeFlags extends GlobalOptions {
   readonly quorums?: string;
   readonly acceptor?: boolean;
   readonly logLevel?: string;
+  readonly certsDir?: string;
+  readonly publicCertFile?: string;
+  readonly publicKeyFile?: string;
+  readonly clientCaFile?: string;
+  readonly localTls?: boolean;
   readonly insecure?: boolean;
   readonly domains?: readonly string[];
   readonly trustedProxies?: readonly string[];
@@ -60,7 +63,8 @@ export async function node(context: CommandContext, flags: NodeFlags): Promise<E
   const emit = (event: NodeEvent): void => output.record({ ...event });
   try {
     const settings = await settingsOf(flags, context.env, (text) => output.note(text));
-    return await serve(context, settings, flags.exitWithParent === true, emit);
+    if (settings.joinToken !== undefined) await (await import("../certs/join.ts")).fetchCertificates(context, settings);
+    return await serve(context, settings, flags, emit);
   } catch (error) {
     const failure: CliFailure = toFailure(error);
     emit({
@@ -79,7 +83,8 @@ export async function settingsOf(
   env: Readonly<Record<string, string | undefined>>,
   warn: (text: string) => void,
 ): Promise<NodeSettings> {
-  const { config: fileFlag, json: _json, quiet: _quiet, exitWithParent: _parent, initialCluster, ...plain } = flags;
+  const { config: fileFlag, json: _json, quiet: _quiet, initialCluster, ...others } = flags;
+  const { exitWithParent: _parent, localTls: _tls, ...plain } = others;
   const fromFlags = parseNodeConfig(
     {
       ...plain,
@@ -98,16 +103,13 @@ export async function settingsOf(
     fromEnvironment.config,
     ...(file === undefined ? [] : [await readConfigFile(file)]),
   ];
-  const settings = completeSettings(layers);
-  const { clusterSecretFile: secret } = settings;
-  if (secret === undefined) return settings;
-  return { ...settings, node: { ...settings.node, clusterSecret: await readClusterSecret(secret) } };
+  return completeSettings(layers);
 }
 
 async function serve(
   context: CommandContext,
   settings: NodeSettings,
-  exitWithParent: boolean,
+  { exitWithParent = false, localTls = false }: NodeFlags,
   emit: (event: NodeEvent) => void,
 ): Promise<ExitName> {
   const isTerminal = process.stderr.isTTY;
@@ -118,6 +120,7 @@ async function serve(
     const { openServer } = await import("../server.ts");
     const request = (action: NodeAction, id: number): void => emit({ event: "action-requested", action, node: id });
     const { server, log } = await openServer(settings, {
+      localTls,
       onLeader: (leader, term) => emit({ event: "leader-changed", leader, term }),
       ...(exitWithParent ? { dev: new SupervisorLink(process.stdin, request) } : {}),
     });

@@ -20,7 +20,6 @@ import type { KeyRange } from "../../keyspace/key-range.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { keyToJson } from "../../protocols/api/keys-json.ts";
-import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import { StagingDirectory } from "../backup/staging-directory.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { CliFailure, toFailure } from "../failure.ts";
@@ -33,7 +32,6 @@ import type { Column } from "../table.ts";
 interface RecoverOptions extends GlobalOptions {
   readonly dir?: string;
   readonly cluster?: string;
-  readonly clusterSecretFile?: string;
   readonly force?: boolean;
 }
 
@@ -49,8 +47,6 @@ const columns: readonly Column[] = [
 export async function recover(context: CommandContext, name: string, options: RecoverOptions): Promise<void> {
   const { output } = context;
   const from = path.resolve(name);
-  const secret =
-    options.clusterSecretFile === undefined ? undefined : await readClusterSecret(options.clusterSecretFile);
   await requireNode(from, name);
   const to = options.dir === undefined ? undefined : path.resolve(options.dir);
   if (to !== undefined) {
@@ -77,7 +73,7 @@ export async function recover(context: CommandContext, name: string, options: Re
         next: "review the list above, then add --force to continue without them; nothing was changed",
       });
     }
-    const recovered = await writeDataDirectory(context, { survivor, from, to, cluster, secret, ports });
+    const recovered = await writeDataDirectory(context, { survivor, from, to, cluster, ports });
     output.record({
       ...planOf(from, survivor),
       dir: to,
@@ -111,13 +107,12 @@ interface RecoveryOptions {
   readonly from: string;
   readonly to: string;
   readonly cluster: string;
-  readonly secret: Uint8Array | undefined;
   readonly ports: Parameters<typeof recoverNode>[1]["ports"];
 }
 
 async function writeDataDirectory(
   { output, signal }: CommandContext,
-  { survivor, from, to, cluster, secret, ports }: RecoveryOptions,
+  { survivor, from, to, cluster, ports }: RecoveryOptions,
 ): Promise<RecoveredNode> {
   await makeDirectory(path.dirname(to), { mode: 0o777 });
   const staging = await StagingDirectory.open(to);
@@ -128,7 +123,6 @@ async function writeDataDirectory(
     const recovered = await recoverNode(survivor, {
       directory: path.join(staging.path, directory),
       cluster,
-      secret,
       ports,
       signal,
       onProgress: (step, keys) =>
@@ -270,7 +264,7 @@ function printStartCommands(
     ...(listen === undefined ? [] : [`--listen ${shellWord(listen)}`]),
     `--peer-listen ${shellWord(address)}`,
     ...(identity.consensus === nodeDefaults.consensus ? [] : [`--consensus ${identity.consensus}`]),
-    ...(isOpen ? ["--insecure"] : []),
+    ...(isOpen ? ["--certs-dir CERTS"] : []),
   ];
   output.note(`The keyspace has ${plural(recovered.keyspace.keys, "key")}, ${showBytes(recovered.keyspace.bytes)}`);
   output.note(`Start it, or set "dir" in the node's configuration file: ${hint(`node ${flags.join(" ")}`)}`);

@@ -215,9 +215,11 @@ function printStartCommands({ output }: CommandContext, directory: string, targe
   output.note("Move each directory to its machine, then start its node:");
   const first = target.members.map(({ id, address }) => `${id}=${address}`).join(",");
   for (const { id, address, clientUrls, dir } of target.members) {
-    const listen = clientUrls[0]?.replace("http://", "") ?? "";
-    const insecureFlag =
-      isLoopback(parseAddress(listen).host) && isLoopback(parseAddress(address).host) ? "" : " --insecure";
+    const listen = clientUrls[0]?.replace(/^https?:\/\//, "") ?? "";
+    const certsFlag =
+      isLoopback(parseAddress(listen).host) && isLoopback(parseAddress(address).host)
+        ? ""
+        : ` --certs-dir NODE-${id}-CERTS`;
     const flags = [
       `--id ${id}`,
       `--cluster ${shellWord(target.cluster)}`,
@@ -227,6 +229,6 @@ function printStartCommands({ output }: CommandContext, directory: string, targe
       `--initial-cluster ${shellWord(first)}`,
       ...(target.consensus === nodeDefaults.consensus ? [] : [`--consensus ${target.consensus}`]),
     ];
-    output.note(`  ${hint(`node ${flags.join(" ")}`)}${insecureFlag}`);
+    output.note(`  ${hint(`node ${flags.join(" ")}`)}${certsFlag}`);
   }
 }

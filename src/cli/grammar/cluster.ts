@@ -1,6 +1,6 @@
 /** The grammar of the administrative commands `status`, `doctor` and `member`. */
 import type { Command } from "commander";
-import { hexId, integerIn } from "../parse.ts";
+import { commaList, duration, hexId, integerIn } from "../parse.ts";
 import { clientCommand, common, group, oneShot } from "./command.ts";
 
 export function defineStatus(program: Command): void {
@@ -22,13 +22,19 @@ export function defineDoctor(program: Command): void {
     .action(oneShot(async () => (await import("../commands/doctor.ts")).doctor));
 }
 
+function withToken(command: Command): Command {
+  return command
+    .option("--alt-names <list>", "further host names or addresses for the node's certificate", commaList)
+    .option("--expires-in <duration>", "how long the join token is valid (default: 1h)", duration);
+}
+
 export function defineMember(program: Command): void {
   const member = group(program, "member", "list and change the members of a cluster");
   clientCommand(member.command("list"))
     .description("list the members")
     .action(oneShot(async () => (await import("../commands/member.ts")).list));
-  clientCommand(member.command("add"))
-    .description("add a member; then start its node with --join")
+  withToken(clientCommand(member.command("add")))
+    .description("add a member, and print the command that starts it")
     .argument("<name>", "the new node's name")
     .requiredOption("--peer <address>", "host:port of the new node's peer port")
     .option("--learner", "add it as a non-voting member; `member promote` makes it a voter")
@@ -36,6 +42,10 @@ export function defineMember(program: Command): void {
     .option("--quorums <spec>", "with Paxos: the quorums after this change, for example sizes:3,2")
     .option("--cluster <name>", "the cluster's name, for the start command that is printed (default: althing)")
     .action(oneShot(async () => (await import("../commands/member.ts")).add));
+  withToken(clientCommand(member.command("token")))
+    .description("create a new one-time join token for a member that has no certificate")
+    .argument("<id>", "the member's id, as `member list` prints it", hexId)
+    .action(oneShot(async () => (await import("../commands/member.ts")).token));
   clientCommand(member.command("promote"))
     .description("promote a learner to a voter")
     .argument("<id>", "the member's id, as `member list` prints it", hexId)

@@ -1,7 +1,9 @@
 /** Reads a node's Althing version and data sizes from its JSON API. The etcd API reports only etcd's share of both. */
+
 import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
+import type { TlsReport } from "../../client/health/tls-advice.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import type { QueryOptions } from "./query-members.ts";
 
@@ -11,9 +13,15 @@ export interface NodeDetails {
   readonly rowBytes: number;
   /** The node's replicas of file contents. */
   readonly fileBytes: number;
+  readonly tls?: TlsReport | undefined;
 }
 
-const schema = v.object({ version: v.string(), rowBytes: v.number(), fileBytes: v.number() });
+const tls = v.object({
+  insecure: v.boolean(),
+  certificates: v.array(v.object({ use: v.string(), file: v.string(), expiresAtMs: v.number() })),
+  reloadError: v.optional(v.string()),
+});
+const schema = v.object({ version: v.string(), rowBytes: v.number(), fileBytes: v.number(), tls: v.optional(tls) });
 
 /** Undefined if the member is unreachable, or is an etcd server. */
 export async function nodeDetails(report: MemberReport, options: QueryOptions): Promise<NodeDetails | undefined> {

@@ -68,7 +68,7 @@ describe("judge() advises by what a member reports", () => {
       "belongs to another cluster",
     ],
     ["no-majority", "no majority: nodes 1 and 3 are unreachable", "peer ports of those nodes"],
-    ["secret-mismatch", "node 4 received a different secret", "same --cluster-secret-file"],
+    ["certificate", "a peer that claims to be node 4 has no certificate", "--certs-dir"],
     [
       "bootstrap-pending",
       "a new cluster starts when all its initial members have connected, and node 3 did not respond yet",

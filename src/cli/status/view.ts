@@ -124,6 +124,7 @@ export function reportJson(
           consensus: engineOf(report),
           ...(status.quorums === "" ? {} : { quorums: status.quorums }),
           size: sizeOf(report, details),
+          tls: details?.tls,
           revision: status.header?.revision ?? 0,
           term: status.raftTerm,
           appliedIndex: status.raftAppliedIndex,

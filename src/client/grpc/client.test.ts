@@ -128,8 +128,8 @@ describe("one endpoint", () => {
   });
 
   test("the port for other nodes says that it is not for clients", async () => {
-    const listener = await new NodeNetwork().listen("127.0.0.1:0", (connection) => {
-      connection.onFrame = () => undefined;
+    const listener = await new NodeNetwork().listen("127.0.0.1:0", (connection) => connection.close(), {
+      as: { cluster: "althing", nodeId: 1 },
     });
     closers.push(() => void listener.close());
     const failure = await failureOf(connect(`http://${listener.address}`).unary(read, "x", { timeoutMs: 20_000 }));

@@ -146,8 +146,8 @@ function remedyFor(code: string, remove: string): string {
       return "restart the mismatched node with the cluster's consensus engine and an empty data directory";
     case "foreign-cluster":
       return "stop the node whose data directory belongs to another cluster";
-    case "secret-mismatch":
-      return "start every node with the same --cluster-secret-file, or stop the node that does not belong here";
+    case "certificate":
+      return "give each node its own certificate from the cluster's CA (--certs-dir), or stop the node that does not belong here";
     case "bootstrap-pending":
       return "start every node of --initial-cluster, and check that they can reach each other's peer ports";
     default:

@@ -14,8 +14,6 @@ import {
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { StreamKind } from "../streams/peer-streams.ts";
 import { enrolled } from "../testing/test-enrolment.ts";
-import { IDENTITY_BYTES } from "./cluster-key.ts";
-import { COOKIE_BYTES, NONCE_BYTES } from "./hello.ts";
 import { CallService, PeerCalls } from "./node-calls.ts";
 import { Peers } from "./peers.ts";
 
@@ -117,28 +115,6 @@ test("bulk/same-process: a process without a usual connection gets no bulk conne
   void one.ask("first");
   await world.clock.advance(10);
   expect([world.connection(1).isOpen, two.peers.bulk.linksOf(ONE)]).toEqual([false, undefined]);
-});
-
-test("handshake/proof-before-frames: no attacker on the path can turn a bulk connection into a usual one", async () => {
-  const world = new World();
-  const [one] = await world.pair();
-  world.connection(1).close();
-  await world.clock.advance(1_000);
-  const dial = world.network.dial.bind(world.network);
-  world.network.dial = async (address) => {
-    const connection = await dial(address);
-    const send = connection.send.bind(connection);
-    connection.send = (hello) => {
-      connection.send = send;
-      const flags = hello.length - COOKIE_BYTES - NONCE_BYTES - IDENTITY_BYTES - 1;
-      expect(hello[flags]).toBeGreaterThanOrEqual(4);
-      send(hello.map((byte, i) => (i === flags ? byte ^ 4 : byte)));
-    };
-    return connection;
-  };
-  await one.ask("second");
-  await world.clock.advance(10);
-  expect([world.connection(2).isOpen, world.connection(0).isOpen, world.lost]).toEqual([false, true, []]);
 });
 
 test.each(["breaks", "falls silent"])(

@@ -3,7 +3,8 @@
  *
  * The identity says which cluster a data directory belongs to, and is public. A name cannot serve this purpose, because
  * two clusters may share one: the clusters of two identically configured machines, or a cluster and its replacement.
- * The secret proves that a node is a member (`handshake.ts`). It is never logged.
+ * The secret encrypts stored credentials. It is never logged, and is sent only to a member that has authenticated with
+ * its certificate (`enrolment.ts`).
  */
 import { BytesError, hexOf } from "../../base/bytes.ts";
 import type { Random } from "../../ports/random.ts";
@@ -15,18 +16,10 @@ export interface ClusterKey {
 
 export const IDENTITY_BYTES = 16;
 export const SECRET_BYTES = 32;
-export const PROOF_BYTES = 32;
 
-/** Generates the key of a new cluster. `secret`: the one that the operator chose. */
-export function generateClusterKey(random: Random, secret: Uint8Array = random.bytes(SECRET_BYTES)): ClusterKey {
-  return { identity: random.bytes(IDENTITY_BYTES), secret };
-}
-
-/** Compares in constant time, so that an attacker cannot guess a proof byte by byte. */
-export function isSameProof(a: Uint8Array, b: Uint8Array): boolean {
-  let difference = a.length ^ b.length;
-  for (let i = 0; i < a.length; i++) difference |= (a[i] as number) ^ (b[i] ?? 0); // in range by the loop bound
-  return difference === 0;
+/** Generates the key of a new cluster. */
+export function generateClusterKey(random: Random): ClusterKey {
+  return { identity: random.bytes(IDENTITY_BYTES), secret: random.bytes(SECRET_BYTES) };
 }
 
 /** Throws `BytesError` unless the string encodes exactly `length` bytes in hexadecimal. */

@@ -5,6 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { equalBytes } from "../../base/bytes.ts";
 import { groupId, incarnation, nodeId } from "../../base/ids.ts";
+import type { Network } from "../../ports/network.ts";
 import {
   type FakeConnection,
   FakeNetwork,
@@ -16,6 +17,7 @@ import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { ClusterKey } from "./cluster-key.ts";
 import { encodePeerFrame } from "./frames.ts";
 import { encodeHello } from "./hello.ts";
+import { encodeInvite, encodeWelcome } from "./invitation-frames.ts";
 import { Peers } from "./peers.ts";
 
 const GROUP = groupId(1);
@@ -29,7 +31,8 @@ interface StartOptions {
   readonly directory?: Directory;
   /** Default: the three founders. */
   readonly members?: readonly number[];
-  readonly secret?: Uint8Array;
+  /** The id in its certificate. Default: its own. */
+  readonly certifiedAs?: number;
   readonly isFounder?: boolean;
 }
 
@@ -42,7 +45,12 @@ class World {
   #seed = 1;
 
   async start(id: number, options: StartOptions = {}): Promise<Peers> {
-    const { clock, network, observer, delivered } = this;
+    const { clock, observer, delivered } = this;
+    const as = { cluster: "", nodeId: options.certifiedAs ?? id };
+    const network: Network = {
+      listen: (address, onConnection) => this.network.listen(address, onConnection, { as }),
+      dial: (address) => this.network.dial(address, { as }),
+    };
     const { directory = {}, members = [1, 2, 3], isFounder = true } = options;
     const ports = { clock, network, observer, kernels: fakeKernels, random: fakeRandom(this.#seed++) };
     const peers = new Peers(ports, {
@@ -52,7 +60,6 @@ class World {
       consensus: "raft",
       enrolment: {
         key: directory.key,
-        configuredSecret: options.secret,
         hasJoined: directory.hasJoined === true,
         isFounder,
         keep: async (key) => {
@@ -225,49 +232,39 @@ describe("a node that joins", () => {
   });
 });
 
-describe("with a secret that the operators told the nodes (enrolment/dialled-only)", () => {
-  const secret = new Uint8Array(32).fill(5);
+describe("enrolment/certified-only", () => {
+  const key: ClusterKey = { identity: new Uint8Array(16).fill(7), secret: new Uint8Array(32).fill(8) };
 
-  test("a cluster is founded with it, and it is never sent", async () => {
+  test("a node that takes over the address of a new member gets no key", async () => {
     const world = new World();
-    const directories: Directory[] = [{}, {}, {}];
-    const nodes = [];
-    for (const [i, directory] of directories.entries()) nodes.push(await world.start(i + 1, { directory, secret }));
+    const one = await world.start(1, { directory: { key }, members: [1, 2] });
+    // The real node 2 reports that it has no key, and then another node responds at its address.
+    const self = { clusterId: 9, nodeId: nodeId(2), incarnation: incarnation(200), consensus: "raft" } as const;
+    const real = await world.network.dial("n1", { as: { cluster: "", nodeId: 2 } });
+    const directory: Directory = {};
+    await world.start(2, { directory, members: [], isFounder: false, certifiedAs: 3 });
+    const part = { identity: undefined, hasMembers: false, cookie: new Uint8Array(16) };
+    real.send(encodeHello(self, { id: nodeId(1), knownAs: 0, bootId: 5 }, part));
     await world.clock.advance(3_000);
-    expect(await world.talk(nodes, [1, 2, 3])).toEqual(everyPair);
-    expect(directories.every(({ key }) => equalBytes(key?.secret ?? new Uint8Array(0), secret))).toBe(true);
-    const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
-    const sent = world.network.dialled.flatMap(({ connection }) => [
-      ...connection.sent,
-      ...(connection.other?.sent ?? []),
-    ]);
-    expect(sent.length).toBeGreaterThan(10);
-    expect(sent.filter((frame) => text(frame).includes(text(secret)))).toEqual([]);
+    expect(directory).toEqual({});
+    const why = "a peer that claims to be node 2 has the certificate of node 3";
+    expect(one.rejections).toContainEqual({ code: "certificate", why });
   });
 
   test.each([
-    ["another secret", new Uint8Array(32).fill(6)],
-    ["none", undefined],
-  ])("a node with %s is no founder", async (_, other) => {
+    [{ cluster: "", nodeId: 1 }, { key }],
+    [{ cluster: "other", nodeId: 1 }, {}],
+    [{ cluster: "", nodeId: 3 }, {}],
+  ])("a node that waits to be added is offered a key by %j", async (as, expected) => {
     const world = new World();
-    const directories: Directory[] = [{}, {}, {}];
-    const nodes = [];
-    for (const [i, directory] of directories.entries()) {
-      const told = i === 2 ? other : secret;
-      nodes.push(await world.start(i + 1, { directory, ...(told === undefined ? {} : { secret: told }) }));
-    }
-    await world.clock.advance(20_000);
-    expect(directories).toEqual([{}, {}, {}]);
-    expect(nodes[0]?.rejections).toContainEqual({
-      code: "secret-mismatch",
-      why: expect.stringMatching(/node 3 (received a different|has not received the cluster's) secret/),
-    });
-    expect(nodes[2]?.rejections).toContainEqual({
-      code: "secret-mismatch",
-      why: expect.stringMatching(
-        /node \d sends us no key: node 3 (received a different|has not received the cluster's) secret/,
-      ),
-    });
+    const directory: Directory = {};
+    await world.start(2, { directory, members: [], isFounder: false });
+    const connection = await world.network.dial("n2", { as });
+    const ids = { clusterId: 9, from: nodeId(1), to: nodeId(2) };
+    connection.send(encodeInvite({ ...ids, identity: key.identity, cookie: new Uint8Array(16) }));
+    connection.send(encodeWelcome(key));
+    await world.clock.advance(10);
+    expect(directory).toEqual(expected);
   });
 });
 
@@ -297,20 +294,19 @@ describe("a stranger", () => {
     return last.connection;
   };
 
-  test("with a wrong secret is rejected on both sides, with the reason", async () => {
+  test("with the certificate of another node is rejected on both sides, with the reason", async () => {
     const world = await members();
-    const wrong = { ...key, secret: new Uint8Array(32).fill(9) };
-    const three = await world.start(3, { directory: { key: wrong }, members: [1, 3] });
+    const three = await world.start(3, { directory: { key }, members: [1, 3], certifiedAs: 2 });
     await world.clock.advance(3_000);
     expect(await world.talk([three], [1])).toEqual([]);
-    const reasons = world.observer.of("peer-rejected").map(({ why }) => why);
-    expect(reasons).toEqual([
-      "node 1 does not know the cluster's secret; node 3 at n3 has called n1",
-      "the peer rejected the connection: node 1 does not know the cluster's secret",
+    const why = "a peer that claims to be node 3 has the certificate of node 2";
+    expect(world.observer.of("peer-rejected").map((event) => event["why"])).toEqual([
+      why,
+      `the peer rejected the connection: ${why}; node 3 at n3 has called n1`,
     ]);
   });
 
-  test("that replays a whole handshake of a member is rejected, and the member stays connected (handshake/proof-before-frames)", async () => {
+  test("that replays a member's frames gets none through, and the member stays connected (handshake/certified-id)", async () => {
     const world = await members();
     const recorded = world.network.dialled.find(({ address }) => address === "n1")?.connection.sent ?? [];
     expect(recorded.length).toBeGreaterThan(1);
@@ -321,23 +317,8 @@ describe("a stranger", () => {
     expect(world.delivered).toEqual([]);
     expect(connection.isOpen).toBe(false);
     expect(world.observer.of("peer-rejected").map(({ why }) => why)).toEqual([
-      "node 2 does not know the cluster's secret",
+      "a peer that claims to be node 2 has no certificate",
     ]);
-    expect(world.observer.of("peer-lost")).toEqual([]);
-  });
-
-  test("that knows all but the secret gets no frame through (handshake/proof-before-frames)", async () => {
-    const world = await members();
-    const self = { clusterId: 9, nodeId: nodeId(2), incarnation: incarnation(200), consensus: "raft" } as const;
-    const part = { identity: key.identity, hasMembers: true };
-    const [nonce, cookie] = [new Uint8Array(16), new Uint8Array(16)];
-    for (const membership of [part, { ...part, identity: undefined }]) {
-      const connection = await dial(world);
-      connection.send(encodeHello(self, { id: nodeId(1), knownAs: 0, bootId: 5 }, { ...membership, nonce, cookie }));
-      connection.send(encodePeerFrame(GROUP, { type: "member-query" }));
-      await world.clock.advance(10);
-    }
-    expect(world.delivered).toEqual([]);
     expect(world.observer.of("peer-lost")).toEqual([]);
   });
 
@@ -348,18 +329,5 @@ describe("a stranger", () => {
     await world.clock.advance(1);
     expect(connection.isOpen).toBe(false);
     expect(world.observer.of("peer-rejected")).toEqual([]); // it was not read
-  });
-
-  test("with 1,000 silent connections does not keep a member out (handshake/evict-oldest-silent)", async () => {
-    const world = await members();
-    const silent = [];
-    for (let i = 0; i < 1_000; i++) silent.push(await dial(world));
-    await world.clock.advance(1);
-    expect(silent.filter(({ isOpen }) => isOpen).length).toBeLessThanOrEqual(64);
-    const again = await world.start(2, { directory: { key }, members: [1, 2] });
-    await world.clock.advance(50);
-    expect(await world.talk([again], [1])).toEqual(["2>1"]);
-    await world.clock.advance(2_000);
-    expect(silent.filter(({ isOpen }) => isOpen)).toEqual([]);
   });
 });

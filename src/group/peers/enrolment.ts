@@ -3,10 +3,12 @@
  * Owns    generating the key, sending it to members that have none, receiving it.
  * Leaves  storing it to the caller; membership to `peers.ts`, which queries the groups; using it to `handshake.ts`.
  *
+ * enrolment/certified-only. A member sends the key only to a node whose certificate names a member. A node accepts it
+ *     only from a node with a certificate for this cluster.
  * enrolment/dialled-only. A member sends the key only on a connection that it dialled itself, to the address in the
  *     configuration. A node with a member list accepts the key only from a member that it has dialled at the listed
- *     address: the cookie that it sent there must come back. If the operators configured a secret on the nodes, both
- *     sides must prove it, and it is never sent.
+ *     address: the cookie that it sent there must come back. So two clusters with the same name and CA do not mix when
+ *     one reuses an address of the other.
  * enrolment/one-key. A cluster gets its key once. Only the member with the lowest id generates it, and only while every
  *     other member is on hold: it has no key and accepts none from any other node.
  *
@@ -18,20 +20,21 @@
  *   3. Node 3 returns. It has the key, and invites the other two to their original cluster.
  */
 
-import { BytesError, concatBytes, equalBytes } from "../../base/bytes.ts";
+import { BytesError, equalBytes } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Connection } from "../../ports/network.ts";
 import type { Ports } from "../../ports/ports.ts";
-import { type ClusterKey, generateClusterKey, isSameProof, shortIdentity } from "./cluster-key.ts";
+import { type ClusterKey, generateClusterKey, shortIdentity } from "./cluster-key.ts";
 import type { PeerMembership } from "./handshake.ts";
 import {
   COOKIE_BYTES,
+  certificateMismatch,
   encodeRejection,
   type HandshakeIdentity,
+  identityOf,
   type MembershipPart,
-  NONCE_BYTES,
   type RejectionCode,
   readRejection,
 } from "./hello.ts";
@@ -49,13 +52,11 @@ import {
 export interface EnrolmentOptions {
   /** Undefined: the data directory has no key. */
   readonly key: ClusterKey | undefined;
-  /** The secret that the operators configured on every node of the cluster, if any. */
-  readonly configuredSecret?: Uint8Array | undefined;
   /** The node has seen a committed entry. A single voter can commit one before its key is durable. */
   readonly hasJoined: boolean;
   /** The settings name the node as an initial member of a new cluster. */
   readonly isFounder: boolean;
-  /** Makes the key durable. No proof uses it before that. */
+  /** Makes the key durable. No hello names it before that. */
   readonly keep: (key: ClusterKey) => Promise<void>;
 }
 
@@ -79,21 +80,17 @@ interface Invitation {
   readonly to: NodeId;
   readonly invite: Invite;
   connection: Connection | undefined;
-  /** The response, once the node is on hold. */
-  held: Uint8Array | undefined;
-  /** The peer has proven the operator-configured secret. */
-  isProven: boolean;
+  /** The node has responded that it is on hold. */
+  isHeld: boolean;
   timeout: Timer | undefined;
 }
 
 const DIAL_MS = 1_000;
 const RESPONSE_TIMEOUT_MS = 2_000;
 const RETRY_MS = 500;
-/** Bounded, because unauthenticated peers can report a missing key under any id. */
+/** Bounded, because nodes that are no members report a missing key too. */
 const LACKING_MAX = 256;
 const BUSY = "another node is giving it a key";
-const HELD = Uint8Array.of(3);
-const WELCOMES = Uint8Array.of(4);
 
 export class Enrolment implements PeerMembership {
   readonly #ports: Pick<Ports, "clock" | "network" | "random" | "kernels" | "observer">;
@@ -204,24 +201,28 @@ export class Enrolment implements PeerMembership {
   }
 
   #invite(to: NodeId, address: string): void {
-    const { clock, network, random } = this.#ports;
+    const { clock, network } = this.#ports;
     const { clusterId, nodeId: from } = this.#self;
     const cookie = this.#lacking.get(to) ?? new Uint8Array(COOKIE_BYTES);
     const identity = this.#key?.identity;
-    const invite: Invite = { clusterId, from, to, identity, nonce: random.bytes(NONCE_BYTES), cookie };
+    const invite: Invite = { clusterId, from, to, identity, cookie };
     const invitation: Invitation = {
       to,
       invite,
       connection: undefined,
-      held: undefined,
-      isProven: false,
+      isHeld: false,
       timeout: undefined,
     };
     this.#invitations.set(to, invitation);
-    network.dial(address, { signal: this.#abort.signal, timeoutMs: DIAL_MS }).then(
+    network.dial(address, { as: identityOf(this.#self), signal: this.#abort.signal, timeoutMs: DIAL_MS }).then(
       (connection) => {
         if (this.#closed) return connection.close();
         invitation.connection = connection;
+        const mismatch = certificateMismatch(connection.certified, to, this.#self); // enrolment/certified-only
+        if (mismatch !== undefined) {
+          this.#port.failed(mismatch, "certificate");
+          return this.#end(invitation);
+        }
         invitation.timeout = clock.timer(RESPONSE_TIMEOUT_MS, () => this.#end(invitation));
         connection.onFrame = (frame) => this.#guard(connection, () => this.#onResponse(invitation, frame));
         connection.onClose = () => this.#end(invitation);
@@ -248,7 +249,7 @@ export class Enrolment implements PeerMembership {
   }
 
   #onResponse(invitation: Invitation, frame: Uint8Array): void {
-    const { to, invite } = invitation;
+    const { to } = invitation;
     const rejection = readRejection(frame);
     if (rejection !== undefined) {
       // It gets one, so nothing is wrong
@@ -256,54 +257,30 @@ export class Enrolment implements PeerMembership {
         this.#port.failed(`node ${to} accepts no key from us: ${rejection.why}`, rejection.code);
       return this.#end(invitation);
     }
-    if (invitation.held !== undefined) return;
+    if (invitation.isHeld) return;
     const response = readInviteResponse(frame);
     if (response.type === "keyed") {
       this.#lacking.delete(to);
       return this.#end(invitation);
     }
-    const secret = this.#options.configuredSecret ?? this.#key?.secret;
-    if (response.proof !== undefined) {
-      const body = concatBytes([encodeInvite(invite), response.nonce]);
-      if (secret === undefined || !isSameProof(this.#proof(secret, HELD, body), response.proof)) {
-        return this.#rejectSecret(invitation, `node ${to} received a different secret`);
-      }
-      invitation.isProven = true;
-    } else if (this.#options.configuredSecret !== undefined) {
-      // enrolment/dialled-only
-      return this.#rejectSecret(invitation, `node ${to} has not received the cluster's secret`);
-    }
-    invitation.held = frame.slice();
-    if (this.#key !== undefined) return this.#welcome(invitation, this.#key);
+    invitation.isHeld = true;
+    if (this.#key !== undefined) return invitation.connection?.send(encodeWelcome(this.#key));
     const members = this.#port.members();
     if (
       !this.#isStoring &&
       this.#mayGenerate() &&
-      members.every(({ id }) => this.#invitations.get(id)?.held !== undefined)
+      members.every(({ id }) => this.#invitations.get(id)?.isHeld === true)
     )
       this.#generate();
   }
 
-  #rejectSecret(invitation: Invitation, why: string): void {
-    invitation.connection?.send(encodeRejection(why, "secret-mismatch"));
-    this.#port.failed(why, "secret-mismatch");
-    this.#end(invitation);
-  }
-
-  #welcome({ connection, invite, held, isProven }: Invitation, key: ClusterKey): void {
-    const { identity, secret } = key;
-    if (!isProven) return connection?.send(encodeWelcome({ identity, secret, proof: undefined }));
-    const body = concatBytes([encodeInvite(invite), held ?? new Uint8Array(0), identity]);
-    connection?.send(encodeWelcome({ identity, secret: undefined, proof: this.#proof(secret, WELCOMES, body) }));
-  }
-
   #generate(): void {
-    this.#storeKey(generateClusterKey(this.#ports.random, this.#options.configuredSecret), () => {
+    this.#storeKey(generateClusterKey(this.#ports.random), () => {
       const { key } = this;
       if (key === undefined) return;
       this.#ports.observer.observe({ type: "cluster-founded", level: "info", cluster: shortIdentity(key.identity) });
       for (const invitation of this.#invitations.values()) {
-        if (invitation.held !== undefined) this.#welcome(invitation, key);
+        if (invitation.isHeld) invitation.connection?.send(encodeWelcome(key));
       }
     });
   }
@@ -318,42 +295,18 @@ export class Enrolment implements PeerMembership {
       connection.send(encodeInviteResponse({ type: "keyed", identity: key.identity }));
       return undefined;
     }
-    const why = this.#rejectionReason(invite);
+    // enrolment/certified-only
+    const why = this.#rejectionReason(invite) ?? certificateMismatch(connection.certified, invite.from, this.#self);
     if (why !== undefined) {
       connection.send(encodeRejection(why));
       return undefined;
     }
     this.#holding = connection;
-    const { configuredSecret } = this.#options;
-    const nonce = this.#ports.random.bytes(NONCE_BYTES);
-    const proof =
-      configuredSecret === undefined
-        ? undefined
-        : this.#proof(configuredSecret, HELD, concatBytes([encodeInvite(invite), nonce]));
-    const held = encodeInviteResponse({ type: "held", nonce, proof });
-    connection.send(held);
+    connection.send(encodeInviteResponse({ type: "held" }));
     return {
       receive: (bytes) => {
         if (this.#holding !== connection || this.#key !== undefined || this.#isStoring) return;
-        const rejection = readRejection(bytes);
-        if (rejection !== undefined) {
-          this.#port.failed(`node ${invite.from} sends us no key: ${rejection.why}`, rejection.code);
-          return connection.close();
-        }
-        const { identity, secret, proof: theirs } = readWelcome(bytes);
-        if (configuredSecret !== undefined) {
-          const expected = this.#proof(configuredSecret, WELCOMES, concatBytes([encodeInvite(invite), held, identity]));
-          if (theirs === undefined || !isSameProof(expected, theirs)) {
-            this.#port.failed(
-              `node ${invite.from} does not know the secret that this node received`,
-              "secret-mismatch",
-            );
-            return connection.close();
-          }
-          this.#storeKey({ identity: identity.slice(), secret: configuredSecret }, () => connection.close());
-        } else if (secret !== undefined) {
-          this.#storeKey({ identity: identity.slice(), secret: secret.slice() }, () => connection.close());
-        }
+        this.#storeKey(readWelcome(bytes), () => connection.close());
       },
       closed: () => {
         if (this.#holding === connection) this.#holding = undefined;
@@ -395,10 +348,6 @@ export class Enrolment implements PeerMembership {
         this.#scheduleRetry(true);
       },
     );
-  }
-
-  #proof(secret: Uint8Array, role: Uint8Array, body: Uint8Array): Uint8Array {
-    return this.#ports.kernels.hmacSha256(secret, concatBytes([role, body]));
   }
 
   /** An undecodable frame closes the connection, and has no other effect. */

@@ -1,13 +1,17 @@
 /** Single handshakes, step by step. `enrolment.test.ts` tests them between whole nodes. */
 import { expect, test } from "vitest";
 import { incarnation, nodeId } from "../../base/ids.ts";
-import { fakeKernels, fakeRandom } from "../../sim/testing/fake-ports.ts";
+import type { NodeIdentity } from "../../ports/network.ts";
 import type { ClusterKey } from "./cluster-key.ts";
 import { Handshake, type PeerMembership } from "./handshake.ts";
 
 const key: ClusterKey = { identity: new Uint8Array(16).fill(1), secret: new Uint8Array(32).fill(2) };
 
-function side(id: number, known: ClusterKey | undefined) {
+function side(
+  id: number,
+  known: ClusterKey | undefined,
+  certified: NodeIdentity | null = { cluster: "", nodeId: 3 - id },
+) {
   const membership: PeerMembership & { key: ClusterKey | undefined } = {
     key: known,
     hasMembers: true,
@@ -19,8 +23,7 @@ function side(id: number, known: ClusterKey | undefined) {
     self: { clusterId: 9, nodeId: nodeId(id), incarnation: incarnation(id * 100), consensus: "raft" },
     bootId: id,
     membership,
-    kernels: fakeKernels,
-    random: fakeRandom(id),
+    certified: certified ?? undefined,
     knownAs: () => 0,
     send: (frame) => void sent.push(frame),
   });
@@ -28,7 +31,7 @@ function side(id: number, known: ClusterKey | undefined) {
   return { handshake, membership, next, sent };
 }
 
-test("both sides are proven after three frames (handshake/proof-before-frames)", () => {
+test("both sides accept after three frames", () => {
   const [one, two] = [side(1, key), side(2, key)];
   one.handshake.begin(nodeId(2));
   expect(two.handshake.receive(one.next())).toBeUndefined();
@@ -36,12 +39,27 @@ test("both sides are proven after three frames (handshake/proof-before-frames)",
   expect(two.handshake.receive(one.next())).toMatchObject({ type: "accepted", process: { id: 1 } });
 });
 
-test("the acceptor's proof cannot be sent back as the dialler's (handshake/proof-before-frames)", () => {
-  const [one, two] = [side(1, key), side(2, key)];
+test.each([
+  [{ cluster: "", nodeId: 3 }, "has the certificate of node 3"],
+  [{ cluster: "other", nodeId: 1 }, "has a certificate of another cluster"],
+  [null, "has no certificate"],
+])("either side rejects a peer with the certificate %j (handshake/certified-id)", (certified, reason) => {
+  const rejection = { type: "rejected", code: "certificate", why: `a peer that claims to be node 1 ${reason}` };
+  const dialler = side(1, key);
+  dialler.handshake.begin(nodeId(2));
+  expect(side(2, key, certified).handshake.receive(dialler.next())).toEqual(rejection);
+
+  const [one, two] = [side(1, key), side(2, key, certified)];
+  two.handshake.begin(nodeId(1));
+  one.handshake.receive(two.next());
+  expect(two.handshake.receive(one.next())).toEqual(rejection);
+  expect(one.handshake.receive(two.next())).toMatchObject({ type: "rejected", code: "certificate" });
+});
+
+test("a certified node with the data of another cluster is rejected (handshake/same-cluster)", () => {
+  const [one, two] = [side(1, { ...key, identity: new Uint8Array(16) }), side(2, key)];
   one.handshake.begin(nodeId(2));
-  two.handshake.receive(one.next());
-  const echoed = two.next().subarray(-32);
-  expect(two.handshake.receive(Uint8Array.of(252, ...echoed))).toMatchObject({ type: "rejected" });
+  expect(two.handshake.receive(one.next())).toMatchObject({ type: "rejected", code: "foreign-cluster" });
 });
 
 test("a node that gets its key during the handshake begins again, and reports no failure", () => {

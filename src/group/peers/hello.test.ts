@@ -16,14 +16,13 @@ const toOne = { id: nodeId(1), knownAs: 100, bootId: 7 };
 const part = {
   identity: new Uint8Array(16).fill(1),
   hasMembers: true,
-  nonce: new Uint8Array(16).fill(2),
   cookie: new Uint8Array(16).fill(3),
 };
 
 describe("readHello()", () => {
   test("accepts a peer of the same cluster", () => {
     const process = { id: 2, incarnation: 200, bootId: 7, helloVersion: HELLO_VERSION, leaseMs: 0 };
-    const membership = { ...part, isBulk: false, proof: new Uint8Array(32) };
+    const membership = { ...part, isBulk: false };
     expect(readHello(encodeHello(two, toOne, part), one)).toEqual({ type: "hello", process, knownAs: 100, membership });
   });
 
@@ -37,7 +36,7 @@ describe("readHello()", () => {
   });
 
   test("throws BytesError for a hello without its membership part", () => {
-    expect(() => readHello(encodeHello(two, toOne, part).subarray(0, -2 - 3 * 16), one)).toThrow(BytesError);
+    expect(() => readHello(encodeHello(two, toOne, part).subarray(0, -2 - 2 * 16), one)).toThrow(BytesError);
   });
 
   test.each([

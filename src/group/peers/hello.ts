@@ -1,16 +1,17 @@
 /**
  * The hello: the first frame in each direction on a connection between two nodes, and the rejection that may follow.
  * Owns    the encoding, and the rejections that depend only on the two hellos.
- * Leaves  the proof of the secret to `handshake.ts`; which peers are accepted to `peers.ts`.
+ * Leaves  the order of the frames to `handshake.ts`; which peers are accepted to `peers.ts`.
  */
 import { ByteReader, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type Incarnation, incarnation, type NodeId, nodeId } from "../../base/ids.ts";
 import { type ConsensusEngine, consensusEngines } from "../../config/node-config.ts";
-import { IDENTITY_BYTES, PROOF_BYTES } from "./cluster-key.ts";
+import type { NodeIdentity } from "../../ports/network.ts";
+import { IDENTITY_BYTES } from "./cluster-key.ts";
 
 export interface HandshakeIdentity {
   readonly clusterId: number;
-  /** The cluster's name, for rejection messages. */
+  /** The cluster's name, for certificates and rejection messages. */
   readonly clusterName?: string;
   readonly nodeId: NodeId;
   readonly incarnation: Incarnation;
@@ -41,12 +42,8 @@ export interface MembershipPart {
   readonly hasMembers: boolean;
   /** The sender dialled this connection for bulk data. */
   readonly isBulk?: boolean;
-  /** Random, so that no two handshakes are alike. */
-  readonly nonce: Uint8Array;
   /** Proves that an invitation is from the node that was dialled (enrolment/dialled-only). Zeros in a response. */
   readonly cookie: Uint8Array;
-  /** The acceptor's proof; zeros in the dialler's hello, whose proof is a frame of its own. */
-  readonly proof: Uint8Array;
 }
 
 export interface Hello {
@@ -56,7 +53,7 @@ export interface Hello {
   readonly membership: MembershipPart;
 }
 
-const rejectionCodes = ["other", "foreign-cluster", "engine-mismatch", "secret-mismatch", "bootstrap-pending"] as const;
+const rejectionCodes = ["other", "foreign-cluster", "engine-mismatch", "certificate", "bootstrap-pending"] as const;
 
 export type RejectionCode = (typeof rejectionCodes)[number];
 
@@ -78,17 +75,15 @@ const VERSION = 2;
 export const HELLO_VERSION = 1;
 export const HELLO = 0;
 const REJECTED = 255;
-export const NONCE_BYTES = 16;
 export const COOKIE_BYTES = 16;
 /** A peer's self-description is logged, so it must be short and contain only plain characters. */
 const BOOTSTRAP_TEXT = /^[\w :,=/]{1,200}$/;
 const REASON_BYTES_MAX = 300;
 
-/** The proof comes last, so that it can cover everything before it. */
 export function encodeHello(
   self: HandshakeIdentity,
   to: { readonly id: NodeId; readonly knownAs: number; readonly bootId: number },
-  membership: Omit<MembershipPart, "proof">,
+  membership: MembershipPart,
 ): Uint8Array {
   const out = new ByteWriter(192).u8(HELLO).u32(MAGIC).u8(VERSION).u53(self.clusterId).varint(self.nodeId);
   out.u53(self.incarnation).varint(to.id).u53(to.bootId).u8(consensusEngines.indexOf(self.consensus));
@@ -96,12 +91,9 @@ export function encodeHello(
     .text(self.bootstrap?.() ?? "")
     .u53(to.knownAs)
     .varint(Math.floor(self.leaseMs ?? 0));
-  const { identity, hasMembers, isBulk = false, nonce, cookie } = membership;
+  const { identity, hasMembers, isBulk = false, cookie } = membership;
   out.u8(HELLO_VERSION).u8((identity === undefined ? 0 : 1) | (hasMembers ? 2 : 0) | (isBulk ? 4 : 0));
-  out
-    .raw(identity ?? new Uint8Array(IDENTITY_BYTES))
-    .raw(nonce)
-    .raw(cookie);
+  out.raw(identity ?? new Uint8Array(IDENTITY_BYTES)).raw(cookie);
   return out.finish();
 }
 
@@ -164,6 +156,24 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   return { type: "hello", process, knownAs, membership };
 }
 
+/** The node as its certificate names it. */
+export const identityOf = ({ clusterName = "", nodeId: id }: HandshakeIdentity): NodeIdentity => ({
+  cluster: clusterName,
+  nodeId: id,
+});
+
+/** Why the peer's certificate does not entitle it to the id `claimed` (handshake/certified-id). Undefined: it does. */
+export function certificateMismatch(
+  certified: NodeIdentity | undefined,
+  claimed: NodeId,
+  self: HandshakeIdentity,
+): string | undefined {
+  const peer = `a peer that claims to be node ${claimed}`;
+  if (certified === undefined) return `${peer} has no certificate`;
+  if (certified.cluster !== identityOf(self).cluster) return `${peer} has a certificate of another cluster`;
+  return certified.nodeId === claimed ? undefined : `${peer} has the certificate of node ${certified.nodeId}`;
+}
+
 /** `of cluster orders` */
 export const ofCluster = ({ clusterName }: HandshakeIdentity): string =>
   clusterName === undefined ? "of another one" : `of cluster ${clusterName}`;
@@ -171,16 +181,12 @@ export const ofCluster = ({ clusterName }: HandshakeIdentity): string =>
 function readMembership(input: ByteReader): MembershipPart {
   const flags = input.u8();
   const identity = input.raw(IDENTITY_BYTES);
-  const nonce = input.raw(NONCE_BYTES);
   const cookie = input.raw(COOKIE_BYTES);
-  const proof = input.remaining === 0 ? new Uint8Array(PROOF_BYTES) : input.raw(PROOF_BYTES);
   return {
     identity: (flags & 1) === 0 ? undefined : identity,
     hasMembers: (flags & 2) !== 0,
     isBulk: (flags & 4) !== 0,
-    nonce,
     cookie,
-    proof,
   };
 }
 

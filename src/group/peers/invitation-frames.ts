@@ -1,8 +1,8 @@
 /** The frames with which a member sends the cluster key to a node that has none. `enrolment.ts` decides when. */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
-import { IDENTITY_BYTES, PROOF_BYTES, SECRET_BYTES } from "./cluster-key.ts";
-import { COOKIE_BYTES, NONCE_BYTES } from "./hello.ts";
+import { type ClusterKey, IDENTITY_BYTES, SECRET_BYTES } from "./cluster-key.ts";
+import { COOKIE_BYTES } from "./hello.ts";
 
 export interface Invite {
   readonly clusterId: number;
@@ -10,23 +10,15 @@ export interface Invite {
   readonly to: NodeId;
   /** Undefined: the cluster is being bootstrapped, and gets its key when every member is on hold. */
   readonly identity: Uint8Array | undefined;
-  readonly nonce: Uint8Array;
   readonly cookie: Uint8Array;
 }
 
 /** The responses to an invitation. */
 export type InviteResponse =
-  /** The node has no key, and now accepts none from any other node. `proof`: it has a configured secret. */
-  | { readonly type: "held"; readonly nonce: Uint8Array; readonly proof: Uint8Array | undefined }
+  /** The node has no key, and now accepts none from any other node. */
+  | { readonly type: "held" }
   /** The node has a key already. */
   | { readonly type: "keyed"; readonly identity: Uint8Array };
-
-export interface Welcome {
-  readonly identity: Uint8Array;
-  /** A node with a configured secret receives a proof of it. All others receive the secret itself. */
-  readonly secret: Uint8Array | undefined;
-  readonly proof: Uint8Array | undefined;
-}
 
 const INVITE = 251;
 const HELD = 250;
@@ -37,10 +29,10 @@ const VERSION = 1;
 export const isInvite = (frame: Uint8Array): boolean => frame[0] === INVITE;
 
 export function encodeInvite(invite: Invite): Uint8Array {
-  const { clusterId, from, to, identity, nonce, cookie } = invite;
+  const { clusterId, from, to, identity, cookie } = invite;
   const out = new ByteWriter(96).u8(INVITE).u8(VERSION).u53(clusterId).varint(from).varint(to);
   out.u8(identity === undefined ? 0 : 1).raw(identity ?? new Uint8Array(IDENTITY_BYTES));
-  return out.raw(nonce).raw(cookie).finish();
+  return out.raw(cookie).finish();
 }
 
 /** This and the other readers throw `BytesError`. */
@@ -52,7 +44,7 @@ export function readInvite(frame: Uint8Array): Invite {
   const hasKey = input.u8() === 1;
   const identity = input.raw(IDENTITY_BYTES);
   const invite = { clusterId, from, to, identity: hasKey ? identity : undefined };
-  return { ...invite, nonce: input.raw(NONCE_BYTES), cookie: input.raw(COOKIE_BYTES) };
+  return { ...invite, cookie: input.raw(COOKIE_BYTES) };
 }
 
 function readNode(input: ByteReader): NodeId {
@@ -63,11 +55,7 @@ function readNode(input: ByteReader): NodeId {
 
 export function encodeInviteResponse(response: InviteResponse): Uint8Array {
   if (response.type === "keyed") return new ByteWriter(32).u8(KEYED).raw(response.identity).finish();
-  return new ByteWriter(64)
-    .u8(HELD)
-    .raw(response.nonce)
-    .raw(response.proof ?? new Uint8Array(0))
-    .finish();
+  return Uint8Array.of(HELD);
 }
 
 export function readInviteResponse(frame: Uint8Array): InviteResponse {
@@ -75,20 +63,16 @@ export function readInviteResponse(frame: Uint8Array): InviteResponse {
   const kind = input.u8();
   if (kind === KEYED) return { type: "keyed", identity: input.raw(IDENTITY_BYTES) };
   if (kind !== HELD) throw new BytesError("not a response to an invitation");
-  const nonce = input.raw(NONCE_BYTES);
-  return { type: "held", nonce, proof: input.remaining === 0 ? undefined : input.raw(PROOF_BYTES) };
+  return { type: "held" };
 }
 
-export function encodeWelcome({ identity, secret, proof }: Welcome): Uint8Array {
-  const out = new ByteWriter(64).u8(WELCOME).raw(identity);
-  return (secret === undefined ? out.u8(1).raw(proof ?? new Uint8Array(PROOF_BYTES)) : out.u8(0).raw(secret)).finish();
+export function encodeWelcome({ identity, secret }: ClusterKey): Uint8Array {
+  return new ByteWriter(64).u8(WELCOME).raw(identity).raw(secret).finish();
 }
 
-export function readWelcome(frame: Uint8Array): Welcome {
+/** The key is a copy, so the frame's memory may be reused. */
+export function readWelcome(frame: Uint8Array): ClusterKey {
   const input = new ByteReader(frame);
   if (input.u8() !== WELCOME) throw new BytesError("not a welcome");
-  const identity = input.raw(IDENTITY_BYTES);
-  return input.u8() === 0
-    ? { identity, secret: input.raw(SECRET_BYTES), proof: undefined }
-    : { identity, secret: undefined, proof: input.raw(PROOF_BYTES) };
+  return { identity: Uint8Array.from(input.raw(IDENTITY_BYTES)), secret: Uint8Array.from(input.raw(SECRET_BYTES)) };
 }

@@ -18,7 +18,6 @@ import { channelOf, encodePeerFrame, type PeerFrame } from "./frames.ts";
 import { Handshake, type HandshakeParts } from "./handshake.ts";
 import type { RejectionCode, RemoteProcess } from "./hello.ts";
 import { isInvite } from "./invitation-frames.ts";
-import type { UnauthenticatedConnections } from "./unauthenticated-connections.ts";
 
 const HANDSHAKE_MS = 2_000;
 /** The most that a peer can make this node buffer before the handshake completes. */
@@ -27,8 +26,7 @@ const HANDSHAKE_BYTES_MAX = 4 * 1024;
 export interface PeerLinkParts {
   readonly clock: Clock;
   readonly enrolment: Enrolment;
-  readonly unauthenticated: UnauthenticatedConnections;
-  readonly handshake: Omit<HandshakeParts, "membership" | "send">;
+  readonly handshake: Omit<HandshakeParts, "membership" | "certified" | "send">;
 }
 
 export interface PeerLinkListener {
@@ -64,6 +62,7 @@ export class PeerLink {
     this.#handshake = new Handshake({
       ...parts.handshake,
       membership: parts.enrolment,
+      certified: connection.certified,
       send: (frame) => connection.send(frame),
     });
     this.#timeout = parts.clock.timer(HANDSHAKE_MS, () => connection.close());
@@ -116,7 +115,6 @@ export class PeerLink {
   #settled(): void {
     this.#timeout?.cancel();
     this.#timeout = undefined;
-    this.#parts.unauthenticated.remove(this.connection);
   }
 
   #receive(bytes: Uint8Array): void {
@@ -135,7 +133,7 @@ export class PeerLink {
   }
 
   #onHandshakeFrame(bytes: Uint8Array): void {
-    const { enrolment, unauthenticated } = this.#parts;
+    const { enrolment } = this.#parts;
     if (this.#held !== undefined) return this.#held.receive(bytes);
     if (isInvite(bytes)) {
       this.#held = enrolment.invited(this.connection, bytes);
@@ -143,7 +141,6 @@ export class PeerLink {
       return;
     }
     const result = this.#handshake.receive(bytes);
-    unauthenticated.markActive(this.connection);
     if (result === undefined) return;
     if (result.type === "accepted") {
       this.#peer = result.process;

@@ -1,9 +1,9 @@
 /**
  * Connections between the nodes of a cluster. All groups share them.
  * Owns    dialling with backoff; the identity of the peer; reporting broken connections.
- * Leaves  the meaning of frames to the groups; framing, checksums and write batching to the Network port; the handshake
- *         to `handshake.ts`, and distributing the cluster key to `enrolment.ts`; each group's view of a node to
- *         `peer-references.ts`; unresponsive connections to `connection-heartbeats.ts`; connections for file data to
+ * Leaves  the meaning of frames to the groups; authentication, framing and write batching to the Network port; the
+ *         handshake to `handshake.ts`, and distributing the cluster key to `enrolment.ts`; each group's view of a node
+ *         to `peer-references.ts`; unresponsive connections to `connection-heartbeats.ts`; connections for file data to
  *         `bulk-connections.ts`.
  *
  * Every node dials every other one. A frame is sent on the connection that this node dialled, or else on the one that
@@ -34,7 +34,7 @@ import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { type GroupId, type Incarnation, isReplacement, META_GROUP, type NodeId } from "../../base/ids.ts";
 import type { ConsensusEngine } from "../../config/node-config.ts";
 import type { Timer } from "../../ports/clock.ts";
-import type { Connection, Listener } from "../../ports/network.ts";
+import type { Connection, DialOptions, Listener } from "../../ports/network.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { SnapshotLimiter } from "../snapshots/snapshot-limiter.ts";
 import type { StreamKind } from "../streams/peer-streams.ts";
@@ -47,6 +47,7 @@ import { type Channel, channelId, decodePeerFrame, type PeerFrame } from "./fram
 import { HandshakeFailures } from "./handshake-failures.ts";
 import {
   type HandshakeIdentity,
+  identityOf,
   ofCluster,
   type PeerRejection,
   type RejectionCode,
@@ -55,7 +56,6 @@ import {
 import type { PeerAddress } from "./peer-address.ts";
 import { PeerLink, type PeerLinkParts } from "./peer-link.ts";
 import { PeerReferences } from "./peer-references.ts";
-import { UnauthenticatedConnections } from "./unauthenticated-connections.ts";
 
 export interface PeerIdentity extends HandshakeIdentity {
   /**
@@ -125,6 +125,7 @@ export class Peers {
   readonly #listedIn = new Set<GroupId>();
   readonly #handshakeFailures = new HandshakeFailures();
   readonly #abort = new AbortController();
+  readonly #dialOptions: DialOptions;
   readonly #heartbeats: ConnectionHeartbeats | undefined;
   /** Lives here because all groups share the connections. */
   readonly snapshotSlots: SnapshotLimiter = new SnapshotLimiter();
@@ -139,6 +140,8 @@ export class Peers {
     this.#ports = ports;
     this.#self = self;
     this.#bootId = 1 + ports.random.below(0x1_0000_0000);
+    const onRejected = (why: string): void => this.#reportFailure(why, "certificate");
+    this.#dialOptions = { as: identityOf(self), onRejected, signal: this.#abort.signal, timeoutMs: DIAL_MS };
     this.#enrolment = new Enrolment(ports, self, self.enrolment, {
       members: () => [...this.#peers.values()].filter(({ references }) => references.isRequired),
       isListed: () => this.#listedIn.size > 0,
@@ -149,13 +152,12 @@ export class Peers {
     this.#linkParts = {
       clock: ports.clock,
       enrolment: this.#enrolment,
-      unauthenticated: new UnauthenticatedConnections(),
-      handshake: { self, bootId: this.#bootId, kernels: ports.kernels, random: ports.random, knownAs },
+      handshake: { self, bootId: this.#bootId, knownAs },
     };
     this.bulk = new BulkConnections(ports, {
       regularLink: (id) => this.#linkTo(id),
       reachedAt: (id) => this.#peers.get(id)?.reachedAt,
-      dial: (address) => ports.network.dial(address, { signal: this.#abort.signal, timeoutMs: DIAL_MS }),
+      dial: (address) => ports.network.dial(address, this.#dialOptions),
       link: (connection, onHandshake, address) => this.#link(connection, onHandshake, address),
       drop: (link, reason) => this.#drop(link, reason),
     });
@@ -190,7 +192,11 @@ export class Peers {
   }
 
   async listen(address: string): Promise<void> {
-    this.#listener = await this.#ports.network.listen(address, (connection) => this.#accept(connection));
+    this.#listener = await this.#ports.network.listen(
+      address,
+      (connection) => this.#accept(connection),
+      this.#dialOptions,
+    );
   }
 
   register(group: GroupId, listener: PeerListener): void {
@@ -317,7 +323,7 @@ export class Peers {
       peer.dialling = false;
       peer.usesConfiguredAddress = !peer.usesConfiguredAddress;
     };
-    this.#ports.network.dial(address, { signal: this.#abort.signal, timeoutMs: DIAL_MS }).then(
+    this.#ports.network.dial(address, this.#dialOptions).then(
       (connection) => {
         if (this.#closed) return connection.close();
         let isDialling = true; // an older connection that closes later must not end a newer dial attempt
@@ -367,7 +373,6 @@ export class Peers {
 
   #accept(connection: Connection): void {
     if (this.#closed) return connection.close();
-    this.#linkParts.unauthenticated.add(connection)?.close(); // handshake/evict-oldest-silent
     const link = this.#link(connection, (from) => {
       if (link.isBulk) return this.bulk.accept(link, from);
       const peer = this.#peer(from.id);

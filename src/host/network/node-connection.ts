@@ -1,5 +1,5 @@
 /**
- * One TCP connection that carries frames.
+ * One connection that carries frames.
  *
  * peer-socket/one-write-per-tick. All frames that are sent in one event-loop iteration are written at its end, in one
  *     write.
@@ -13,12 +13,11 @@
 import type { Socket } from "node:net";
 import { assert } from "../../base/assert.ts";
 import { freeChunk } from "../../base/exclusive-memory.ts";
-import type { ChecksummedFrame, Connection } from "../../ports/network.ts";
+import type { ChecksummedFrame, Connection, NodeIdentity } from "../../ports/network.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { EventLoopIteration } from "../event-loop-iteration.ts";
 import { encodeFrames, FRAME_BYTES_MAX, FRAME_HEADER_BYTES } from "./frame.ts";
 import { type FrameFault, FrameParser } from "./frame-parser.ts";
-import { wrongPortResponse } from "./wrong-port.ts";
 
 /** How long a closed connection waits for the peer to read the last frames and close its side. */
 const LINGER_MS = 1_000;
@@ -31,6 +30,7 @@ export interface ConnectionOptions {
 }
 
 export class NodeConnection implements Connection {
+  readonly certified: NodeIdentity | undefined;
   readonly #socket: Socket;
   readonly #iteration: EventLoopIteration;
   readonly #observer: Observer;
@@ -49,9 +49,14 @@ export class NodeConnection implements Connection {
 
   constructor(
     socket: Socket,
-    parts: { readonly iteration: EventLoopIteration; readonly observer: Observer },
+    parts: {
+      readonly iteration: EventLoopIteration;
+      readonly observer: Observer;
+      readonly certified: NodeIdentity | undefined;
+    },
     options: ConnectionOptions,
   ) {
+    this.certified = parts.certified;
     this.#socket = socket;
     this.#iteration = parts.iteration;
     this.#observer = parts.observer;
@@ -95,14 +100,11 @@ export class NodeConnection implements Connection {
     if (!first || this.#state !== "open") return;
     this.#socket.on("data", (chunk: Buffer) => {
       if (this.#state !== "open") return; // the connection is closed and only waits for its last write
-      const isFirst = this.#receivedBytes === 0;
       this.#receivedBytes += chunk.length;
       const { isLending } = this.#parser; // before the chunk: one of its frames may begin the lending
       const fault = this.#parser.push(chunk);
       if (fault === undefined) return isLending ? freeChunk(chunk) : undefined;
-      const reply = isFirst ? wrongPortResponse(chunk) : undefined;
-      if (reply === undefined) this.#abort(describeFault(fault));
-      else this.#redirect(reply);
+      this.#abort(describeFault(fault));
     });
   }
 
@@ -169,19 +171,6 @@ export class NodeConnection implements Connection {
     this.#observer.observe({ type: "connection-rejected", level: "warn", peer: this.#peer, why: detail });
     this.#socket.destroy();
     this.#finish(detail);
-  }
-
-  /** Tells a client that it has the wrong port. */
-  #redirect(reply: Uint8Array): void {
-    this.#observer.observe({
-      type: "connection-rejected",
-      level: "info",
-      peer: this.#peer,
-      why: "a client connected to the peer port",
-    });
-    this.#hasWritten = true;
-    this.#socket.write(reply);
-    this.#finish("a client connected to the peer port");
   }
 
   #finish(reason: string): void {

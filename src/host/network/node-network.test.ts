@@ -278,22 +278,6 @@ describe("NodeNetwork", () => {
     expect(lengths).toEqual([10, 5_000]);
   });
 
-  test.each([
-    ["GET /health HTTP/1.1\r\nHost: a\r\n\r\n", /^HTTP\/1\.1 421 .*this is the port for other nodes/s],
-    ["PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", /this is the port for other nodes/],
-    ["\xff\xff\xff\xff\x00\x00\x00\x00", /^$/], // damage, or another protocol: it gets no answer
-  ])("a client that calls the peer port by mistake gets an explanation: %j", async (request, reply) => {
-    const { listener, accepted } = await serve();
-    const client = await raw(listener.address);
-    const heard: Buffer[] = [];
-    client.on("data", (bytes) => heard.push(bytes));
-    const ended = new Promise((resolve) => client.once("close", resolve));
-    await until(() => accepted.length === 1);
-    client.write(Buffer.from(request, "latin1"));
-    await ended;
-    expect(Buffer.concat(heard).toString("latin1")).toMatch(reply);
-  });
-
   test("dial() fails with UNREACHABLE where nothing listens", async () => {
     const { network, listener } = await serve();
     await listener.close();

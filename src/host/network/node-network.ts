@@ -1,11 +1,17 @@
-/** The Network port over TCP, without authentication or encryption. Writes are batched, so Nagle's algorithm is off. */
+/** The Network port over TCP, with TLS between nodes (`peer-tls.ts`). Writes are batched, so Nagle's algorithm is off. */
+
 import { connect, createServer, type Server, type Socket } from "node:net";
+import type { SecureContext } from "node:tls";
 import { AlthingError } from "../../base/errors.ts";
-import type { Connection, Listener, Network } from "../../ports/network.ts";
+import type { Connection, DialOptions, Listener, ListenOptions, Network, NodeIdentity } from "../../ports/network.ts";
 import { noopObserver, type Observer } from "../../ports/observer.ts";
 import { EventLoopIteration } from "../event-loop-iteration.ts";
+import { nodeOf } from "../tls/certificate.ts";
+import { certificateProblem } from "../tls/handshake-error.ts";
+import { NodeCertificates } from "../tls/node-certificates.ts";
 import { formatAddress, parseAddress } from "./address.ts";
 import { type ConnectionOptions, NodeConnection } from "./node-connection.ts";
+import { describeError, HANDSHAKE_MS, NOT_A_NODE, PeerAcceptor } from "./peer-tls.ts";
 
 const KEEP_ALIVE_MS = 15_000;
 const DIAL_TIMEOUT_MS = 5_000;
@@ -14,6 +20,8 @@ const CONNECTIONS_MAX = 1_024;
 export interface NodeNetworkOptions extends ConnectionOptions {
   readonly iteration?: EventLoopIteration;
   readonly observer?: Observer;
+  /** Those of the node that uses this network. Default: from the user's local CA. */
+  readonly certificates?: NodeCertificates | undefined;
   /** Maximum number of connections per listener. Further ones are closed immediately. Default 1,024. */
   readonly connectionsMax?: number;
 }
@@ -22,18 +30,33 @@ export class NodeNetwork implements Network {
   readonly #iteration: EventLoopIteration;
   readonly #observer: Observer;
   readonly #options: NodeNetworkOptions;
+  #certificates: NodeCertificates | undefined;
 
   constructor(options: NodeNetworkOptions = {}) {
     this.#options = options;
+    this.#certificates = options.certificates;
     this.#iteration = options.iteration ?? new EventLoopIteration();
     this.#observer = options.observer ?? noopObserver;
   }
 
   /** Fails with ADDRESS_IN_USE or CONFIG_INVALID. Closing the listener leaves accepted connections open. */
-  async listen(address: string, onConnection: (connection: Connection) => void): Promise<Listener> {
+  async listen(
+    address: string,
+    onConnection: (connection: Connection) => void,
+    { as, onRejected = () => undefined }: ListenOptions = {},
+  ): Promise<Listener> {
     const { host, port } = parseAddress(address);
+    const acceptor =
+      as &&
+      new PeerAcceptor({
+        certificates: this.#certificatesOf(as),
+        observer: this.#observer,
+        accepted: (socket, node) => onConnection(this.#connection(socket, node)),
+        rejected: onRejected,
+      });
     const server = createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }, (socket) => {
-      onConnection(this.#connection(socket));
+      if (acceptor === undefined) onConnection(this.#connection(socket));
+      else acceptor.accept(socket);
     });
     server.maxConnections = this.#options.connectionsMax ?? CONNECTIONS_MAX;
     server.on("drop", () => {
@@ -52,48 +75,98 @@ export class NodeNetwork implements Network {
       // The port is free again when this resolves.
       close: async () => {
         server.close(); // its callback would wait for every connection
+        acceptor?.close();
         await new Promise<void>((resolve) => setImmediate(resolve));
       },
     };
   }
 
-  /** Fails with the signal's reason, or with UNREACHABLE after at most `timeoutMs` (default 5 s). */
-  async dial(
-    address: string,
-    options: { readonly signal?: AbortSignal; readonly timeoutMs?: number } = {},
-  ): Promise<Connection> {
+  /**
+   * Fails with the signal's reason, or with UNREACHABLE. `timeoutMs` (default 5 s) limits the TCP connect, and the TLS
+   * handshake has a limit of its own.
+   */
+  async dial(address: string, options: DialOptions = {}): Promise<Connection> {
     const { host, port } = parseAddress(address);
-    const { signal, timeoutMs = DIAL_TIMEOUT_MS } = options;
+    const { as, onRejected, signal, timeoutMs = DIAL_TIMEOUT_MS } = options;
     signal?.throwIfAborted();
     const socket = connect({ host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS });
-    const unreachable = (detail: string, cause?: unknown): AlthingError =>
-      new AlthingError("UNREACHABLE", `Cannot reach ${address}: ${detail}`, { details: { address }, cause });
-    return await new Promise<Connection>((resolve, reject) => {
-      const deadline = setTimeout(() => fail(unreachable(`no response within ${timeoutMs} ms`)), timeoutMs);
-      const onAbort = (): void => fail(signal?.reason);
-      const settle = (): void => {
-        clearTimeout(deadline);
-        signal?.removeEventListener("abort", onAbort);
-        socket.removeAllListeners();
-      };
-      const fail = (reason: unknown): void => {
-        settle();
-        socket.on("error", () => undefined); // a later error has no consumer
-        socket.destroy();
-        reject(reason);
-      };
-      signal?.addEventListener("abort", onAbort, { once: true });
-      socket.once("error", (error: NodeJS.ErrnoException) => fail(unreachable(dialFailure(error), error)));
-      socket.once("connect", () => {
-        settle();
-        resolve(this.#connection(socket));
-      });
+    await established(socket, "connect", { address, timeoutMs, signal });
+    if (as === undefined) return this.#connection(socket);
+    const reject = (why: string): AlthingError => {
+      socket.destroy();
+      onRejected?.(why);
+      return unreachable(address, why);
+    };
+    let secureContext: SecureContext;
+    try {
+      secureContext = this.#certificatesOf(as).peerContext();
+    } catch (error) {
+      throw error instanceof AlthingError ? reject(describeError(error)) : error;
+    }
+    const tls = process.getBuiltinModule("node:tls"); // loaded on first use
+    // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn it off. See `peer-tls.ts` for the host name.
+    const secure = tls.connect({
+      socket,
+      secureContext,
+      rejectUnauthorized: true,
+      checkServerIdentity: () => undefined,
     });
+    await established(secure, "secureConnect", { address, timeoutMs: HANDSHAKE_MS, signal }).catch((error: unknown) => {
+      const problem = certificateProblem(secure.authorizationError);
+      throw problem === undefined ? error : reject(`the peer at ${address} was rejected: ${problem}`);
+    });
+    const certificate = secure.getPeerX509Certificate();
+    const node = certificate && nodeOf(certificate);
+    if (node === undefined) throw reject(`the peer at ${address} was rejected: ${NOT_A_NODE}`);
+    return this.#connection(secure, node);
   }
 
-  #connection(socket: Socket): NodeConnection {
-    return new NodeConnection(socket, { iteration: this.#iteration, observer: this.#observer }, this.#options);
+  #certificatesOf(node: NodeIdentity): NodeCertificates {
+    return (this.#certificates ??= new NodeCertificates(node, { observer: this.#observer }));
   }
+
+  #connection(socket: Socket, certified?: NodeIdentity): NodeConnection {
+    return new NodeConnection(
+      socket,
+      { iteration: this.#iteration, observer: this.#observer, certified },
+      this.#options,
+    );
+  }
+}
+
+const unreachable = (address: string, detail: string, cause?: unknown): AlthingError =>
+  new AlthingError("UNREACHABLE", `Cannot reach ${address}: ${detail}`, { details: { address }, cause });
+
+/** Waits for `event`. Destroys the socket if it fails. */
+function established(
+  socket: Socket,
+  event: "connect" | "secureConnect",
+  {
+    address,
+    timeoutMs,
+    signal,
+  }: { readonly address: string; readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const deadline = setTimeout(() => fail(unreachable(address, `no response within ${timeoutMs} ms`)), timeoutMs);
+    const onAbort = (): void => fail(signal?.reason);
+    const settle = (): void => {
+      clearTimeout(deadline);
+      signal?.removeEventListener("abort", onAbort);
+    };
+    const fail = (reason: unknown): void => {
+      settle();
+      socket.destroy();
+      reject(reason);
+    };
+    signal?.addEventListener("abort", onAbort, { once: true });
+    // This listener stays, because Node.js leaves a TLS socket open after a corrupt record.
+    socket.on("error", (error: NodeJS.ErrnoException) => fail(unreachable(address, dialFailure(error), error)));
+    socket.once(event, () => {
+      settle();
+      resolve();
+    });
+  });
 }
 
 function boundPort(server: Server, requested: number): number {

@@ -6,7 +6,7 @@
  *     clients still reach it.
  */
 import { AlthingError } from "../../base/errors.ts";
-import type { Connection, Listener, Network } from "../../ports/network.ts";
+import type { Connection, DialOptions, Listener, ListenOptions, Network } from "../../ports/network.ts";
 
 export class PartitionableNetwork implements Network {
   readonly #network: Network;
@@ -26,17 +26,22 @@ export class PartitionableNetwork implements Network {
     this.#connections = [];
   }
 
-  async listen(address: string, onConnection: (connection: Connection) => void): Promise<Listener> {
-    return await this.#network.listen(address, (connection) => {
-      if (this.#isPartitioned) connection.close();
-      else onConnection(this.#track(connection));
-    });
+  async listen(
+    address: string,
+    onConnection: (connection: Connection) => void,
+    options?: ListenOptions,
+  ): Promise<Listener> {
+    return await this.#network.listen(
+      address,
+      (connection) => {
+        if (this.#isPartitioned) connection.close();
+        else onConnection(this.#track(connection));
+      },
+      options,
+    );
   }
 
-  async dial(
-    address: string,
-    options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number },
-  ): Promise<Connection> {
+  async dial(address: string, options?: DialOptions): Promise<Connection> {
     if (this.#isPartitioned) throw partitionedError(address);
     const connection = await this.#network.dial(address, options);
     if (!this.#isPartitioned) return this.#track(connection);

@@ -1,6 +1,6 @@
 /**
- * The response to a client that connects to the peer port by mistake. The first bytes of HTTP would be the length of a
- * frame of more than a gigabyte, so no node sends them. `althing`, `curl` and the newer Go clients show the message.
+ * The response to an HTTP or gRPC client that connects to the peer port by mistake, or without TLS where it is required.
+ * `althing`, `curl` and the newer Go clients show the message.
  * Source  RFC 9113, sections 3.4 (preface), 6.5 (SETTINGS), 6.8 (GOAWAY with debug data).
  */
 
@@ -19,13 +19,13 @@ export function wrongPortResponse(head: Uint8Array): Uint8Array | undefined {
     const fields = `Connection: close\r\nContent-Type: text/plain\r\nContent-Length: ${text.length}`;
     return Buffer.from(`HTTP/1.1 421 Misdirected Request\r\n${fields}\r\n\r\n${text}`);
   }
-  if (word !== PREFACE) return undefined;
+  return word === PREFACE ? http2Rejection(PEER_PORT_TEXT) : undefined;
+}
+
+export function http2Rejection(text: string): Uint8Array {
   // No stream was served; the code is "no error", because clients do not show the message for other codes
   const last = Buffer.alloc(8);
-  return Buffer.concat([
-    frame(SETTINGS, Buffer.alloc(0)),
-    frame(GOAWAY, Buffer.concat([last, Buffer.from(PEER_PORT_TEXT)])),
-  ]);
+  return Buffer.concat([frame(SETTINGS, Buffer.alloc(0)), frame(GOAWAY, Buffer.concat([last, Buffer.from(text)]))]);
 }
 
 function frame(type: number, body: Uint8Array): Buffer {

@@ -8,6 +8,7 @@
  * http-api/body-digest. If a request has a `Content-MD5`, or a digest in `x-amz-content-sha256`, its body is verified
  *     against it. This binds signed requests to their bodies.
  */
+
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Principal } from "../../access/principal.ts";
@@ -35,6 +36,7 @@ import { KeyspaceAccess } from "./authorized-service.ts";
 import { parseRequest } from "./fields.ts";
 import { type FileGuard, signedDigest } from "./file-guard.ts";
 import { fileRoutes } from "./file-routes.ts";
+import { type JoinService, joinRoutes } from "./join-routes.ts";
 import { isDeeper } from "./json-depth.ts";
 import { loginRoutes } from "./login-routes.ts";
 import { roleRoutes } from "./role-routes.ts";
@@ -58,6 +60,7 @@ export interface ApiOptions {
   readonly files?: { readonly service: FileService; readonly guard: FileGuard } | undefined;
   /** Default: the API does not list background tasks. */
   readonly tasks?: TaskRegistry | undefined;
+  readonly join?: JoinService | undefined;
   readonly transactions: OpenTransactions;
   readonly limits: Pick<Limits, "transactionBytesMax">;
   readonly budget: ByteBudget;
@@ -112,6 +115,7 @@ export class JsonApi {
     };
     const interactive = new TransactionRoutes(keyspace.service, transactions, access).routes();
     const routes = [run, limitsRoute, ...interactive, ...adminRoutes(keyspace.admin), ...extraRoutes];
+    if (options.join !== undefined) routes.push(...joinRoutes(options.join));
     if (options.tasks !== undefined) routes.push(tasksRoute(options.tasks));
     const { users } = authenticator;
     if (users !== undefined)

@@ -9,6 +9,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Member, StatusResponse } from "../../coordination/messages.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
+import type { CertificateReport } from "../../host/tls/node-certificates.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { apiFailure, respondFailure } from "../api/api-error.ts";
 import { type HttpAccess, MONITOR } from "../http/http-access.ts";
@@ -35,6 +36,7 @@ export interface NodeReportOptions {
   readonly rowBytes: () => number;
   /** Bytes of file contents on this node. */
   readonly fileBytes: () => Promise<number>;
+  readonly tls?: () => CertificateReport & { readonly insecure: boolean };
   readonly dev?: DevControl | undefined;
 }
 
@@ -90,6 +92,7 @@ export class NodeReport {
       keys: this.#options.keys(),
       rowBytes: this.#options.rowBytes(),
       fileBytes: await this.#options.fileBytes(),
+      tls: this.#options.tls?.(),
       memoryBytes: process.memoryUsage.rss(),
       cpu: this.#cpuNow(),
       upMs: Math.round(process.uptime() * 1_000),

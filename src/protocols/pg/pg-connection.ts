@@ -231,15 +231,14 @@ export class PgConnection {
   /** Returns the server's last message. */
   async #exchangeScram(user: string, verifier: string): Promise<Uint8Array> {
     const { kernels, random } = this.#options;
-    this.#stream.writer.authentication(AUTH.sasl, Buffer.from("SCRAM-SHA-256\0\0", "latin1"));
+    const { channelBinding } = securityOf(this.#socket);
+    const exchange = new ScramExchange({ user, verifier, kernels, random, channelBinding, secret: this.#load.secret });
+    this.#stream.writer.authentication(AUTH.sasl, exchange.mechanisms);
     await this.#stream.flush();
-    const exchange = new ScramExchange({ user, verifier, kernels, random, secret: this.#load.secret });
     const first = await this.#password();
     const end = first.indexOf(0);
     const mechanism = first.subarray(0, Math.max(0, end)).toString("latin1");
-    if (mechanism !== "SCRAM-SHA-256")
-      throw new SqlError("08P01", "client selected an invalid SASL authentication mechanism");
-    this.#stream.writer.authentication(AUTH.continue, exchange.first(first.subarray(end + 5)));
+    this.#stream.writer.authentication(AUTH.continue, exchange.first(mechanism, first.subarray(end + 5)));
     await this.#stream.flush();
     return exchange.final(await this.#password());
   }

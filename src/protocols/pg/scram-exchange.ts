@@ -1,22 +1,33 @@
 /**
  * Verifies a password without receiving it.
- * Source  RFC 5802, sections 3, 5 and 7 (SCRAM); RFC 7677 (SHA-256); PostgreSQL's documentation, section 55.3.1.
+ * Source  RFC 5802, sections 3, 5 and 7 (SCRAM); RFC 7677 (SHA-256); RFC 5929 (channel binding); PostgreSQL's
+ *         documentation, section 55.3.1.
  *
  *     client   n,,n=,r=abc                            a random nonce
  *     server   r=abcXYZ,s=<salt>,i=4096               with its own nonce appended
  *     client   c=biws,r=abcXYZ,p=<proof>
  *     server   v=<signature>                          proves that it knows the password too
+ *
+ * scram/channel-bound. With SCRAM-SHA-256-PLUS the proof covers the hash of the certificate that the client has seen, so
+ *     it is useless to an attacker who terminates TLS with another one. A client that supports binding and was not
+ *     offered it says so (`y`), which reveals an attacker who has removed the offer.
+ * scram/unknown-user-alike. An unknown user gets the same messages as a wrong password, after the same computation.
  */
 
+import { timingSafeEqual } from "node:crypto";
 import { SCRAM_ITERATIONS } from "../../access/scram-verifier.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
-import { BytesError, equalBytes, utf8 } from "../../base/bytes.ts";
+import { BytesError, concatBytes, utf8 } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Random } from "../../ports/random.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
 
 const NONCE_BYTES = 18;
+const PLAIN = "SCRAM-SHA-256";
+const PLUS = "SCRAM-SHA-256-PLUS";
+const BINDING_FLAG = "p=tls-server-end-point";
+const NO_KEY = new Uint8Array(32);
 
 interface Verifier {
   readonly iterations: number;
@@ -32,6 +43,9 @@ export class ScramExchange {
   readonly #verifier: Verifier | undefined;
   readonly #user: string;
   readonly #secret: Uint8Array;
+  readonly #channelBinding: Uint8Array | undefined;
+  /** What the final message must repeat, in base64. */
+  #binding = "";
   #clientFirst = "";
   #serverFirst = "";
   #nonce = "";
@@ -43,7 +57,10 @@ export class ScramExchange {
     readonly random: Random;
     /** This node's secret, so that a client cannot compute the mock salt of a nonexistent user. */
     readonly secret: Uint8Array;
+    /** `ConnectionSecurity.channelBinding`. */
+    readonly channelBinding: Uint8Array | undefined;
   }) {
+    this.#channelBinding = options.channelBinding;
     this.#secret = options.secret;
     this.#user = options.user;
     this.#kernels = options.kernels;
@@ -51,17 +68,29 @@ export class ScramExchange {
     this.#verifier = options.verifier === undefined ? undefined : parseVerifier(options.verifier);
   }
 
-  /** The client's first message; returns ours. */
-  first(bytes: Uint8Array): Uint8Array {
-    const text = textOfBytes(bytes);
-    const match = /^([ny]),(?:a=[^,]*)?,((?:m=[^,]*,)?n=[^,]*,r=([^,]+).*)$/.exec(text);
-    if (match === null) {
-      if (text.startsWith("p="))
-        throw new SqlError("08P01", "channel binding needs TLS, which this connection does not have");
-      throw malformed();
-    }
-    this.#clientFirst = match[2] as string; // the pattern has these groups
-    this.#nonce = `${match[3] as string}${toBase64(this.#random.bytes(NONCE_BYTES))}`;
+  /** The content of AuthenticationSASL. */
+  get mechanisms(): Uint8Array {
+    return utf8(this.#channelBinding === undefined ? `${PLAIN}\0\0` : `${PLUS}\0${PLAIN}\0\0`);
+  }
+
+  /** The client's first message; returns ours. Fails with 08P01 or 28000. */
+  first(mechanism: string, bytes: Uint8Array): Uint8Array {
+    const data = this.#channelBinding;
+    if (mechanism !== PLAIN && (mechanism !== PLUS || data === undefined))
+      throw new SqlError("08P01", "client selected an invalid SASL authentication mechanism");
+    const match = /^(([ny]|p=[^,]*),(?:a=[^,]*)?,)((?:m=[^,]*,)?n=[^,]*,r=([^,]+).*)$/.exec(textOfBytes(bytes));
+    if (match === null) throw malformed();
+    const [, header = "", flag = "", bare = "", nonce = ""] = match;
+    // scram/channel-bound
+    if (flag.startsWith("p=") && data === undefined)
+      throw new SqlError("08P01", "channel binding needs TLS, which this connection does not have");
+    if (mechanism === PLUS ? flag !== BINDING_FLAG : flag.startsWith("p=")) throw malformed();
+    if (flag === "y" && data !== undefined) throw new SqlError("28000", "SCRAM channel binding negotiation error");
+    this.#binding = toBase64(
+      mechanism === PLUS && data !== undefined ? concatBytes([utf8(header), data]) : utf8(header),
+    );
+    this.#clientFirst = bare;
+    this.#nonce = `${nonce}${toBase64(this.#random.bytes(NONCE_BYTES))}`;
     const salt = this.#verifier?.salt ?? this.#mockSalt();
     this.#serverFirst = `r=${this.#nonce},s=${salt},i=${this.#verifier?.iterations ?? SCRAM_ITERATIONS}`;
     return utf8(this.#serverFirst);
@@ -77,17 +106,19 @@ export class ScramExchange {
     const match = /^(c=([^,]*),r=([^,]*)),p=(.+)$/.exec(textOfBytes(bytes));
     if (match === null) throw malformed();
     const [, withoutProof = "", binding = "", nonce = "", proof = ""] = match;
-    if (nonce !== this.#nonce || (binding !== "biws" && binding !== "eSws")) throw malformed();
+    if (nonce !== this.#nonce) throw malformed();
+    if (binding !== this.#binding) throw new SqlError("08P01", "SCRAM channel binding check failed"); // scram/channel-bound
     const message = utf8(`${this.#clientFirst},${this.#serverFirst},${withoutProof}`);
     const verifier = this.#verifier;
-    if (verifier === undefined) throw this.#authenticationError();
-    const signature = this.#kernels.hmacSha256(verifier.storedKey, message);
+    const storedKey = verifier?.storedKey ?? NO_KEY; // scram/unknown-user-alike
+    const signature = this.#kernels.hmacSha256(storedKey, message);
     const given = decoded(proof);
     if (given.length !== signature.length) throw malformed();
     const clientKey = given.map((byte, i) => byte ^ (signature[i] as number)); // both have 32 bytes
     const hash = this.#kernels.sha256();
     hash.update(clientKey);
-    if (!equalBytes(hash.digest(), verifier.storedKey)) throw this.#authenticationError();
+    const isProven = storedKey.length === NO_KEY.length && timingSafeEqual(hash.digest(), storedKey);
+    if (!isProven || verifier === undefined) throw this.#authenticationError();
     return utf8(`v=${toBase64(this.#kernels.hmacSha256(verifier.serverKey, message))}`);
   }
 

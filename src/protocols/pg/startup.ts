@@ -8,7 +8,7 @@ import { textOfBytes } from "../../sql/values/text-types.ts";
 
 export type Startup =
   | { readonly type: "incomplete" }
-  /** A request for TLS or GSSAPI. Neither is supported yet, and the client may continue unencrypted. */
+  /** A request for TLS or GSSAPI. The listener has handled it if it offers TLS, so here it is declined. */
   | { readonly type: "encryption"; readonly consumed: number }
   | { readonly type: "cancel"; readonly processId: number; readonly key: number }
   | {

@@ -1,4 +1,4 @@
-/** Reads the cluster secret from `clusterSecretFile`, or from the `identity` file of a data directory. */
+/** Reads the secret of an earlier cluster from the `identity` file of a data directory, or from a file of its own. */
 import { readFile, stat } from "node:fs/promises";
 import { BytesError } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -6,7 +6,7 @@ import { fromHex, SECRET_BYTES } from "../../group/peers/cluster-key.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 
 const OTHERS = 0o007;
-const CREATE_HINT = "create one with: (umask 077; openssl rand -hex 32 > FILE)";
+const NEXT = "use the file `identity` from a data directory of the old cluster";
 
 export async function readClusterSecret(file: string): Promise<Uint8Array> {
   const secretError = (reason: string, next: string, cause?: unknown): AlthingError =>
@@ -21,9 +21,8 @@ export async function readClusterSecret(file: string): Promise<Uint8Array> {
     const text = (await readFile(file, "utf8")).trim();
     return fromHex(/"clusterSecret": *"([0-9a-f]*)"/.exec(text)?.[1] ?? text, SECRET_BYTES);
   } catch (error) {
-    if (error instanceof BytesError)
-      throw secretError(`it must be ${2 * SECRET_BYTES} hexadecimal digits`, CREATE_HINT);
-    if (hasErrno(error)) throw secretError(systemErrorText(error), CREATE_HINT, error);
+    if (error instanceof BytesError) throw secretError(`it must be ${2 * SECRET_BYTES} hexadecimal digits`, NEXT);
+    if (hasErrno(error)) throw secretError(systemErrorText(error), NEXT, error);
     throw error;
   }
 }

@@ -129,9 +129,9 @@ describe("completeSettings()", () => {
       },
     ]);
     expect(node.initialMembers?.map((member) => member.clientUrls[0])).toEqual([
-      "http://web:80",
-      "http://10.0.0.2:7400",
-      "http://10.0.0.3:7500",
+      "https://web:80",
+      "https://10.0.0.2:7400",
+      "https://10.0.0.3:7500",
     ]);
   });
 

@@ -5,6 +5,7 @@
  * Precedence: flags, then environment, then file, then defaults. An unknown key is an error that names the most similar
  * known key. `config/node-options.ts` has the schema, and `completeSettings` checks the rules between options.
  */
+
 import { readFile } from "node:fs/promises";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
@@ -25,7 +26,9 @@ import { processFields } from "../../config/node-options.ts";
 import { hasFields, OptionError } from "../../config/option-checks.ts";
 import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
-import { isLoopback } from "../../protocols/address.ts";
+import type { CertificateFiles } from "../../host/tls/node-certificates.ts";
+import { clientUrlOf, isLoopback } from "../../protocols/address.ts";
+import type { FirstAdministrator } from "../first-administrator.ts";
 
 export interface InitialMemberConfig {
   readonly id: number;
@@ -45,9 +48,7 @@ export interface NodeConfigFile {
   readonly name?: string;
   /** The cluster's name. Nodes of another cluster are rejected. */
   readonly cluster?: string;
-  /** A file with the secret that all nodes share. A relative path is resolved against the configuration file. */
-  readonly clusterSecretFile?: string;
-  /** The data directory. A relative path is resolved against the directory of the configuration file. */
+  /** The data directory. This and the other paths are relative to the directory of the configuration file. */
   readonly dir?: string;
   /** `host:port` of the public port. */
   readonly listen?: string;
@@ -67,7 +68,18 @@ export interface NodeConfigFile {
   /** A node with a higher priority is preferred as leader. */
   readonly priority?: number;
   readonly logLevel?: LogLevel;
-  /** Allow addresses beyond loopback without TLS and credentials. */
+  /** A directory with `ca.crt`, `tls.crt` and `tls.key`. Default: `certs` in `dir` if it exists, else the local CA. */
+  readonly certsDir?: string;
+  /** Another certificate for the public port, and its key. Default: the node's own. */
+  readonly publicCertFile?: string;
+  readonly publicKeyFile?: string;
+  /** The CAs whose client certificates identify users. Default: `ca.crt`. */
+  readonly clientCaFile?: string;
+  /** From `althing member add`. A node without certificates exchanges it for them. Implies `join`. */
+  readonly joinToken?: string;
+  /** The user that a new cluster creates, once. `althing init` writes it. */
+  readonly administrator?: FirstAdministrator;
+  /** Accept clients without TLS from other machines too. */
   readonly insecure?: boolean;
   /**
    * Domains under which S3 clients may put the bucket into the host name, as in `photos.s3.example.com`. Default: none.
@@ -107,8 +119,9 @@ export interface NodeSettings {
   readonly guestAccess?: GuestAccess | undefined;
   readonly adminTokenFile?: string | undefined;
   readonly jobSlots: number;
-  /** `node.clusterSecret` is read from it. */
-  readonly clusterSecretFile?: string | undefined;
+  readonly certificates: CertificateFiles;
+  readonly joinToken: string | undefined;
+  readonly administrator: FirstAdministrator | undefined;
 }
 
 /** For a `.ts` or `.js` file: `export const config = defineConfig({ … })`, with completion in the editor. */
@@ -172,15 +185,14 @@ export async function readConfigFile(file: string): Promise<NodeConfigFile> {
     throw new AlthingError("CONFIG_INVALID", `Cannot read the configuration ${file}: it is neither .json, .ts nor .js`);
   }
   const config = parseNodeConfig(content, file);
-  const resolvePath = (name: string): string => path.resolve(path.dirname(file), name);
-  const { dir, clusterSecretFile: secret } = config;
-  return {
-    ...config,
-    ...(dir === undefined ? {} : { dir: resolvePath(dir) }),
-    ...(config.adminTokenFile === undefined ? {} : { adminTokenFile: resolvePath(config.adminTokenFile) }),
-    ...(secret === undefined ? {} : { clusterSecretFile: resolvePath(secret) }),
-  };
+  const paths = pathKeys.flatMap((key) => {
+    const name = config[key];
+    return name === undefined ? [] : [[key, path.resolve(path.dirname(file), name)] as const];
+  });
+  return { ...config, ...Object.fromEntries(paths) };
 }
+
+const pathKeys = ["dir", "adminTokenFile", "certsDir", "publicCertFile", "publicKeyFile", "clientCaFile"] as const;
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -193,7 +205,6 @@ const variables: Readonly<
   ALTHING_ID: { key: "id", read: readNumber },
   ALTHING_NAME: { key: "name", read: String },
   ALTHING_CLUSTER: { key: "cluster", read: String },
-  ALTHING_CLUSTER_SECRET_FILE: { key: "clusterSecretFile", read: String },
   ALTHING_DIR: { key: "dir", read: String },
   ALTHING_LISTEN: { key: "listen", read: String },
   ALTHING_PEER_LISTEN: { key: "peerListen", read: String },
@@ -208,6 +219,11 @@ const variables: Readonly<
   ALTHING_QUORUMS: { key: "quorums", read: String },
   ALTHING_ACCEPTOR: { key: "acceptor", read: readFlag },
   ALTHING_LOG_LEVEL: { key: "logLevel", read: String },
+  ALTHING_CERTS_DIR: { key: "certsDir", read: String },
+  ALTHING_PUBLIC_CERT_FILE: { key: "publicCertFile", read: String },
+  ALTHING_PUBLIC_KEY_FILE: { key: "publicKeyFile", read: String },
+  ALTHING_CLIENT_CA_FILE: { key: "clientCaFile", read: String },
+  ALTHING_JOIN_TOKEN: { key: "joinToken", read: String },
   ALTHING_INSECURE: { key: "insecure", read: readFlag },
   ALTHING_DOMAINS: { key: "domains", read: readList },
   ALTHING_TRUSTED_PROXIES: { key: "trustedProxies", read: readList },
@@ -286,7 +302,8 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   if (listen === peerListen) throw invalid(`the public and the peer address are the same, ${listen}`);
   const members = merged.initialCluster ?? [{ id, name, peer: peerAddress, client: advertise }];
   requireDistinct(members);
-  const join = merged.join === true;
+  const { insecure = false, certsDir, publicCertFile, publicKeyFile, clientCaFile, joinToken } = merged;
+  const join = merged.join === true || joinToken !== undefined;
   if (!join && !members.some((member) => member.id === id)) {
     throw invalid(
       `the initial cluster does not name this node, id ${id}`,
@@ -294,7 +311,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     );
   }
   const initialMembers = members.map((member) =>
-    initialMember(member.id === id ? { name, client: advertise, ...member } : member),
+    initialMember(member.id === id ? { name, client: advertise, ...member } : member, insecure),
   );
   const exposure = exposureOf(listen);
   if (exposure === "one address" && merged.jobSlots !== undefined && merged.jobSlots > 0) {
@@ -318,7 +335,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     name,
     peerListen,
     ...(merged.peerAdvertise === undefined ? {} : { peerAddress }),
-    clientUrls: [`http://${advertise}`],
+    clientUrls: [clientUrlOf(advertise, { insecure })],
     initialMembers: join ? undefined : initialMembers,
     acceptor: merged.acceptor ?? (!join && members.find((member) => member.id === id)?.acceptor === true),
     ...(merged.quorums === undefined ? {} : { quorums: parseQuorums(merged.quorums) }),
@@ -331,14 +348,16 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     dir: path.resolve(merged.dir ?? `.althing/node-${id}`),
     listen,
     logLevel: merged.logLevel ?? "info",
-    insecure: merged.insecure ?? false,
+    insecure,
     domains: merged.domains ?? [],
     trustedProxies: merged.trustedProxies ?? [],
     guestAccess: merged.guestAccess,
     adminTokenFile: merged.adminTokenFile,
     // Submitting a job runs code on the nodes. Remote users may do that only if the operator opts in.
     jobSlots: merged.jobSlots ?? (exposure === "loopback" ? 1 : 0),
-    clusterSecretFile: merged.clusterSecretFile,
+    certificates: { certsDir, publicCertFile, publicKeyFile, clientCaFile },
+    joinToken,
+    administrator: merged.administrator,
   };
 }
 
@@ -349,13 +368,13 @@ function exposureOf(listen: string): "loopback" | "everywhere" | "one address" {
   return host === "0.0.0.0" || host === "::" ? "everywhere" : "one address";
 }
 
-function initialMember({ id, name, peer, client, acceptor }: InitialMemberConfig): InitialMember {
+function initialMember({ id, name, peer, client, acceptor }: InitialMemberConfig, insecure: boolean): InitialMember {
   return {
     ...(acceptor === undefined ? {} : { acceptor }),
     id,
     name: name ?? `node-${id}`,
     address: peer,
-    clientUrls: [`http://${client ?? shiftPort(peer, -1)}`],
+    clientUrls: [clientUrlOf(client ?? shiftPort(peer, -1), { insecure })],
   };
 }
 
@@ -373,7 +392,7 @@ export function initialMembersOf(members: readonly InitialMemberConfig[]): reado
     throw invalid("the initial cluster names an id twice");
   }
   requireDistinct(initialCluster);
-  return initialCluster.map(initialMember);
+  return initialCluster.map((member) => initialMember(member, false));
 }
 
 /** Nested records are merged key by key. */

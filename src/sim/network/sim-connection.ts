@@ -10,7 +10,7 @@
  * sim-network/dead-is-silent. A dead process receives and sends nothing.
  */
 import { Slab } from "../../base/slab.ts";
-import type { ChecksummedFrame, Connection } from "../../ports/network.ts";
+import type { ChecksummedFrame, Connection, NodeIdentity } from "../../ports/network.ts";
 import { hashBytes } from "../rolling-hash.ts";
 import type { SimProcess } from "../sim-process.ts";
 import { EventKind, type World } from "../world.ts";
@@ -68,6 +68,8 @@ export interface Packet {
 type State = "open" | "closing" | "closed";
 
 export class SimConnection implements Connection {
+  /** Certificates are not simulated: each end is the node that it listens or dials as. */
+  certified: NodeIdentity | undefined;
   readonly process: SimProcess;
   readonly #fabric: Fabric;
   #peer: SimConnection | undefined;

@@ -12,7 +12,7 @@ import { assert } from "../../base/assert.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Prng } from "../../base/prng.ts";
-import type { Connection, Listener, Network } from "../../ports/network.ts";
+import type { Connection, DialOptions, Listener, Network, NodeIdentity } from "../../ports/network.ts";
 import { hashText } from "../rolling-hash.ts";
 import type { SimProcess } from "../sim-process.ts";
 import { EventKind, type World } from "../world.ts";
@@ -56,6 +56,7 @@ const SYN_RETRY_MS = 1_000;
 const FIRST_FREE_PORT = 49_152;
 
 interface Listening {
+  readonly as: NodeIdentity | undefined;
   readonly process: SimProcess;
   readonly onConnection: (connection: Connection) => void;
 }
@@ -125,7 +126,7 @@ export class SimNetwork {
   /** The Network port of one process. */
   port(process: SimProcess): Network {
     return {
-      listen: (address, onConnection) => this.#listen(process, address, onConnection),
+      listen: (address, onConnection, options) => this.#listen(address, { process, onConnection, as: options?.as }),
       dial: (address, options = {}) => this.#dial(process, address, options),
     };
   }
@@ -156,17 +157,13 @@ export class SimNetwork {
     }
   }
 
-  async #listen(
-    process: SimProcess,
-    address: string,
-    onConnection: (connection: Connection) => void,
-  ): Promise<Listener> {
+  async #listen(address: string, listening: Listening): Promise<Listener> {
+    const { process } = listening;
     const bound = this.#bind(address);
     const busy = this.#listeners.get(bound);
     if (busy?.process.alive === true) {
       throw new AlthingError("ADDRESS_IN_USE", `Cannot listen on ${bound}: the address is in use`);
     }
-    const listening: Listening = { process, onConnection };
     if (process.alive) {
       this.#listeners.set(bound, listening);
       this.#owners.set(bound, process.node);
@@ -192,11 +189,7 @@ export class SimNetwork {
     }
   }
 
-  #dial(
-    process: SimProcess,
-    address: string,
-    options: { readonly signal?: AbortSignal; readonly timeoutMs?: number },
-  ): Promise<Connection> {
+  #dial(process: SimProcess, address: string, options: DialOptions): Promise<Connection> {
     const result = new Deferred<Connection>();
     if (!process.alive) return result.promise;
     const { signal } = options;
@@ -244,6 +237,8 @@ export class SimNetwork {
         return;
       }
       const [near, far] = SimConnection.pair(this.#fabric, process, remote.process);
+      near.certified = remote.as;
+      far.certified = options.as;
       this.#ends.add(near);
       this.#ends.add(far);
       world.schedule(remote.process, 0, EventKind.accept, payload, () => remote.onConnection(far));

@@ -8,7 +8,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import type { Connection, Listener, Network } from "../../ports/network.ts";
+import type { Connection, DialOptions, Listener, ListenOptions, Network, NodeIdentity } from "../../ports/network.ts";
 import type { ObservedEvent, Observer } from "../../ports/observer.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Random } from "../../ports/random.ts";
@@ -147,6 +147,7 @@ export class FakeDisk implements Disk {
  * `release`.
  */
 export class FakeConnection implements Connection {
+  certified: NodeIdentity | undefined;
   receivedBytes = 0;
   onFrame: (frame: Uint8Array) => void = () => undefined;
   onClose: (reason: string) => void = () => undefined;
@@ -208,26 +209,32 @@ export class FakeConnection implements Connection {
 }
 
 export class FakeNetwork implements Network {
-  readonly #listeners = new Map<string, (connection: Connection) => void>();
+  readonly #listeners = new Map<string, ListenOptions & { readonly onConnection: (connection: Connection) => void }>();
   /** The dialling ends, in the order of the dials. */
   readonly dialled: { readonly address: string; readonly connection: FakeConnection }[] = [];
 
-  async listen(address: string, onConnection: (connection: Connection) => void): Promise<Listener> {
-    this.#listeners.set(address, onConnection);
+  async listen(
+    address: string,
+    onConnection: (connection: Connection) => void,
+    options?: ListenOptions,
+  ): Promise<Listener> {
+    this.#listeners.set(address, { ...options, onConnection });
     return {
       address,
       close: async () => {
-        if (this.#listeners.get(address) === onConnection) this.#listeners.delete(address);
+        if (this.#listeners.get(address)?.onConnection === onConnection) this.#listeners.delete(address);
       },
     };
   }
 
-  async dial(address: string): Promise<Connection> {
+  async dial(address: string, options?: DialOptions): Promise<Connection> {
     const listener = this.#listeners.get(address);
     if (listener === undefined) throw new AlthingError("UNREACHABLE", `Cannot dial ${address}: nothing listens there`);
     const [mine, theirs] = FakeConnection.pair();
+    mine.certified = listener.as;
+    theirs.certified = options?.as;
     this.dialled.push({ address, connection: mine });
-    queueMicrotask(() => listener(theirs));
+    queueMicrotask(() => listener.onConnection(theirs));
     return mine;
   }
 }

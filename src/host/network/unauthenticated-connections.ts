@@ -4,17 +4,20 @@
  *
  * handshake/evict-oldest-silent. A new connection is always accepted. If there are too many, the oldest idle one is
  *     closed; one that has sent something is closed only if all have. So a returning member gets past a thousand idle
- *     connections: its hello follows within a round trip.
+ *     connections: its first TLS record follows within a round trip.
  */
-import type { Connection } from "../../ports/network.ts";
 
 /** Enough for a large cluster whose nodes all start simultaneously, and cheap in memory. */
 const CONNECTIONS_MAX = 64;
 
-export class UnauthenticatedConnections {
+export class UnauthenticatedConnections<Connection> {
   /** In arrival order. */
   readonly #idle = new Set<Connection>();
   readonly #active = new Set<Connection>();
+
+  [Symbol.iterator](): Iterator<Connection> {
+    return [...this.#idle, ...this.#active].values();
+  }
 
   get size(): number {
     return this.#idle.size + this.#active.size;
@@ -29,7 +32,7 @@ export class UnauthenticatedConnections {
     return evicted;
   }
 
-  /** A valid handshake frame arrived. */
+  /** The handshake has begun. */
   markActive(connection: Connection): void {
     if (this.#idle.delete(connection)) this.#active.add(connection);
   }

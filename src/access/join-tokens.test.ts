@@ -1,0 +1,47 @@
+import { expect, test } from "vitest";
+import { nodeKernels } from "../host/node-kernels.ts";
+import { MapDirectory } from "../node/tablets/testing/map-directory.ts";
+import { fakeRandom } from "../sim/testing/fake-ports.ts";
+import { ManualClock } from "../sim/testing/manual-clock.ts";
+import { JoinTokens } from "./join-tokens.ts";
+
+function cluster() {
+  const [directory, clock] = [new MapDirectory(), new ManualClock()];
+  const ports = { clock, kernels: nodeKernels, random: fakeRandom() };
+  const node = (secret = 1): JoinTokens =>
+    new JoinTokens({ directory, ports, clusterSecret: () => new Uint8Array(32).fill(secret) });
+  return { directory, clock, node };
+}
+
+const deposit = { node: 26, content: "certificate and key" };
+
+test("of two nodes that are asked concurrently, one hands out the deposit (join/one-time)", async () => {
+  const { node } = cluster();
+  await node().deposit("claim", deposit, 1_000);
+  const results = await Promise.allSettled([node().claim("claim"), node().claim("claim")]);
+  const used = { code: "ACCESS_DENIED", message: "Cannot use the join token: it was already used" };
+  expect(results).toMatchObject([{ value: deposit }, { reason: used }]);
+  const next = expect.stringContaining("althing member token 1a");
+  await expect(node().claim("claim")).rejects.toMatchObject({ ...used, details: { next } });
+  await expect(node().deposit("claim", deposit, 1_000)).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
+});
+
+test("an unknown, expired or replaced token is rejected, and the next deposit removes obsolete ones", async () => {
+  const { node, clock, directory } = cluster();
+  await node().deposit("short", { ...deposit, node: 5 }, 1_000);
+  await node().deposit("replaced", deposit, 9_000);
+  await clock.advance(1_000);
+  await expect(node().claim("short")).rejects.toThrow(/: it has expired$/);
+  await node().deposit("new", deposit, 1_000);
+  for (const claim of ["other", "replaced"]) await expect(node().claim(claim)).rejects.toThrow("it is unknown");
+  expect(directory.list("")).toHaveLength(1);
+  expect(await node().claim("new")).toEqual(deposit);
+});
+
+test("the directory reveals neither the claim nor the deposit (join/useless-afterwards)", async () => {
+  const { node, directory } = cluster();
+  await node().deposit("claim", deposit, 1_000);
+  const stored = directory.list("").map(({ name, bytes }) => name + Buffer.from(bytes).toString());
+  expect(stored.join()).not.toMatch(/claim|certificate/);
+  await expect(node(2).claim("claim")).rejects.toThrow("it belongs to an earlier cluster");
+});

@@ -1,0 +1,112 @@
+/**
+ * The cluster's side of join tokens (ADR 106). An administrator deposits the certificate and key of a new node,
+ * encrypted with a key from the token, and the new node claims them. Nodes see neither the token nor the CA's key.
+ *
+ * join/one-time. A deposit is handed out at most once, even if several nodes are asked concurrently, and only before it
+ *     expires.
+ * join/useless-afterwards. A used token and a copy of the log or a backup do not yield the node's key, because the
+ *     deposit is also encrypted with the cluster secret.
+ */
+import { ByteReader, ByteWriter, hexOf, utf8 } from "../base/bytes.ts";
+import { AlthingError } from "../base/errors.ts";
+import type { Directory, DirectoryEntry } from "../coordination/directory.ts";
+import type { Ports } from "../ports/ports.ts";
+import { SecretBox } from "./secret-box.ts";
+
+const PREFIX = "join-token/";
+const OWNER = "(join)";
+
+export interface JoinTokensOptions {
+  readonly directory: Directory;
+  readonly ports: Pick<Ports, "clock" | "kernels" | "random">;
+  /** Undefined: this node has not received the secret yet. */
+  readonly clusterSecret: () => Uint8Array | undefined;
+}
+
+export interface Deposit {
+  /** The id of the member that the token is for. */
+  readonly node: number;
+  readonly content: string;
+}
+
+export class JoinTokens {
+  readonly #options: JoinTokensOptions;
+
+  constructor(options: JoinTokensOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Stores a deposit that `claim` will hand out, and revokes earlier tokens of that member. Returns the expiry in
+   * milliseconds since 1970. Fails with ALREADY_EXISTS, CONFLICT, and as `Directory.update` does.
+   */
+  async deposit(claim: string, { node, content }: Deposit, ttlMs: number): Promise<number> {
+    const { directory, ports } = this.#options;
+    await directory.refresh();
+    const name = this.#nameOf(claim);
+    const nowMs = ports.clock.wallMs();
+    const expiresAtMs = Math.floor(nowMs + ttlMs);
+    const sealed = this.#box().seal(content, { id: name, user: OWNER }, ports.random); // join/useless-afterwards
+    const obsolete = directory.list(PREFIX).filter((entry) => {
+      const other = decode(entry);
+      return entry.name !== name && (other.node === node || other.expiresAtMs <= nowMs);
+    });
+    const changes = [
+      ...obsolete.map((entry) => ({ name: entry.name, bytes: undefined })),
+      { name, bytes: encode({ node, expiresAtMs, sealed }) },
+    ];
+    if (await directory.update({ expect: [{ name, version: 0 }], changes })) return expiresAtMs;
+    throw new AlthingError("ALREADY_EXISTS", "Cannot store the join token: it exists already");
+  }
+
+  /** join/one-time. Fails with ACCESS_DENIED, CONFLICT, and as `Directory.update` does. */
+  async claim(claim: string): Promise<Deposit> {
+    const { directory, ports } = this.#options;
+    await directory.refresh();
+    const name = this.#nameOf(claim);
+    const entry = directory.get(name);
+    if (entry === undefined) throw denied("it is unknown to this cluster, has expired or was replaced", "ID");
+    const { node, expiresAtMs, sealed } = decode(entry);
+    const used = denied("it was already used", node.toString(16));
+    if (sealed.length === 0) throw used;
+    if (expiresAtMs <= ports.clock.wallMs()) throw denied("it has expired", node.toString(16));
+    const content = this.#box().open(sealed, { id: name, user: OWNER });
+    if (content === undefined) throw denied("it belongs to an earlier cluster", node.toString(16));
+    const changes = [{ name, bytes: encode({ node, expiresAtMs, sealed: new Uint8Array(0) }) }];
+    if (!(await directory.update({ expect: [{ name, version: entry.version }], changes }))) throw used;
+    return { node, content };
+  }
+
+  /** A hash, so that a copy of the directory does not reveal what to claim. */
+  #nameOf(claim: string): string {
+    const hash = this.#options.ports.kernels.sha256();
+    hash.update(utf8(claim));
+    return PREFIX + hexOf(hash.digest());
+  }
+
+  #box(): SecretBox {
+    const secret = this.#options.clusterSecret();
+    if (secret !== undefined) return new SecretBox(this.#options.ports.kernels, secret);
+    throw new AlthingError("CONFLICT", "Cannot use a join token: this node has not joined its cluster yet");
+  }
+}
+
+interface Stored {
+  readonly node: number;
+  readonly expiresAtMs: number;
+  /** Empty: the token was used. */
+  readonly sealed: Uint8Array;
+}
+
+const encode = ({ node, expiresAtMs, sealed }: Stored): Uint8Array =>
+  new ByteWriter(sealed.length + 16).u53(node).u53(expiresAtMs).raw(sealed).finish();
+
+function decode({ bytes }: DirectoryEntry): Stored {
+  const input = new ByteReader(bytes);
+  return { node: input.u53(), expiresAtMs: input.u53(), sealed: input.raw(input.remaining) };
+}
+
+function denied(reason: string, id: string): AlthingError {
+  const next = `an administrator creates a new one with \`althing member token ${id}\``;
+  return new AlthingError("ACCESS_DENIED", `Cannot use the join token: ${reason}`, { details: { next } });
+}

@@ -1,0 +1,178 @@
+/** `althing cert issue | list | renew | rotate-ca`. They change only files; running nodes reload theirs. */
+import type { X509Certificate } from "node:crypto";
+import { existsSync } from "node:fs";
+import path from "node:path";
+import { checkUser } from "../../access/user-rows.ts";
+import { readPrivateFile } from "../../host/private-file.ts";
+import { LOOPBACK_HOSTS, type Subject } from "../../host/tls/authority.ts";
+import {
+  anchorOf,
+  commonNameOf,
+  DAY_MS,
+  expiryOf,
+  hostsOf,
+  nodeOf,
+  parsePrivateKey,
+  readCertificates,
+  showTime,
+} from "../../host/tls/certificate.ts";
+import { CA_FILE } from "../../host/tls/node-certificates.ts";
+import { CA_KEY_FILE, ClusterDirectory, type PairFiles } from "../certs/cluster-directory.ts";
+import { CLUSTER_DIRECTORY } from "../choices.ts";
+import type { CommandContext, GlobalOptions } from "../context.ts";
+import { CliFailure } from "../failure.ts";
+import { hint, shellWord } from "../invocation.ts";
+
+interface CertOptions extends GlobalOptions {
+  readonly dir?: string;
+}
+
+interface SubjectOptions extends CertOptions {
+  readonly id?: number;
+  readonly user?: string;
+  readonly days?: number;
+}
+
+interface Issued extends PairFiles {
+  readonly certificate: X509Certificate;
+  readonly subject: Subject;
+}
+
+const COPY_NOTE = "Copy each node's certs directory to its machine. Nodes reload the files without a restart.";
+
+export async function issue(
+  context: CommandContext,
+  options: SubjectOptions & { readonly altNames?: readonly string[]; readonly force?: boolean },
+): Promise<void> {
+  const { id: node, user, altNames: names } = options;
+  if ((node === undefined) === (user === undefined) || (node === undefined) !== (names === undefined))
+    throw new CliFailure("usage", "Cannot issue a certificate: give either --user, or --id and --alt-names");
+  const directory = directoryOf(context, options);
+  if (user !== undefined) checkUser({ name: user, permissions: [] });
+  const subject: Subject =
+    node === undefined
+      ? { type: "user", name: user ?? "" }
+      : {
+          type: "node",
+          node: { cluster: directory.cluster, nodeId: node },
+          hosts: [...(names ?? []), ...LOOPBACK_HOSTS],
+        };
+  const files = directory.filesOf(subject);
+  if (existsSync(files.certFile) && options.force !== true) {
+    const next = `${hint("cert renew")} renews it, and --force replaces it`;
+    throw new CliFailure("conflict", `Cannot issue a certificate: ${files.certFile} exists`, { next });
+  }
+  directory.issue(subject, { days: options.days });
+  show(context, [read(files)]);
+  context.output.note(`Its private key is ${files.keyFile}`);
+}
+
+export async function list(context: CommandContext, options: CertOptions): Promise<void> {
+  const directory = directoryOf(context, options);
+  const authorities = directory.trusted().map((certificate) => ({ certificate, certFile: directory.file(CA_FILE) }));
+  show(context, [...authorities, ...directory.issued().map(read)]);
+}
+
+export async function renew(
+  context: CommandContext,
+  options: SubjectOptions & { readonly newKey?: boolean },
+): Promise<void> {
+  const directory = directoryOf(context, options);
+  const { id: node, user, days } = options;
+  const isSelected = ({ subject }: Issued): boolean =>
+    (node ?? user) === undefined || (subject.type === "node" ? subject.node.nodeId === node : subject.name === user);
+  const selected = directory.issued().map(read).filter(isSelected);
+  if (selected.length === 0)
+    throw new CliFailure("notFound", `Cannot renew: ${directory.path} has no such certificate`, {
+      next: hint("cert list"),
+    });
+  // All keys are read first, so that a missing one changes nothing.
+  const keys = selected.map(({ keyFile }) => (options.newKey === true ? undefined : readKey(keyFile)));
+  for (const [i, { subject }] of selected.entries()) directory.issue(subject, { days, key: keys[i] });
+  show(context, selected.map(read));
+  if (selected.some(({ subject }) => subject.type === "node")) context.output.note(COPY_NOTE);
+}
+
+export async function rotateCa(
+  context: CommandContext,
+  options: CertOptions & { readonly finish?: boolean },
+): Promise<void> {
+  const directory = directoryOf(context, options);
+  const { certificate } = directory.authority();
+  const isRotating = directory.trusted().length > 1;
+  const command = (words: string): string => hint(`cert ${words} --dir ${shellWord(directory.path)}`);
+  if (options.finish !== true) {
+    if (isRotating)
+      throw new CliFailure("conflict", "Cannot rotate the CA: a rotation is in progress", {
+        next: command("rotate-ca --finish"),
+      });
+    directory.addAuthority([certificate]);
+  } else {
+    if (!isRotating)
+      throw new CliFailure("conflict", "Cannot finish the rotation: none is in progress", {
+        next: command("rotate-ca"),
+      });
+    const old = directory
+      .issued()
+      .map(read)
+      .find((one) => anchorOf([one.certificate], [certificate]) === undefined);
+    if (old !== undefined) {
+      const next = `${command("renew")}, or delete the certificate`;
+      throw new CliFailure("conflict", `Cannot finish the rotation: the old CA has signed ${old.certFile}`, { next });
+    }
+    directory.trust([certificate]);
+  }
+  await list(context, options);
+  context.output.note(`${COPY_NOTE} Give clients the new ${CA_FILE}.`);
+  if (options.finish !== true) context.output.note(`When all of them have it: ${command("renew --new-key")}`);
+}
+
+function directoryOf({ env }: CommandContext, { dir }: CertOptions): ClusterDirectory {
+  const profile = env["ALTHING_PROFILE"] ?? "";
+  const directory = new ClusterDirectory(dir ?? (profile === "" ? CLUSTER_DIRECTORY : path.dirname(profile)));
+  if (directory.hasAuthority) return directory;
+  const next = `set --dir to the directory that ${hint("init")} has created`;
+  throw new CliFailure("notFound", `Cannot find the CA: ${directory.file(CA_KEY_FILE)} does not exist`, { next });
+}
+
+function readKey(file: string): string {
+  const pem = readPrivateFile("private key", file);
+  parsePrivateKey(file, pem);
+  return pem;
+}
+
+function read(files: PairFiles): Issued {
+  const [certificate] = readCertificates("certificate", files.certFile);
+  const node = nodeOf(certificate);
+  const subject: Subject =
+    node === undefined
+      ? { type: "user", name: path.basename(files.certFile, ".crt") }
+      : { type: "node", node, hosts: hostsOf(certificate) };
+  return { ...files, certificate, subject };
+}
+
+const columns = [
+  { title: "TYPE" },
+  { title: "NAME" },
+  { title: "EXPIRES" },
+  { title: "DAYS", align: "right" },
+  { title: "HOSTS", shrink: true },
+  { title: "FILE" },
+] as const;
+
+function show({ output }: CommandContext, all: readonly Pick<Issued, "certificate" | "certFile">[]): void {
+  const certificates = all.map(({ certificate, certFile: file }) => {
+    const node = nodeOf(certificate);
+    const type = certificate.ca ? "ca" : node === undefined ? "user" : "node";
+    const name = node === undefined ? (commonNameOf(certificate) ?? "") : String(node.nodeId);
+    return { type, name, expiresAtMs: expiryOf(certificate), hosts: hostsOf(certificate), file };
+  });
+  output.record({ certificates });
+  output.table(
+    columns,
+    certificates.map(({ type, name, expiresAtMs, hosts, file }) => {
+      const days = Math.floor((expiresAtMs - Date.now()) / DAY_MS);
+      return [type, name, showTime(expiresAtMs), days < 0 ? "expired" : String(days), hosts.join(",") || "-", file];
+    }),
+  );
+}

@@ -1,0 +1,132 @@
+/** `althing init`: creates the CA, certificates, configuration files and first administrator of a new cluster. */
+import { randomBytes } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
+import path from "node:path";
+import { SCRAM_SALT_BYTES, scramVerifier } from "../../access/scram-verifier.ts";
+import { checkPassword, checkUser } from "../../access/user-rows.ts";
+import type { ClientProfile } from "../../client/client-profile.ts";
+import { readLine } from "../../client/connection-settings.ts";
+import { DEFAULT_PORT } from "../../client/endpoint-url.ts";
+import { nodeDefaults } from "../../config/node-config.ts";
+import { makeDirectory } from "../../host/make-directory.ts";
+import { type Address, formatAddress, parseAddress } from "../../host/network/address.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
+import { PRIVATE_MODE, replaceFile } from "../../host/private-file.ts";
+import { LOOPBACK_HOSTS } from "../../host/tls/authority.ts";
+import { CA_FILE } from "../../host/tls/node-certificates.ts";
+import { CERTS_DIRECTORY } from "../../server/certificates.ts";
+import { completeSettings, type NodeConfigFile, parseNodeConfig } from "../../server/config/node-config.ts";
+import type { FirstAdministrator } from "../../server/first-administrator.ts";
+import { CA_KEY_FILE, ClusterDirectory, PROFILE_FILE } from "../certs/cluster-directory.ts";
+import type { CommandContext, GlobalOptions } from "../context.ts";
+import { CliFailure } from "../failure.ts";
+import { hint, shellWord } from "../invocation.ts";
+import { readSecret } from "../users/password.ts";
+
+interface InitOptions extends GlobalOptions {
+  readonly dir: string;
+  readonly cluster?: string;
+  readonly user: string;
+  readonly passwordFile?: string;
+  readonly altNames?: readonly string[];
+  readonly days?: number;
+}
+
+const CONFIG_FILE = "node.json";
+
+export async function init(context: CommandContext, hosts: readonly string[], options: InitOptions): Promise<void> {
+  const { output } = context;
+  const directory = new ClusterDirectory(options.dir);
+  if (existsSync(directory.path) && readdirSync(directory.path).length > 0) {
+    const next = `choose another --dir; ${hint("cert issue")} adds a certificate to an existing cluster`;
+    throw new CliFailure("conflict", `Cannot create a cluster in ${options.dir}: it is not empty`, { next });
+  }
+  const { cluster = nodeDefaults.cluster, user } = options;
+  const addresses = hosts.map(addressOf);
+  const configs = configsOf(cluster, addresses);
+  const administrator = await administratorOf(context, options);
+  await makeDirectory(directory.path, { mode: 0o700 });
+  try {
+    write(directory, { ...options, cluster, addresses, configs, administrator });
+  } catch (error) {
+    for (const name of readdirSync(directory.path)) rmSync(directory.file(name), { recursive: true });
+    throw error;
+  }
+  const nodes = configs.map(({ id, listen }) => ({ id, listen, config: directory.file(`node-${id}`, CONFIG_FILE) }));
+  const profile = directory.file(PROFILE_FILE);
+  output.record({ cluster, dir: path.resolve(directory.path), profile, administrator: user, nodes });
+  output.line(`created cluster ${cluster} with administrator ${user} in ${directory.path}`);
+  output.note("Copy each node's directory to its machine, and start the node there:");
+  for (const { listen, config } of nodes) output.note(`  ${hint(`node --config ${shellWord(config)}`)}  # ${listen}`);
+  output.note(`Then connect as ${user}: ${hint(`status --profile ${shellWord(profile)}`)}`);
+  if (administrator.passwordVerifier === undefined) output.note(`${user} has a client certificate, and no password`);
+  output.note(
+    `Keep ${directory.file(CA_KEY_FILE)} secret and backed up. It can certify any user, and no node needs it.`,
+  );
+}
+
+function addressOf(text: string): Address {
+  const address = parseAddress(/:\d+$/.test(text) ? text : `${text}:${DEFAULT_PORT}`);
+  if (address.host !== "0.0.0.0" && address.host !== "::") return address;
+  throw new CliFailure("usage", `Cannot use ${text}: nodes cannot connect to it`, {
+    next: "name the machine's address",
+  });
+}
+
+function configsOf(cluster: string, addresses: readonly Address[]): readonly NodeConfigFile[] {
+  const initialCluster = addresses.map(({ host, port }, i) => ({
+    id: i + 1,
+    peer: formatAddress({ host, port: port + 1 }),
+  }));
+  return addresses.map((address, i) => {
+    const listen = formatAddress(address);
+    if (initialCluster.some(({ peer }) => peer === listen)) {
+      const next = "leave a gap: each node also uses the port after its own";
+      throw new CliFailure("usage", `Cannot use ${listen}: it is the peer port of another node`, { next });
+    }
+    const config = { cluster, id: i + 1, listen, dir: "data", certsDir: CERTS_DIRECTORY, initialCluster };
+    completeSettings([parseNodeConfig(config, "the arguments")]); // fails as the node would
+    return config;
+  });
+}
+
+async function administratorOf(context: CommandContext, options: InitOptions): Promise<FirstAdministrator> {
+  const { user: name, passwordFile } = options;
+  checkUser({ name, permissions: [] });
+  if (passwordFile === undefined && !process.stdin.isTTY) return { name };
+  const password =
+    passwordFile === undefined
+      ? await readSecret(context, `password of ${name}`)
+      : readLine("password file", passwordFile);
+  checkPassword(name, password);
+  const salt = randomBytes(SCRAM_SALT_BYTES);
+  return { name, passwordVerifier: await scramVerifier(password, { salt, kernels: nodeKernels }) };
+}
+
+interface NewCluster extends Pick<InitOptions, "altNames" | "days"> {
+  readonly cluster: string;
+  readonly addresses: readonly Address[];
+  readonly configs: readonly NodeConfigFile[];
+  readonly administrator: FirstAdministrator;
+}
+
+function write(directory: ClusterDirectory, plan: NewCluster): void {
+  const { cluster, addresses, configs, administrator, altNames = [], days } = plan;
+  const json = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
+  directory.addAuthority([]);
+  for (const [i, { host }] of addresses.entries()) {
+    const nodeId = i + 1;
+    mkdirSync(directory.file(`node-${nodeId}`), { mode: 0o700 });
+    directory.issue(
+      { type: "node", node: { cluster, nodeId }, hosts: [host, ...altNames, ...LOOPBACK_HOSTS] },
+      { days },
+    );
+    replaceFile(directory.file(`node-${nodeId}`, CONFIG_FILE), json({ ...configs[i], administrator }), PRIVATE_MODE);
+  }
+  const subject = { type: "user", name: administrator.name } as const;
+  directory.issue(subject, { days });
+  const files = new ClusterDirectory("").filesOf(subject);
+  const endpoints = addresses.map((address) => `https://${formatAddress(address)}`);
+  const profile: ClientProfile = { cluster, endpoints, caFile: CA_FILE, ...files };
+  replaceFile(directory.file(PROFILE_FILE), json(profile));
+}

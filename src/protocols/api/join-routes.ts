@@ -1,0 +1,49 @@
+/** The routes of the JSON API with which a new node obtains its certificate (ADR 106). */
+import * as v from "valibot";
+import type { JoinTokens } from "../../access/join-tokens.ts";
+import { none, parseRequest } from "./fields.ts";
+import type { ApiRoute } from "./route.ts";
+
+export interface JoinService {
+  readonly tokens: JoinTokens;
+  /** The cluster's CA certificates, in PEM. */
+  readonly ca: () => string;
+}
+
+const TTL_MS_MAX = 7 * 24 * 60 * 60 * 1_000;
+const CONTENT_BYTES_MAX = 16 * 1024;
+
+const claim = v.pipe(v.string(), v.regex(/^[\w-]{43}$/, "must be 32 bytes in base64url"));
+const claimRequest = v.strictObject({ claim });
+const depositRequest = v.strictObject({
+  claim,
+  node: v.pipe(v.number(), v.safeInteger(), v.minValue(1)),
+  content: v.pipe(v.string(), v.maxBytes(CONTENT_BYTES_MAX)),
+  ttlMs: v.pipe(v.number(), v.minValue(1), v.maxValue(TTL_MS_MAX)),
+});
+
+export function joinRoutes({ tokens, ca }: JoinService): readonly ApiRoute[] {
+  return [
+    {
+      method: "GET",
+      path: "ca",
+      handle: ({ input }) => {
+        parseRequest(none, input, "read the CA");
+        return Promise.resolve({ ca: ca() });
+      },
+    },
+    {
+      method: "POST",
+      path: "join-tokens",
+      handle: async ({ input }) => {
+        const request = parseRequest(depositRequest, input, "store the join token");
+        return { expiresAtMs: await tokens.deposit(request.claim, request, request.ttlMs) };
+      },
+    },
+    {
+      method: "POST",
+      path: "join",
+      handle: ({ input }) => tokens.claim(parseRequest(claimRequest, input, "use the join token").claim),
+    },
+  ];
+}

@@ -1,0 +1,222 @@
+/** A cluster from `althing init`, as `docs/guide/security.md` sets it up. The tests build on each other. */
+import { execFile, spawnSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import tls from "node:tls";
+import { promisify } from "node:util";
+import pg from "pg";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { type CliResult, jsonLines, type RunningCli, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
+import { connect } from "../../../src/client.ts";
+import { describeWithNeeds } from "../lib/faults/needs.ts";
+import { freePorts } from "../lib/free-ports.ts";
+import { until } from "../lib/until.ts";
+
+const PASSWORD = "pässword of admin";
+const cwd = mkdtempSync(join(tmpdir(), "althing-tls-"));
+const file = (...names: readonly string[]): string => join(cwd, "althing-cluster", ...names);
+const text = (...names: readonly string[]): string => readFileSync(file(...names), "utf8");
+const profile = file("profile.json");
+const running: RunningCli[] = [];
+// Each node has its own loopback address. No other test uses those, so the port after `port` is free too.
+const hosts = ["127.0.0.11", "127.0.0.12", "127.0.0.13"] as const;
+let port = 0;
+
+const althing = (...args: readonly string[]): Promise<CliResult> =>
+  runCli(args, { cwd, env: { ALTHING_PROFILE: profile } });
+
+async function succeeds(...args: readonly string[]): Promise<CliResult> {
+  const result = await althing(...args);
+  expect(result, args.join(" ")).toMatchObject({ code: 0 });
+  return result;
+}
+
+async function startNode(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<void> {
+  const node = startCli([...args, "--json", "--exit-with-parent"], { cwd, env });
+  running.push(node);
+  await node.waitFor('"ready"');
+}
+
+const healthy = (): Promise<CliResult> =>
+  until("a healthy cluster", 60_000, () => althing("status").then((one) => (one.code === 0 ? one : undefined)), 200);
+
+beforeAll(async () => {
+  [port = 0] = await freePorts(1);
+  writeFileSync(join(cwd, "password"), `${PASSWORD}\n`, { mode: 0o600 });
+  await succeeds(
+    "init",
+    ...hosts.map((host) => `${host}:${port}`),
+    "--cluster",
+    "orders",
+    "--password-file",
+    "password",
+  );
+  await Promise.all([1, 2, 3].map((id) => startNode(["node", "--config", file(`node-${id}`, "node.json")])));
+});
+
+afterAll(async () => {
+  for (const { child } of running) child.kill("SIGKILL");
+  await Promise.all(running.map(({ done }) => done));
+  rmSync(cwd, { recursive: true });
+});
+
+test("init keeps secrets private and the CA's key off the nodes, and overwrites nothing", async () => {
+  for (const secret of ["ca.key", "users/admin.key", "node-1/certs/tls.key", "node-1/node.json"])
+    expect(statSync(file(secret)).mode & 0o077, secret).toBe(0);
+  expect(text("node-1/node.json")).not.toContain(PASSWORD);
+  expect(existsSync(file("node-1/certs/ca.key"))).toBe(false);
+  expect(await althing("init", "10.0.0.1")).toMatchObject({ code: 5, stderr: expect.stringContaining("not empty") });
+  const invalid = await althing("init", "10.0.0.1", "--dir", "other", "--alt-names", "a b");
+  expect([invalid.code, existsSync(join(cwd, "other", "ca.key"))]).toEqual([2, false]);
+});
+
+test("status shows when the certificates expire, and the administrator exists", async () => {
+  expect((await healthy()).stderr).toMatch(/certificates are valid until \d{4}-\d\d-\d\d/);
+  await expect.poll(async () => (await althing("user", "list")).stdout, { interval: 200 }).toContain("admin");
+});
+
+test("the client uses every service over TLS, with the profile", async () => {
+  await using client = await connect(undefined, { profile, sql: { password: PASSWORD } });
+  expect(client.endpoints).toEqual(hosts.map((host) => `https://${host}:${port}`));
+  await client.kv.put("greeting", "grüezi");
+  await client.db.transaction((tx) => tx.put("visits", 1));
+  expect(await client.sql`select current_user::text as name`).toEqual([{ name: "admin" }]);
+  const bytes = randomBytes(5 * 1024 * 1024);
+  await client.files.createBucket("files");
+  await client.files.write("files/large", bytes);
+  await using other = await connect(`${hosts[2]}:${port}`, { profile });
+  expect(bytes.equals(await other.files.bytes("files/large"))).toBe(true);
+});
+
+test.each(["postgres", "direct"] as const)(
+  "pg logs in with channel binding, after %s negotiation",
+  async (sslnegotiation) => {
+    const login = { host: hosts[0], port, user: "admin", database: "althing", enableChannelBinding: true };
+    const options = { ...login, password: PASSWORD, ssl: { ca: text("ca.crt"), host: hosts[0] }, sslnegotiation };
+    const client = new pg.Client(options);
+    await client.connect();
+    expect((await client.query("select 1 as one")).rows).toEqual([{ one: 1 }]);
+    await client.end();
+  },
+);
+
+test("a client without the CA says so in one line", async () => {
+  const { code, stderr } = await runCli(["kv", "get", "greeting", "--endpoints", `https://${hosts[0]}:${port}`], {
+    cwd,
+  });
+  expect([code, stderr]).toEqual([7, expect.stringMatching(/^error: .*not signed by a trusted CA.*ca\.crt.*\n$/)]);
+});
+
+const programs = ["psql", "etcdctl", "curl"].map((name) => ({
+  name,
+  isMet: () => spawnSync(name, ["--help"]).error === undefined,
+}));
+
+describeWithNeeds("unmodified clients", programs, () => {
+  const run = async (program: string, args: readonly string[], env = {}): Promise<string> =>
+    (await promisify(execFile)(program, args, { env: { ...process.env, ...env } })).stdout;
+
+  test("verify the node", async () => {
+    const pair = ["--cacert", file("ca.crt"), "--cert", file("users/admin.crt"), "--key", file("users/admin.key")];
+    const url = `https://${hosts[1]}:${port}`;
+    const verify = `sslmode=verify-full sslrootcert=${file("ca.crt")} channel_binding=require`;
+    const login = `host=${hosts[1]} port=${port} user=admin dbname=althing ${verify}`;
+    expect(await run("psql", ["-XAtc", "select 7", login], { PGPASSWORD: PASSWORD })).toBe("7\n");
+    expect(await run("etcdctl", [...pair, "--endpoints", url, "--command-timeout=60s", "get", "greeting"])).toContain(
+      "grüezi",
+    );
+    expect(await run("curl", ["-sSf", ...pair, `${url}/metrics`])).toMatch(
+      /^althing_certificate_expiry_\w+\{use="node"\} \d+$/m,
+    );
+  });
+});
+
+/** The issuer of the certificate that a node presents, if the node accepts the given client certificate. */
+function issuerAt(host: string, pair: { readonly cert: string; readonly key: string }): Promise<string | undefined> {
+  const socket = tls.connect({ host, port, ...pair, rejectUnauthorized: false });
+  socket.write("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
+  return new Promise((resolve, reject) => {
+    socket.on("error", reject).once("data", (chunk: Buffer) => {
+      resolve(chunk.includes("HTTP/1.1 200") ? socket.getPeerX509Certificate()?.issuer : undefined);
+      socket.destroy();
+    });
+  });
+}
+
+test("rotating the CA and all certificates under load fails no request", async () => {
+  const admin = () => ({ cert: text("users/admin.crt"), key: text("users/admin.key") });
+  const everywhere = (pair: ReturnType<typeof admin>) => Promise.all(hosts.map((host) => issuerAt(host, pair)));
+  const old = admin();
+  const [oldIssuer] = await everywhere(old);
+  let credentials = { ca: text("ca.crt"), ...old };
+  await using steady = await connect(undefined, { profile });
+  let isDone = false;
+  let requests = 0;
+  /** Each round uses an established connection, and new ones to one node. */
+  const load = (async () => {
+    while (!isDone) {
+      await using fresh = await connect(`${hosts[requests % 3]}:${port}`, credentials);
+      await Promise.all([steady.kv.put("steady", String(++requests)), fresh.kv.put("fresh", String(requests))]);
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+  })();
+  load.catch(() => undefined); // awaited below
+  const afterRounds = (count: number): Promise<unknown> => {
+    const target = requests + count;
+    return Promise.race([load, until("more requests", 60_000, () => (requests >= target ? true : undefined))]);
+  };
+
+  await succeeds("cert", "rotate-ca");
+  expect((await althing("cert", "rotate-ca", "--finish")).stderr).toContain("the old CA has signed");
+  credentials = { ...credentials, ca: text("ca.crt") };
+  await afterRounds(2);
+  await succeeds("cert", "renew", "--new-key");
+  const isNew = (issuer: string | undefined): boolean => issuer !== undefined && issuer !== oldIssuer;
+  await expect.poll(async () => (await everywhere(admin())).every(isNew), { interval: 100 }).toBe(true);
+  credentials = { ...credentials, ...admin() };
+  await afterRounds(2);
+  await succeeds("cert", "rotate-ca", "--finish");
+  await expect.poll(() => everywhere(old), { interval: 100 }).toEqual([undefined, undefined, undefined]);
+  await afterRounds(3);
+  isDone = true;
+  await load;
+  const [listed] = jsonLines((await succeeds("cert", "list", "--json")).stdout);
+  expect(listed?.["certificates"]).toMatchObject(["ca", "node", "node", "node", "user"].map((type) => ({ type })));
+});
+
+test("a node joins with a token that pins the CA and works once", async () => {
+  const { stderr } = await succeeds("member", "add", "fourth", "--peer", `127.0.0.14:${port + 1}`);
+  const [, token = "", command = ""] = /^Start it now: ALTHING_JOIN_TOKEN=(\S+) .*? (node .*)$/m.exec(stderr) ?? [];
+  const args = command.split(" ");
+  const rejection = async (given: string): Promise<string> =>
+    (await runCli([...args, "--dir", "thief"], { cwd, env: { ALTHING_JOIN_TOKEN: given } })).stderr;
+  const [prefix, payload = ""] = token.split(".");
+  const repinned = { ...(JSON.parse(Buffer.from(payload, "base64url").toString()) as object), ca: "another" };
+  expect(await rejection(`${prefix}.${Buffer.from(JSON.stringify(repinned)).toString("base64url")}`)).toContain(
+    "its CA is not the one in the token",
+  );
+  expect(await rejection(token.slice(0, -9))).toMatch(
+    /^error: Cannot use the join token: it is malformed\. Next: .*\n$/,
+  );
+
+  await startNode(args, { ALTHING_JOIN_TOKEN: token });
+  expect((await healthy()).stdout).toContain("fourth");
+  expect(await rejection(token)).toMatch(/^error: .*it was already used\. Next: .*member token 4.*\n$/);
+  expect(existsSync(join(cwd, "thief", "certs", "tls.key"))).toBe(false);
+
+  running.at(-1)?.child.kill("SIGKILL");
+  await running.at(-1)?.done;
+  await startNode(args, { ALTHING_JOIN_TOKEN: token }); // it has its certificate
+  expect((await succeeds("member", "token", "4")).stdout).toMatch(/^althing-join\.\S+\n$/);
+});
+
+test("status reports certificate files that a node cannot use, and the node continues", async () => {
+  await healthy();
+  copyFileSync(file("node-2/certs/tls.key"), file("node-1/certs/tls.key"));
+  await expect
+    .poll(async () => (await althing("status")).stderr, { interval: 200 })
+    .toMatch(/node-1 keeps its previous certificates: .*does not match/);
+  await succeeds("kv", "get", "greeting", "--endpoints", `${hosts[0]}:${port}`);
+});
