@@ -64,11 +64,18 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchConsole } = await import("./console.ts");
     await benchConsole(args);
   },
+  tls: async (args) => {
+    const { benchTls } = await import("./tls.ts");
+    await benchTls(args);
+  },
   sim: async (args) => {
     const { benchSim } = await import("./sim.ts");
     await benchSim(args);
   },
 };
+
+// `althing dev` offers TLS, which psql and pgbench would prefer. Only the benchmark `tls` measures it.
+process.env["PGSSLMODE"] = "disable";
 
 const [name = "", ...args] = process.argv.slice(2);
 const bench = benches[name];

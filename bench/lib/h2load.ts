@@ -11,6 +11,8 @@ import { join } from "node:path";
 export interface H2loadOptions {
   /** `host:port`. */
   readonly endpoint: string;
+  /** h2load does not verify the certificate. Default false. */
+  readonly usesTls?: boolean;
   readonly method: string;
   /** One framed gRPC message, sent with every request. */
   readonly body: Uint8Array;
@@ -42,7 +44,8 @@ export function h2loadArguments(options: Omit<H2loadOptions, "body">, bodyFile: 
     "te: trailers",
     "-d",
     bodyFile,
-    `http://${options.endpoint}${options.method}`,
+    ...(options.usesTls === true ? ["--npn-list=h2"] : []), // the port prefers HTTP/1.1 if it is offered
+    `${options.usesTls === true ? "https" : "http"}://${options.endpoint}${options.method}`,
   ];
 }
 
