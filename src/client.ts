@@ -87,7 +87,7 @@ export interface ConnectOptions extends WaitOptions {
   readonly cert?: string;
   /** The private key of `cert`, in PEM. Default: `ALTHING_KEY_FILE`, or the profile. */
   readonly key?: string;
-  /** A token for `kv`, `db` and `files`. Default: `ALTHING_TOKEN`, `ALTHING_TOKEN_FILE`, or the profile. */
+  /** A token, also for `sql` unless that has a login. Default: `ALTHING_TOKEN`, `ALTHING_TOKEN_FILE`, or the profile. */
   readonly token?: string;
   /** Signs the requests of `db` and `files`. `althing key create` creates one. */
   readonly accessKey?: AccessKey;

@@ -19,10 +19,10 @@ test("of two nodes that are asked concurrently, one hands out the deposit (join/
   const { node } = cluster();
   await node().deposit("claim", deposit, 1_000);
   const results = await Promise.allSettled([node().claim("claim"), node().claim("claim")]);
-  const used = { code: "ACCESS_DENIED", message: "Cannot use the join token: it was already used" };
+  const message = expect.stringMatching(/: it was already used; .*`althing member token 1a`$/);
+  const used = { code: "ACCESS_DENIED", message };
   expect(results).toMatchObject([{ value: deposit }, { reason: used }]);
-  const next = expect.stringContaining("althing member token 1a");
-  await expect(node().claim("claim")).rejects.toMatchObject({ ...used, details: { next } });
+  await expect(node().claim("claim")).rejects.toMatchObject(used);
   await expect(node().deposit("claim", deposit, 1_000)).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
 });
 
@@ -31,7 +31,7 @@ test("an unknown, expired or replaced token is rejected, and the next deposit re
   await node().deposit("short", { ...deposit, node: 5 }, 1_000);
   await node().deposit("replaced", deposit, 9_000);
   await clock.advance(1_000);
-  await expect(node().claim("short")).rejects.toThrow(/: it has expired$/);
+  await expect(node().claim("short")).rejects.toThrow(": it has expired;");
   await node().deposit("new", deposit, 1_000);
   for (const claim of ["other", "replaced"]) await expect(node().claim(claim)).rejects.toThrow("it is unknown");
   expect(directory.list("")).toHaveLength(1);

@@ -108,5 +108,5 @@ function decode({ bytes }: DirectoryEntry): Stored {
 
 function denied(reason: string, id: string): AlthingError {
   const next = `an administrator creates a new one with \`althing member token ${id}\``;
-  return new AlthingError("ACCESS_DENIED", `Cannot use the join token: ${reason}`, { details: { next } });
+  return new AlthingError("ACCESS_DENIED", `Cannot use the join token: ${reason}; ${next}`);
 }

@@ -7,7 +7,7 @@ export interface Credentials {
   /** A client certificate and its private key, in PEM. */
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** Sent with every HTTP and gRPC request. A function supplies a token that is renewed. */
+  /** Sent with every request and SQL login. A function supplies a token that is renewed. */
   readonly token?: string | (() => string) | undefined;
   /** Signs every HTTP request, unless there is a token. */
   readonly accessKey?: AccessKey | undefined;
@@ -21,9 +21,13 @@ export function tlsOptionsOf({ ca, cert, key }: Credentials = {}): { ca?: string
   return { ...(ca === undefined ? {} : { ca }), ...(cert === undefined || key === undefined ? {} : { cert, key }) };
 }
 
+export const tokenOf = ({ token }: Credentials = {}): string | undefined =>
+  typeof token === "function" ? token() : token;
+
 /** The value of the `authorization` header. Undefined: there is no token. */
-export function bearerOf({ token }: Credentials = {}): string | undefined {
-  return token === undefined ? undefined : `Bearer ${typeof token === "string" ? token : token()}`;
+export function bearerOf(credentials?: Credentials): string | undefined {
+  const token = tokenOf(credentials);
+  return token === undefined ? undefined : `Bearer ${token}`;
 }
 
 /** By `Client.endpoints`. They are not a property of the client, because applications log such objects. */

@@ -4,8 +4,8 @@
  */
 import type { Authenticator } from "../access/authenticator.ts";
 import type { Authorizer } from "../access/authorizer.ts";
-import { type EntranceSettings, NodeAccess } from "../access/node-access.ts";
 import { JoinTokens } from "../access/join-tokens.ts";
+import { type EntranceSettings, NodeAccess } from "../access/node-access.ts";
 import type { Users } from "../access/users.ts";
 import { type AlthingError, hasCode } from "../base/errors.ts";
 import { type Incarnation, META_GROUP, type NodeId } from "../base/ids.ts";

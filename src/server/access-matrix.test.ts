@@ -88,6 +88,7 @@ const rows: Readonly<Record<string, Row>> = {
     "runs/": ["administrator", undefined, "runs/1/job?ranges=a/b/0/1"],
   }),
   ...under(`GET ${API_PREFIX}`, {
+    ca: "anonymous",
     ...each("tenant", "limits whoami"),
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     ...under("console/", each("reader", "jobs jobs/{} sagas sagas/{}")),
@@ -95,7 +96,8 @@ const rows: Readonly<Record<string, Row>> = {
     ...each("administrator", "users users/{} roles roles/{} console/leases"),
   }),
   ...under(`POST ${API_PREFIX}`, {
-    login: "anonymous",
+    ...each("anonymous", "login join"),
+    "join-tokens": "administrator",
     ...each("tenant", "tokens/narrow files/buckets"),
     "transactions/run": ["writer", put],
     ...under("transactions/", each("tenant", "begin {}/run {}/commit {}/rollback")), // see `access-limits.test.ts`

@@ -43,8 +43,8 @@ import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
-import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
+import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
 import { createFirstAdministrator, type FirstAdministrator } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import {

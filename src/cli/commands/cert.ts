@@ -2,7 +2,7 @@
 import type { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import path from "node:path";
-import { checkUser } from "../../access/user-rows.ts";
+import { checkName } from "../../access/user-rows.ts";
 import { readPrivateFile } from "../../host/private-file.ts";
 import { LOOPBACK_HOSTS, type Subject } from "../../host/tls/authority.ts";
 import {
@@ -48,7 +48,7 @@ export async function issue(
   if ((node === undefined) === (user === undefined) || (node === undefined) !== (names === undefined))
     throw new CliFailure("usage", "Cannot issue a certificate: give either --user, or --id and --alt-names");
   const directory = directoryOf(context, options);
-  if (user !== undefined) checkUser({ name: user, permissions: [] });
+  if (user !== undefined) checkName("user", user);
   const subject: Subject =
     node === undefined
       ? { type: "user", name: user ?? "" }

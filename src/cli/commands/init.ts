@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import path from "node:path";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../access/scram-verifier.ts";
-import { checkPassword, checkUser } from "../../access/user-rows.ts";
+import { checkName, checkPassword } from "../../access/user-rows.ts";
 import type { ClientProfile } from "../../client/client-profile.ts";
 import { readLine } from "../../client/connection-settings.ts";
 import { DEFAULT_PORT } from "../../client/endpoint-url.ts";
@@ -92,7 +92,7 @@ function configsOf(cluster: string, addresses: readonly Address[]): readonly Nod
 
 async function administratorOf(context: CommandContext, options: InitOptions): Promise<FirstAdministrator> {
   const { user: name, passwordFile } = options;
-  checkUser({ name, permissions: [] });
+  checkName("user", name);
   if (passwordFile === undefined && !process.stdin.isTTY) return { name };
   const password =
     passwordFile === undefined

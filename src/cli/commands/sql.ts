@@ -63,7 +63,7 @@ async function connectTo({ env, output }: CommandContext, options: SqlOptions): 
   try {
     return await PgSession.open(urls, {
       user,
-      credentials,
+      credentials: options.user === undefined ? credentials : { ...credentials, token: undefined },
       database: options.database,
       applicationName: "althing sql",
       connectTimeoutMs: options.timeout ?? CONNECT_MS,

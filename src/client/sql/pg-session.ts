@@ -9,8 +9,9 @@
 import { connect } from "node:net";
 import type { Client, Connection, FieldDef } from "pg";
 import { AlthingError } from "../../base/errors.ts";
+import { TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
 import { SqlError, type SqlErrorFields } from "../../sql/sql-error.ts";
-import { type Credentials, tlsOptionsOf } from "../credentials.ts";
+import { type Credentials, tlsOptionsOf, tokenOf } from "../credentials.ts";
 import { reasonOf } from "../socket-error.ts";
 import type { SqlResponse } from "./sql-service.ts";
 
@@ -20,7 +21,7 @@ export interface PgSessionOptions {
   readonly applicationName: string;
   /** Called only if the node requires a password. */
   readonly password: () => string;
-  /** The CA and the client certificate, for `https://` endpoints. */
+  /** A token takes the place of `user` and `password`. */
   readonly credentials?: Credentials | undefined;
   /** The timeout for each node, including the login. */
   readonly connectTimeoutMs: number;
@@ -36,7 +37,13 @@ type ServerMessage = Omit<SqlErrorFields, "position"> & {
 };
 
 /** Members of `pg` that its type declarations omit. */
-type Driver = Client & { readonly processID: number; readonly secretKey: number; ref(): void; unref(): void };
+type Driver = Client & {
+  readonly processID: number;
+  readonly secretKey: number;
+  ref(): void;
+  unref(): void;
+  getStartupConf(): object;
+};
 type CopyConnection = Connection & { sendCopyFail(message: string): void };
 
 const CANCEL_REQUEST_CODE = 80_877_102;
@@ -84,6 +91,8 @@ export class PgSession {
           }
         },
       });
+      const token = tokenOf(options.credentials);
+      if (token !== undefined) addStartupParameter(client as Driver, TOKEN_PARAMETER, token);
       client.on("notice", (notice) => options.onNotice?.(notice.severity ?? "NOTICE", sqlErrorOf(notice)));
       const session = new PgSession(url, client as Driver);
       try {
@@ -195,6 +204,12 @@ export class PgSession {
       },
     };
   }
+}
+
+/** `pg` has no option for parameters of other servers. */
+function addStartupParameter(client: Driver, name: string, value: string): void {
+  const parameters = { ...client.getStartupConf(), [name]: value };
+  client.getStartupConf = () => parameters;
 }
 
 function sqlErrorOf(error: ServerMessage): SqlError {

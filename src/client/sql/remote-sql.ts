@@ -23,16 +23,14 @@ const CONNECT_MS = 10_000;
 const CANCEL_MS = 5_000;
 
 /** Opens no connection yet. Throws AlthingError REQUEST_INVALID for an invalid login. */
-export function remoteSqlSessions(
-  urls: readonly string[],
-  login: SqlLogin = {},
-  credentials: Credentials = {},
-): SqlSessions {
+export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {}, given: Credentials = {}): SqlSessions {
   checkKnownOptions("connect: sql", login, ["user", "password", "database"]);
   for (const [name, value] of Object.entries(login)) {
     if (value === undefined || typeof value === "string") continue;
     throw new AlthingError("REQUEST_INVALID", `Cannot connect: sql.${name} must be a string`);
   }
+  // An explicit login takes precedence over a token.
+  const credentials = (login.user ?? login.password) === undefined ? given : { ...given, token: undefined };
   const { user = credentials.user ?? "althing", database = "althing" } = login;
   const password = (): string => {
     const known = login.password ?? credentials.password;

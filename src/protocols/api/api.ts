@@ -115,7 +115,7 @@ export class JsonApi {
     };
     const interactive = new TransactionRoutes(keyspace.service, transactions, access).routes();
     const routes = [run, limitsRoute, ...interactive, ...adminRoutes(keyspace.admin), ...extraRoutes];
-    if (options.join !== undefined) routes.push(...joinRoutes(options.join));
+    if (options.join !== undefined) routes.push(...joinRoutes(options.join, access));
     if (options.tasks !== undefined) routes.push(tasksRoute(options.tasks));
     const { users } = authenticator;
     if (users !== undefined)

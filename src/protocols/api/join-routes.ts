@@ -1,6 +1,10 @@
 /** The routes of the JSON API with which a new node obtains its certificate (ADR 106). */
+
 import * as v from "valibot";
+import type { Authorizer } from "../../access/authorizer.ts";
 import type { JoinTokens } from "../../access/join-tokens.ts";
+import { CLUSTER } from "../../access/principal.ts";
+import { hasCode } from "../../base/errors.ts";
 import { none, parseRequest } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 
@@ -22,11 +26,12 @@ const depositRequest = v.strictObject({
   ttlMs: v.pipe(v.number(), v.minValue(1), v.maxValue(TTL_MS_MAX)),
 });
 
-export function joinRoutes({ tokens, ca }: JoinService): readonly ApiRoute[] {
+export function joinRoutes({ tokens, ca }: JoinService, access: Authorizer): readonly ApiRoute[] {
   return [
     {
       method: "GET",
       path: "ca",
+      rule: "public",
       handle: ({ input }) => {
         parseRequest(none, input, "read the CA");
         return Promise.resolve({ ca: ca() });
@@ -35,15 +40,28 @@ export function joinRoutes({ tokens, ca }: JoinService): readonly ApiRoute[] {
     {
       method: "POST",
       path: "join-tokens",
-      handle: async ({ input }) => {
+      rule: ["members", CLUSTER],
+      handle: async ({ input, principal }) => {
         const request = parseRequest(depositRequest, input, "store the join token");
-        return { expiresAtMs: await tokens.deposit(request.claim, request, request.ttlMs) };
+        const event = { category: "membership", action: "join-token.create", target: String(request.node) } as const;
+        const deposit = (): Promise<number> => tokens.deposit(request.claim, request, request.ttlMs);
+        return { expiresAtMs: await access.audited(principal, event, deposit) };
       },
     },
     {
       method: "POST",
       path: "join",
-      handle: ({ input }) => tokens.claim(parseRequest(claimRequest, input, "use the join token").claim),
+      rule: "public", // the claim is the credential
+      handle: async ({ input, principal }) => {
+        const request = parseRequest(claimRequest, input, "use the join token");
+        const event = { category: "membership", action: "join-token.use" } as const;
+        const deposit = await tokens.claim(request.claim).catch((error: unknown) => {
+          if (hasCode(error, "ACCESS_DENIED")) access.record(principal, { ...event, outcome: "denied" });
+          throw error;
+        });
+        access.record(principal, { ...event, outcome: "success", target: String(deposit.node) });
+        return deposit;
+      },
     },
   ];
 }

@@ -7,7 +7,6 @@ import { describe, expect, test, vi } from "vitest";
 import { type MemoryAccess, memoryAccess } from "../../access/testing/memory-access.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
-import { NodeRandom } from "../../host/node-random.ts";
 import { ChildSchemaMirror } from "../../host/schema-mirror.ts";
 import { DirectReads } from "../../sql/session/direct-reads.ts";
 import { SqlError } from "../../sql/sql-error.ts";
@@ -383,7 +382,7 @@ describe("a client that is silent", () => {
 });
 
 test("messages that are all there yield to the event loop", async () => {
-  const load = new PgLoad(new NodeRandom());
+  const load = new PgLoad();
   let isOver = false;
   setImmediate(() => {
     isOver = true;

@@ -232,7 +232,7 @@ export class PgConnection {
   async #exchangeScram(user: string, verifier: string): Promise<Uint8Array> {
     const { kernels, random } = this.#options;
     const { channelBinding } = securityOf(this.#socket);
-    const exchange = new ScramExchange({ user, verifier, kernels, random, channelBinding, secret: this.#load.secret });
+    const exchange = new ScramExchange({ user, verifier, kernels, random, channelBinding });
     this.#stream.writer.authentication(AUTH.sasl, exchange.mechanisms);
     await this.#stream.flush();
     const first = await this.#password();

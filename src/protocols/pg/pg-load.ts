@@ -1,7 +1,6 @@
 /** The resources that all PostgreSQL clients of a node share: memory for messages, and event-loop time. */
 
 import { ByteBudget } from "../../base/byte-budget.ts";
-import type { Random } from "../../ports/random.ts";
 import { MESSAGE_BYTES_MAX } from "./client-messages.ts";
 
 /** One message of the largest size, and room for the other clients. */
@@ -14,15 +13,9 @@ export class PgLoad {
   sessions = 0;
   /** Bytes that were received and not yet processed. */
   readonly received: ByteBudget = new ByteBudget(RECEIVED_BYTES_MAX);
-  /** For authentication responses about users that do not exist. */
-  readonly secret: Uint8Array;
   /** After this time, messages wait for the next iteration. That is cheaper than detecting each iteration's end. */
   #untilMs = 0;
   #nextSlice: Promise<void> | undefined;
-
-  constructor(random: Random) {
-    this.secret = random.bytes(32);
-  }
 
   /**
    * Called before each message. A client may pipeline 100,000, and statements served from memory never yield: without

@@ -6,11 +6,10 @@ import { PgLoad } from "./pg-load.ts";
 export class PgServer {
   readonly #options: PgConnectionOptions;
   readonly #connections = new Map<Duplex, PgConnection>();
-  readonly #load: PgLoad;
+  readonly #load: PgLoad = new PgLoad();
 
   constructor(options: PgConnectionOptions) {
     this.#options = options;
-    this.#load = new PgLoad(options.random);
   }
 
   /** Takes over a connection whose first bytes were pushed back. */

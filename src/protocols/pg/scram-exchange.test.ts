@@ -1,4 +1,4 @@
-/** Channel binding, and what an exchange reveals. Real clients log in in `pg-connection.test.ts`. */
+/** Channel binding. Real clients log in in `pg-connection.test.ts`. */
 import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
 import { expect, test } from "vitest";
 import { scramVerifier } from "../../access/scram-verifier.ts";
@@ -21,16 +21,14 @@ interface Login {
   /** The hash of the certificate that the client sees, and of the one that the server has. */
   readonly seen?: Buffer;
   readonly served?: Buffer;
-  readonly isKnown?: boolean;
   readonly password?: string;
-  readonly proofBytes?: number;
 }
 
 /** Returns `ok`, or the code and the message of the error. */
 function login(how: Login): string {
-  const { mechanism = "SCRAM-SHA-256", header = "n,,", repeated = header, isKnown = true, password = "secret" } = how;
-  const parts = { user: "anna", kernels, random: new NodeRandom(), secret: salt, channelBinding: how.served };
-  const exchange = new ScramExchange({ ...parts, verifier: isKnown ? verifier : undefined });
+  const { mechanism = "SCRAM-SHA-256", header = "n,,", repeated = header, password = "secret" } = how;
+  const parts = { user: "anna", kernels, random: new NodeRandom(), channelBinding: how.served };
+  const exchange = new ScramExchange({ ...parts, verifier });
   const hmac = (key: Buffer, text: string): Buffer => createHmac("sha256", key).update(text).digest();
   try {
     const first = fromUtf8(exchange.first(mechanism, utf8(`${header}n=,r=abc`)));
@@ -38,7 +36,7 @@ function login(how: Login): string {
     const final = `c=${binding},${first.split(",")[0]}`;
     const key = hmac(pbkdf2Sync(password, salt, 1, 32, "sha256"), "Client Key");
     const signature = hmac(createHash("sha256").update(key).digest(), `n=,r=abc,${first},${final}`);
-    const proof = Buffer.from(key.map((byte, i) => byte ^ (signature[i] ?? 0)).subarray(0, how.proofBytes));
+    const proof = Buffer.from(key.map((byte, i) => byte ^ (signature[i] ?? 0)));
     exchange.final(utf8(`${final},p=${proof.toString("base64")}`));
     return "ok";
   } catch (error) {
@@ -50,6 +48,7 @@ function login(how: Login): string {
 test.each<readonly [string, Login, RegExp]>([
   ["binding to our certificate", { ...PLUS, seen: ours, served: ours }, /^ok/],
   ["binding to an attacker's certificate", { ...PLUS, seen: theirs, served: ours }, /^08P01 .*binding check failed/],
+  ["a wrong password", { ...PLUS, seen: ours, served: ours, password: "wrong" }, /^28P01/],
   ["a client without support", { served: ours }, /^ok/],
   ["a client with support, without TLS", { header: "y,," }, /^ok/],
   ["an offer that an attacker has removed", { header: "y,,", served: ours }, /^28000/],
@@ -61,12 +60,3 @@ test.each<readonly [string, Login, RegExp]>([
 ])("%s (scram/channel-bound)", (_, how, expected) => {
   expect(login(how)).toMatch(expected);
 });
-
-test.each([32, 31])(
-  "a proof of %i bytes does not reveal whether the user exists (scram/unknown-user-alike)",
-  (proofBytes) => {
-    const wrong = login({ password: "wrong", proofBytes });
-    expect(wrong).toMatch(proofBytes === 32 ? /^28P01/ : /^08P01/);
-    expect(login({ isKnown: false, proofBytes })).toBe(wrong);
-  },
-);

@@ -11,11 +11,9 @@
  * scram/channel-bound. With SCRAM-SHA-256-PLUS the proof covers the hash of the certificate that the client has seen, so
  *     it is useless to an attacker who terminates TLS with another one. A client that supports binding and was not
  *     offered it says so (`y`), which reveals an attacker who has removed the offer.
- * scram/unknown-user-alike. An unknown user gets the same messages as a wrong password, after the same computation.
  */
 
 import { timingSafeEqual } from "node:crypto";
-import { SCRAM_ITERATIONS } from "../../access/scram-verifier.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { BytesError, concatBytes, utf8 } from "../../base/bytes.ts";
 import type { Kernels } from "../../ports/kernels.ts";
@@ -27,7 +25,6 @@ const NONCE_BYTES = 18;
 const PLAIN = "SCRAM-SHA-256";
 const PLUS = "SCRAM-SHA-256-PLUS";
 const BINDING_FLAG = "p=tls-server-end-point";
-const NO_KEY = new Uint8Array(32);
 
 interface Verifier {
   readonly iterations: number;
@@ -39,10 +36,8 @@ interface Verifier {
 export class ScramExchange {
   readonly #kernels: Kernels;
   readonly #random: Random;
-  /** undefined: there is no such user. The exchange continues, to prevent user enumeration. */
-  readonly #verifier: Verifier | undefined;
+  readonly #verifier: Verifier;
   readonly #user: string;
-  readonly #secret: Uint8Array;
   readonly #channelBinding: Uint8Array | undefined;
   /** What the final message must repeat, in base64. */
   #binding = "";
@@ -52,20 +47,18 @@ export class ScramExchange {
 
   constructor(options: {
     readonly user: string;
-    readonly verifier: string | undefined;
+    /** For an unknown user, a mock one (authenticate/unknown-user). */
+    readonly verifier: string;
     readonly kernels: Kernels;
     readonly random: Random;
-    /** This node's secret, so that a client cannot compute the mock salt of a nonexistent user. */
-    readonly secret: Uint8Array;
     /** `ConnectionSecurity.channelBinding`. */
     readonly channelBinding: Uint8Array | undefined;
   }) {
     this.#channelBinding = options.channelBinding;
-    this.#secret = options.secret;
     this.#user = options.user;
     this.#kernels = options.kernels;
     this.#random = options.random;
-    this.#verifier = options.verifier === undefined ? undefined : parseVerifier(options.verifier);
+    this.#verifier = parseVerifier(options.verifier);
   }
 
   /** The content of AuthenticationSASL. */
@@ -91,14 +84,8 @@ export class ScramExchange {
     );
     this.#clientFirst = bare;
     this.#nonce = `${nonce}${toBase64(this.#random.bytes(NONCE_BYTES))}`;
-    const salt = this.#verifier?.salt ?? this.#mockSalt();
-    this.#serverFirst = `r=${this.#nonce},s=${salt},i=${this.#verifier?.iterations ?? SCRAM_ITERATIONS}`;
+    this.#serverFirst = `r=${this.#nonce},s=${this.#verifier.salt},i=${this.#verifier.iterations}`;
     return utf8(this.#serverFirst);
-  }
-
-  /** The mock salt of a nonexistent user, which is the same on every attempt. */
-  #mockSalt(): string {
-    return toBase64(this.#kernels.hmacSha256(this.#secret, utf8(this.#user)).subarray(0, 16));
   }
 
   /** The client's proof; returns ours. Fails with 28P01. */
@@ -110,15 +97,15 @@ export class ScramExchange {
     if (binding !== this.#binding) throw new SqlError("08P01", "SCRAM channel binding check failed"); // scram/channel-bound
     const message = utf8(`${this.#clientFirst},${this.#serverFirst},${withoutProof}`);
     const verifier = this.#verifier;
-    const storedKey = verifier?.storedKey ?? NO_KEY; // scram/unknown-user-alike
+    const { storedKey } = verifier;
     const signature = this.#kernels.hmacSha256(storedKey, message);
     const given = decoded(proof);
     if (given.length !== signature.length) throw malformed();
     const clientKey = given.map((byte, i) => byte ^ (signature[i] as number)); // both have 32 bytes
     const hash = this.#kernels.sha256();
     hash.update(clientKey);
-    const isProven = storedKey.length === NO_KEY.length && timingSafeEqual(hash.digest(), storedKey);
-    if (!isProven || verifier === undefined) throw this.#authenticationError();
+    const isProven = storedKey.length === signature.length && timingSafeEqual(hash.digest(), storedKey);
+    if (!isProven) throw this.#authenticationError();
     return utf8(`v=${toBase64(this.#kernels.hmacSha256(verifier.serverKey, message))}`);
   }
 

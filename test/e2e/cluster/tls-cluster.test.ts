@@ -203,7 +203,7 @@ test("a node joins with a token that pins the CA and works once", async () => {
 
   await startNode(args, { ALTHING_JOIN_TOKEN: token });
   expect((await healthy()).stdout).toContain("fourth");
-  expect(await rejection(token)).toMatch(/^error: .*it was already used\. Next: .*member token 4.*\n$/);
+  expect(await rejection(token)).toMatch(/^error: .*it was already used; .*member token 4.*\n$/);
   expect(existsSync(join(cwd, "thief", "certs", "tls.key"))).toBe(false);
 
   running.at(-1)?.child.kill("SIGKILL");
