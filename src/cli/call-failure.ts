@@ -22,7 +22,8 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
   if (progress === "not-sent") {
     const where = endpoints.length === 1 ? (endpoints[0] ?? "") : `any of ${endpoints.join(", ")}`;
     const next = `${hint("dev")} starts a local cluster; --endpoints HOST:PORT selects another`;
-    return failure("unreachable", `Cannot reach ${where}: ${error.message}`, next);
+    const hasNextStep = /certificate|requires TLS/.test(error.message); // see `host/tls/handshake-error.ts`
+    return failure("unreachable", `Cannot reach ${where}: ${error.message}`, hasNextStep ? undefined : next);
   }
   if (error.code === grpcCode.deadlineExceeded || error.message.startsWith(etcdErrors.TIMEOUT.text)) {
     const message = `Request to ${endpoint} timed out: ${reason}${ofRead ? "" : "; a write may still happen"}`;

@@ -26,7 +26,7 @@ export function resolveEndpoints(options: ClientOptions, env: CommandContext["en
     (name) => (env[name] ?? "").trim() !== "",
   );
   const given = options.endpoints === undefined ? variable : "--endpoints";
-  const list = options.endpoints ?? (variable && env[variable]);
+  const list = options.endpoints ?? (variable === undefined ? undefined : env[variable]);
   const { caFile, certFile, keyFile, tokenFile } = options;
   const request = { caFile, certFile, keyFile, tokenFile, profile: options.profile };
   const listed = list === undefined ? undefined : entriesOf(list);

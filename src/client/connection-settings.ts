@@ -57,7 +57,7 @@ export function resolveConnection(request: ConnectionRequest, env: Environment, 
   const sources: readonly CredentialSource[] = [request, fromEnvironment, profile ?? {}];
   const trust = sources.find(({ ca, caFile }) => (ca ?? caFile) !== undefined);
   const identity = identityOf(sources.find(hasIdentity) ?? {});
-  const password = env["PGPASSWORD"] ?? (profile?.passwordFile && readLine("password file", profile.passwordFile));
+  const password = env["PGPASSWORD"] ?? ifSet(readLine, "password file", profile?.passwordFile);
   const credentials = { ...identity, ca: trust && caOf(trust), password };
   const wantsTls = identity.cert !== undefined || (trust !== undefined && !(trust === profile && profile.isDev));
   const listed = request.endpoints ?? (profile?.endpoints.length === 0 ? undefined : profile?.endpoints);
@@ -99,17 +99,20 @@ function caOf({ ca, caFile = "in the option ca" }: CredentialSource): string {
 
 function identityOf(source: CredentialSource): Credentials {
   const { certFile, keyFile, tokenFile, accessKey } = source;
-  const token = source.token ?? (tokenFile && readLine("token file", tokenFile));
+  const token = source.token ?? ifSet(readLine, "token file", tokenFile);
   if (token !== undefined && !/^[!-~]+$/.test(token))
     throw new AlthingError("CONFIG_INVALID", "Cannot use the token: it must be one line of ASCII, without spaces");
-  const cert = source.cert ?? (certFile && readPublicFile("certificate", certFile));
-  const key = source.key ?? (keyFile && readPrivateFile("private key", keyFile));
+  const cert = source.cert ?? ifSet(readPublicFile, "certificate", certFile);
+  const key = source.key ?? ifSet(readPrivateFile, "private key", keyFile);
   if (cert === undefined && key === undefined) return { token, accessKey };
   if (cert === undefined || key === undefined)
     throw new AlthingError("CONFIG_INVALID", "Cannot use the client certificate: set both it and its private key");
   const [leaf] = checkKeyPair({ cert, key }, certFile ?? "in the option cert", keyFile ?? "in the option key");
   return { token, accessKey, cert, key, user: commonNameOf(leaf) };
 }
+
+const ifSet = (read: typeof readLine, what: string, file: string | undefined): string | undefined =>
+  file === undefined ? undefined : read(what, file);
 
 /** Reads a secret without its final line break. Fails with CONFIG_INVALID. */
 export function readLine(what: string, file: string): string {

@@ -106,7 +106,7 @@ export class ClusterDirectory {
   #nodes(): readonly string[] {
     return readdirSync(this.path)
       .filter((name) => /^node-\d+$/.test(name) && existsSync(this.#nodeFiles(name).certFile))
-      .sort((a, b) => a.length - b.length || a.localeCompare(b));
+      .sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
   }
 
   #nodeFiles(name: string): PairFiles {

@@ -172,7 +172,14 @@ function show({ output }: CommandContext, all: readonly Pick<Issued, "certificat
     columns,
     certificates.map(({ type, name, expiresAtMs, hosts, file }) => {
       const days = Math.floor((expiresAtMs - Date.now()) / DAY_MS);
-      return [type, name, showTime(expiresAtMs), days < 0 ? "expired" : String(days), hosts.join(",") || "-", file];
+      return [
+        type,
+        name,
+        showTime(expiresAtMs),
+        days < 0 ? "expired" : String(days),
+        hosts.length === 0 ? "-" : hosts.join(","),
+        file,
+      ];
     }),
   );
 }

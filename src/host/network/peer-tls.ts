@@ -64,7 +64,9 @@ export class PeerAcceptor {
   #handshake(socket: Socket, settled: () => void): void {
     const { certificates, accepted, rejected } = this.#options;
     const from = socket.remoteAddress;
-    const reject = (why: string): undefined => void rejected(`a peer at ${from} was rejected: ${why}`);
+    const reject = (why: string): undefined => {
+      rejected(`a peer at ${from} was rejected: ${why}`);
+    };
     const established = (secure: Socket, certificate: X509Certificate | undefined): void => {
       const node = certificate && nodeOf(certificate);
       // peer-tls/node-certificate-required
