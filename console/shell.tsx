@@ -12,6 +12,7 @@ import { errorMessage } from "./data/request.ts";
 import { hrefOf, navigate, route } from "./data/route.ts";
 import { hasToken, mayAdminister, session } from "./data/session.ts";
 import { switchTheme, theme } from "./data/theme.ts";
+import { Audit } from "./pages/audit.tsx";
 import { Data } from "./pages/data.tsx";
 import { Files } from "./pages/files.tsx";
 import { Jobs } from "./pages/jobs.tsx";
@@ -36,6 +37,7 @@ const pages: readonly Page[] = [
   { name: "jobs", title: "Jobs", Content: Jobs },
   { name: "sagas", title: "Sagas", Content: Sagas },
   { name: "users", title: "Users", Content: Users },
+  { name: "audit", title: "Audit", Content: Audit },
 ];
 
 /** Reached from the overview's node table, so it has no entry in the navigation. */

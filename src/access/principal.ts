@@ -24,7 +24,7 @@ export const actionsOn = {
   /** `network`: submit a job that is not confined to its inputs and output. */
   queue: ["read", "submit", "cancel", "network"],
   /** `backup` reads all data. `users` and `members` can be used to obtain every other permission. */
-  cluster: ["monitor", "operate", "backup", "users", "members"],
+  cluster: ["monitor", "operate", "backup", "users", "members", "audit"],
 } as const;
 
 export type ResourceType = keyof typeof actionsOn;

@@ -8,6 +8,7 @@ import { Argument, Command, CommanderError } from "commander";
 import { shells } from "./choices.ts";
 import { endOnClosedPipe } from "./closed-pipe.ts";
 import { exitCodes, exitCodesHelp } from "./exit-codes.ts";
+import { defineAudit } from "./grammar/audit.ts";
 import { defineBackup, defineRecover, defineRestore } from "./grammar/backup.ts";
 import { defineCert, defineInit } from "./grammar/certs.ts";
 import { defineDoctor, defineMember, defineStatus } from "./grammar/cluster.ts";
@@ -118,6 +119,7 @@ export function createProgram(): Command {
   defineKey(program);
   defineToken(program);
   defineAuth(program);
+  defineAudit(program);
   defineBackup(program);
   defineRestore(program);
   defineRecover(program);

@@ -2,6 +2,7 @@
  * One Althing node: the runtime that its groups share, the meta group with etcd's data model, and the services above.
  * The same code runs on Node.js and in the simulator. Protocol servers and processes are built around it.
  */
+import { NodeAudit } from "../access/audit/node-audit.ts";
 import type { Authenticator } from "../access/authenticator.ts";
 import type { Authorizer } from "../access/authorizer.ts";
 import { JoinTokens } from "../access/join-tokens.ts";
@@ -59,6 +60,8 @@ export class AlthingNode {
   readonly files: NodeFiles | undefined;
   /** The map output of jobs. Undefined on an acceptor. */
   readonly jobRuns: JobRuns | undefined;
+  /** The audit log of this node, and its rate limit of failed logins. */
+  readonly audit: NodeAudit;
   /** The background tasks of this node. */
   readonly tasks: TaskRegistry;
   /** Resolves with the reason when the node cannot continue. The owner then closes it. */
@@ -78,6 +81,7 @@ export class AlthingNode {
     access: NodeAccess;
     files: NodeFiles | undefined;
     jobRuns: JobRuns | undefined;
+    audit: NodeAudit;
     tasks: TaskRegistry;
     scope: Scope;
   }) {
@@ -94,6 +98,7 @@ export class AlthingNode {
     this.access = parts.access.access;
     this.files = parts.files;
     this.jobRuns = parts.jobRuns;
+    this.audit = parts.audit;
     this.tasks = parts.tasks;
     this.#scope = parts.scope;
   }
@@ -113,6 +118,7 @@ export class AlthingNode {
     const ports = { ...hostPorts, tasks };
     await using scope = new Scope();
     const runtime = scope.own(await NodeRuntime.open(ports, config));
+    const audit = scope.own(new NodeAudit(ports, config.limits));
     const { engine, store, group } = await openMeta(runtime, engines);
     scope.own(engine);
     scope.own(group);
@@ -157,6 +163,7 @@ export class AlthingNode {
       new NodeAccess({
         directory: config.acceptor === true ? undefined : directory,
         ports,
+        audit,
         clusterSecret: () => runtime.identity.key?.secret,
       }),
     );
@@ -177,7 +184,7 @@ export class AlthingNode {
     scope.defer(() => {
       isClosing = true;
     });
-    const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, tasks };
+    const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, audit, tasks };
     return new AlthingNode({ ...parts, scope: scope.move() });
   }
 

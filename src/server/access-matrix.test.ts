@@ -93,7 +93,7 @@ const rows: Readonly<Record<string, Row>> = {
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     ...under("console/", each("reader", "jobs jobs/{} sagas sagas/{}")),
     "console/keys": ["reader", undefined, "console/keys?prefix=a/"],
-    ...each("administrator", "users users/{} roles roles/{} console/leases"),
+    ...each("administrator", "users users/{} roles roles/{} console/leases audit audit/verify"),
   }),
   ...under(`POST ${API_PREFIX}`, {
     ...each("anonymous", "login join"),

@@ -4,6 +4,7 @@
  * Source  etcd 3.4's documentation, "Metrics"; the dashboards of its repository (contrib/mixin).
  */
 
+import type { AuditCounts } from "../access/audit/node-audit.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import { histogramSamples } from "../host/observers/sampled-metrics.ts";
@@ -267,5 +268,17 @@ export function taskMetrics(tasks: readonly TaskStatus[]): readonly SampledMetri
       ({ consecutiveFailures }) => consecutiveFailures,
     ),
     metric("althing_task_backlog", "gauge", "Items that wait for a background task.", ({ backlog }) => backlog),
+  ];
+}
+
+export function auditMetrics({ events, dropped, throttledLogins }: AuditCounts): readonly SampledMetric[] {
+  const samples = [...events].map(([key, value]) => {
+    const [category = "", outcome = ""] = key.split(" ");
+    return { labels: { category, outcome }, value };
+  });
+  return [
+    { name: "althing_audit_events_total", type: "counter", help: "Events reported to the audit log.", samples },
+    one("althing_audit_dropped_total", "counter", "Audit events that could not be written to the disk.", dropped),
+    one("althing_logins_throttled_total", "counter", "Logins rejected by the rate limit.", throttledLogins),
   ];
 }

@@ -8,9 +8,11 @@ import type { BlobExport } from "../fs/upkeep/holds.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
+import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { JobRuns } from "../node/jobs/job-runs.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
+import { auditRoutes } from "../protocols/api/audit-routes.ts";
 import { BLOBS_PATH, serveBlobCopy } from "../protocols/api/blob-copy.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
 import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
@@ -38,6 +40,7 @@ const REGION = "us-east-1";
 /** The services of a node that stores data. */
 export interface DataServices {
   readonly keyspace: KeyspaceSource;
+  readonly auditLogs: ClusterAudit;
   readonly objects: ObjectStore;
   /** The contents of all files, for backups. */
   readonly blobs: BlobExport;
@@ -102,7 +105,7 @@ function consolePages(port: Port): Protocol {
 /** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
 export function keyspaceApi(
   port: Port,
-  { keyspace, objects, store, sql }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
+  { keyspace, objects, store, sql, auditLogs }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
 ): Protocol {
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
@@ -115,11 +118,12 @@ export function keyspaceApi(
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
     extraRoutes: consoleRoutes({
+    extraRoutes: [...(auditLogs === undefined ? [] : auditRoutes(auditLogs)), ...consoleRoutes({
       ...{ service, store, sql },
       access: http.access,
       guard: files?.guard,
       dev: port.report?.dev,
-    }),
+    })],
   });
   return {
     routes: api.routes,

@@ -24,6 +24,7 @@ import { siblingModule } from "../host/sibling-module.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
+import { ClusterAudit } from "../node/cluster-audit.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
@@ -48,6 +49,7 @@ import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin
 import { createFirstAdministrator, type FirstAdministrator } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import {
+  auditMetrics,
   catalogLeaseMetrics,
   type EtcdStats,
   etcdMetrics,
@@ -226,6 +228,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => requestMetrics(traffic));
   metrics.addSource(() => certificateMetrics(certificates));
   metrics.addSource(() => taskMetrics(node.tasks.list()));
+  metrics.addSource(() => auditMetrics(node.audit.counts));
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
@@ -308,8 +311,10 @@ function dataServices(
     nodes: () => node.group.members.map(({ id }) => id),
     cancel: (processId, key) => sql.cancel(processId, key),
   });
+  const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
   return {
     keyspace,
+    auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
     objects: files.objects,
     blobs: files,
     runs: jobRuns,

@@ -1,6 +1,7 @@
 /** Every mutant, in the order in which they are hunted and listed. */
 
 import { accessMutants } from "./access.ts";
+import { auditMutants } from "./audit.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
@@ -67,6 +68,7 @@ export const mutants: readonly Mutant[] = [
   ...accessMutants,
   ...tlsMutants,
   ...mapreduceMutants,
+  ...auditMutants,
   ...filesMutants,
   ...fileApiMutants,
   ...s3Mutants,

@@ -13,6 +13,7 @@ import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
 import {
+  auditMetrics,
   catalogLeaseMetrics,
   readMetrics,
   requestMetrics,
@@ -70,6 +71,7 @@ describe("undocumentedMetrics()", () => {
       proofs: { lease: 0, call: 0, round: 0 },
     }),
     ...taskMetrics([]),
+    ...auditMetrics({ events: new Map(), dropped: 0, throttledLogins: 0 }),
     ...sqlMetrics(MemoryPool.unlimited(), { synchronous: 0, suspended: 0, fromTemplate: 0 }),
     ...catalogLeaseMetrics({ acquired: 0, returned: 0, lost: 0, expired: 0 }),
   ])

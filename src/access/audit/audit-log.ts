@@ -14,6 +14,9 @@ export type AuditCategory =
 
 export type AuditOutcome = "success" | "failure" | "denied";
 
+export const auditCategories: readonly AuditCategory[] = ["login", "access", "permission", "membership", "admin"];
+export const auditOutcomes: readonly AuditOutcome[] = ["success", "failure", "denied"];
+
 export interface AuditEvent {
   readonly category: AuditCategory;
   /** `noun.verb`, such as `user.create` or `member.add`. */
@@ -36,7 +39,7 @@ export interface AuditLog {
 
 export interface LoginAttempt {
   readonly protocol: "postgresql" | "etcd" | "s3" | "http" | "peer";
-  /** Tokens and certificates cannot be guessed, so a valid one is never rejected by the rate limit. */
+  /** Tokens and certificates cannot be guessed, so the rate limit does not apply to them. */
   readonly method: "password" | "access-key" | "token" | "certificate";
   /** The user name or access key id that the client claims, whether or not it exists. Undefined: there is none. */
   readonly name: string | undefined;

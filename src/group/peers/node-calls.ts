@@ -39,6 +39,7 @@ export const CallService = {
   sessionCancels: 6,
   freshReads: 20,
   terms: 21,
+  audit: 30,
 } as const;
 export type CallService = (typeof CallService)[keyof typeof CallService];
 

@@ -1,0 +1,130 @@
+/** The Audit page: the newest records of all nodes, as in `althing audit list`, and the verification of their chains. */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { ChainReport } from "../../src/access/audit/audit-chain.ts";
+import { type AuditOutcome, auditCategories, auditOutcomes } from "../../src/access/audit/audit-log.ts";
+import type { ChainRecord } from "../../src/access/audit/node-audit.ts";
+import { Alert, State, type Tone } from "../components/basics.tsx";
+import { formatCount, formatTime } from "../data/format.ts";
+import { useAction, usePolling } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
+
+interface Unavailable {
+  readonly unavailable: readonly { readonly node: number; readonly reason: string }[];
+}
+
+interface Listing extends Unavailable {
+  readonly records: readonly (ChainRecord & { readonly node: number })[];
+}
+
+interface Verification extends Unavailable {
+  readonly chains: readonly (ChainReport & { readonly node: number })[];
+}
+
+/** A filter that matches few records makes each node read its whole log. */
+const POLL_MS = 10_000;
+const tones: Readonly<Record<AuditOutcome, Tone>> = { success: "good", failure: "warn", denied: "bad" };
+
+export function Audit(): JSX.Element {
+  const [category, setCategory] = useState("");
+  const [outcome, setOutcome] = useState("");
+  const [verification, setVerification] = useState<Verification>();
+  const query = new URLSearchParams(Object.entries({ category, outcome }).filter(([, value]) => value !== ""));
+  const { value, error } = usePolling<Listing>(`audit?${query.toString()}`, { intervalMs: POLL_MS });
+  const { isBusy, error: failure, run } = useAction();
+  const verify = (): void => run(async () => setVerification(await request<Verification>("audit/verify")));
+  return (
+    <section aria-label="Audit log">
+      <header>
+        <h1>Audit log</h1>
+        <Filter label="Category" choices={auditCategories} value={category} onChange={setCategory} />
+        <Filter label="Outcome" choices={auditOutcomes} value={outcome} onChange={setOutcome} />
+        <button type="button" disabled={isBusy} onClick={verify}>
+          Verify
+        </button>
+      </header>
+      {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
+      {verification !== undefined && <Verdict verification={verification} />}
+      {value !== undefined && problemsOf(value).map((problem) => <Alert key={problem}>{problem}</Alert>)}
+      {value?.records.length === 0 && <p class="empty">No records.</p>}
+      {value !== undefined && value.records.length > 0 && <Records records={value.records} />}
+    </section>
+  );
+}
+
+const problemsOf = ({ unavailable }: Unavailable): readonly string[] =>
+  unavailable.map(({ node, reason }) => `The log of node ${node} is unavailable: ${reason}`);
+
+function Verdict({ verification }: { readonly verification: Verification }): JSX.Element {
+  const { chains } = verification;
+  const broken = chains.flatMap(({ node, problem }) => (problem === null ? [] : [`Node ${node}: ${problem}`]));
+  const problems = [...broken, ...problemsOf(verification)];
+  if (problems.length > 0) return <Alert>{problems.join(". ")}</Alert>;
+  return (
+    <p class="notice" role="status">
+      All chains are intact. Records verified: {formatCount(chains.reduce((sum, { records }) => sum + records, 0))}
+    </p>
+  );
+}
+
+function Filter(props: {
+  readonly label: string;
+  readonly choices: readonly string[];
+  readonly value: string;
+  readonly onChange: (value: string) => void;
+}): JSX.Element {
+  return (
+    <label>
+      {props.label}{" "}
+      <select value={props.value} onChange={({ currentTarget }) => props.onChange(currentTarget.value)}>
+        <option value="">all</option>
+        {props.choices.map((choice) => (
+          <option key={choice}>{choice}</option>
+        ))}
+      </select>
+    </label>
+  );
+}
+
+function Records({ records }: Pick<Listing, "records">): JSX.Element {
+  return (
+    <div class="scroll">
+      <table>
+        <thead>
+          <tr>
+            <th>Time</th>
+            <th class="number">Node</th>
+            <th>User</th>
+            <th>Address</th>
+            <th>Action</th>
+            <th>Target</th>
+            <th>Outcome</th>
+            <th class="number">Count</th>
+            <th>Details</th>
+          </tr>
+        </thead>
+        <tbody>
+          {records.map((record) => (
+            <tr key={`${record.node} ${record.hash}`}>
+              <td>{formatTime(record.atMs)}</td>
+              <td class="number">{record.node}</td>
+              <td>{record.user ?? "–"}</td>
+              <td>{record.address ?? "–"}</td>
+              <th scope="row">{record.action}</th>
+              <td class="key">{record.target ?? "–"}</td>
+              <td>
+                <State tone={tones[record.outcome]}>{record.outcome}</State>
+              </td>
+              <td class="number">{formatCount(record.count)}</td>
+              <td class="wrap">
+                {Object.entries(record.details)
+                  .map(([name, value]) => `${name}: ${value}`)
+                  .join(", ")}
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}

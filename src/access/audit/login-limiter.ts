@@ -1,0 +1,143 @@
+/**
+ * The rate limit of failed logins on one node. It slows down guessing without giving attackers a way to lock out users.
+ * Source  NIST SP 800-63B, section 5.2.2 (rate limiting); the generic cell rate algorithm of ITU-T I.371, which stores
+ *         one time for each token bucket.
+ *
+ * | A failure counts for | Which blocks | Against |
+ * |---|---|---|
+ * | the name and the network | that name from that network | guessing one password |
+ * | the network | names that have not logged in from it | trying one password for many names |
+ * | the name | networks that have failed recently, and from which it has not logged in | guessing from many networks |
+ *
+ * login-limit/no-remote-lockout. Failures from other networks never block a client whose own network has no recent
+ *     failure, or from whose network its name has logged in.
+ * login-limit/no-oracle. While an attempt is blocked, the response is the same for valid and invalid credentials, and
+ *     for names that exist and that do not. Blocked attempts do not extend the block.
+ * login-limit/unguessable-passes. Tokens and certificates are never blocked. Neither is a valid signature from a
+ *     network that has used its access key before: key ids are public, and a signature can be attacked offline anyway.
+ */
+import { parseNetwork } from "../../base/ip-network.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { LoginAttempt } from "./audit-log.ts";
+import { truncated } from "./audit-record.ts";
+
+export interface LoginLimits {
+  /** Failures of one name from one network before the limit applies. Each of the other two buckets holds five times. */
+  readonly failuresMax: number;
+  /** The entries of each table. The oldest one is evicted. */
+  readonly entriesMax: number;
+}
+
+/** The time after which one more failure is allowed. */
+const PAIR_REFILL_MS = 10_000;
+const NETWORK_REFILL_MS = 2_000;
+const NAME_REFILL_MS = 10_000;
+const SHARED_FACTOR = 5;
+/** How long a failure makes its network subject to the limit of a name. */
+const SUSPECT_MS = 15 * 60_000;
+
+export class LoginLimiter {
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #pairs: Buckets;
+  readonly #networks: Buckets;
+  readonly #names: Buckets;
+  /** The time of each network's last failure. */
+  readonly #failedAtMs: BoundedMap<number>;
+  /** The pairs that have logged in. Only valid credentials add one, so failures cannot evict them. */
+  readonly #known: BoundedMap<true>;
+
+  constructor(clock: Pick<Clock, "monotonicMs">, { failuresMax, entriesMax }: LoginLimits) {
+    this.#clock = clock;
+    this.#pairs = new Buckets(failuresMax, PAIR_REFILL_MS, entriesMax);
+    this.#networks = new Buckets(SHARED_FACTOR * failuresMax, NETWORK_REFILL_MS, entriesMax);
+    this.#names = new Buckets(SHARED_FACTOR * failuresMax, NAME_REFILL_MS, entriesMax);
+    this.#failedAtMs = new BoundedMap(entriesMax);
+    this.#known = new BoundedMap(entriesMax);
+  }
+
+  /** The time until the attempt is allowed, or 0. `isValid`: undefined if the credentials are not verified yet. */
+  waitMs(attempt: LoginAttempt, isValid: boolean | undefined): number {
+    if (!isGuessable(attempt)) return 0; // login-limit/unguessable-passes
+    const { network, name, pair } = keysOf(attempt);
+    const isKnown = this.#known.has(pair);
+    if (isKnown && attempt.method === "access-key" && isValid !== false) return 0;
+    const nowMs = this.#clock.monotonicMs();
+    const ofPair = this.#pairs.waitMs(pair, nowMs);
+    if (isKnown) return ofPair; // login-limit/no-remote-lockout
+    const isSuspect = nowMs - (this.#failedAtMs.get(network) ?? Number.NEGATIVE_INFINITY) < SUSPECT_MS;
+    return Math.max(ofPair, this.#networks.waitMs(network, nowMs), isSuspect ? this.#names.waitMs(name, nowMs) : 0);
+  }
+
+  /** Does not refill any bucket: otherwise a busy application would grant unlimited guesses to its network. */
+  succeeded(attempt: LoginAttempt): void {
+    if (!isGuessable(attempt)) return;
+    const { pair } = keysOf(attempt);
+    if (!this.#known.has(pair)) this.#known.put(pair, true);
+  }
+
+  failed(attempt: LoginAttempt): void {
+    if (!isGuessable(attempt)) return;
+    const { network, name, pair } = keysOf(attempt);
+    const nowMs = this.#clock.monotonicMs();
+    this.#pairs.take(pair, nowMs);
+    this.#networks.take(network, nowMs);
+    this.#names.take(name, nowMs);
+    this.#failedAtMs.put(network, nowMs);
+  }
+}
+
+const isGuessable = ({ method }: LoginAttempt): boolean => method === "password" || method === "access-key";
+
+/** The protocol is in no key, because all protocols check the same password. */
+function keysOf({ method, name = "", address }: LoginAttempt): Readonly<Record<"network" | "name" | "pair", string>> {
+  const network = networkOf(address);
+  const qualified = `${method} ${truncated(name)}`;
+  return { network, name: qualified, pair: `${network} ${qualified}` };
+}
+
+/** An IPv4 address, or the /64 network of an IPv6 address, all of which one client usually controls. */
+export function networkOf(address: string): string {
+  if (!address.includes(":")) return address;
+  if (address.startsWith("::ffff:") && address.includes(".")) return address.slice("::ffff:".length);
+  const parsed = parseNetwork(address.replace(/%.*/, ""));
+  return parsed?.bits === 128 ? `${(parsed.address >> 64n).toString(16)}/64` : truncated(address);
+}
+
+/** Token buckets. Each stores the time at which it is full again. */
+class Buckets {
+  readonly #size: number;
+  readonly #refillMs: number;
+  readonly #fullAtMs: BoundedMap<number>;
+
+  constructor(size: number, refillMs: number, entriesMax: number) {
+    this.#size = size;
+    this.#refillMs = refillMs;
+    this.#fullAtMs = new BoundedMap(entriesMax);
+  }
+
+  waitMs(key: string, nowMs: number): number {
+    return Math.max(0, (this.#fullAtMs.get(key) ?? nowMs) - nowMs - (this.#size - 1) * this.#refillMs);
+  }
+
+  /** An empty bucket has no debt, so a block ends one refill period after the last failure. */
+  take(key: string, nowMs: number): void {
+    const fullAtMs = Math.max(nowMs, this.#fullAtMs.get(key) ?? nowMs) + this.#refillMs;
+    this.#fullAtMs.put(key, Math.min(fullAtMs, nowMs + this.#size * this.#refillMs));
+  }
+}
+
+class BoundedMap<V> extends Map<string, V> {
+  readonly #entriesMax: number;
+
+  constructor(entriesMax: number) {
+    super();
+    this.#entriesMax = entriesMax;
+  }
+
+  /** Evicts the entry that was written least recently. */
+  put(key: string, value: V): void {
+    this.delete(key);
+    this.set(key, value);
+    if (this.size > this.#entriesMax) this.delete(this.keys().next().value ?? key);
+  }
+}
