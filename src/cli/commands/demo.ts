@@ -6,10 +6,11 @@ import path from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
 import { sleep } from "../../ports/clock.ts";
+import { ADMIN_TOKEN_FILE, openAdminToken } from "../../server/config/admin-token.ts";
 import { type DemoSystem, demoSystems } from "../choices.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { consensus } from "../demo/consensus.ts";
-import { type DemoInput, loadInput } from "../demo/input.ts";
+import { loadInput } from "../demo/input.ts";
 import { count, type Scenario, type ScenarioOutcome, type Stage } from "../demo/scenario.ts";
 import { sql } from "../demo/sql.ts";
 import { consistentHashing, fileSystem, mapReduce } from "../demo/storage.ts";
@@ -67,6 +68,7 @@ export async function demo(context: CommandContext, options: DemoOptions): Promi
   return await runDemo(context, options, (plan) => (node) => ({
     file: process.execPath,
     args: [...nodeV8Flags, mainFile(), ...nodeFlags(plan, node), "--job-slots", node.id <= WORKERS ? "1" : "0"],
+    env: { ALTHING_ADMIN_TOKEN_FILE: path.join(path.dirname(plan.directory), ADMIN_TOKEN_FILE) },
   }));
 }
 
@@ -81,6 +83,7 @@ export async function runDemo(context: CommandContext, options: DemoOptions, nod
   const directory = await mkdtemp(path.join(os.tmpdir(), "althing-demo-"));
   const results: Result[] = [];
   try {
+    const token = await openAdminToken(path.join(directory, ADMIN_TOKEN_FILE));
     for (const [engine, systems] of Map.groupBy(selected, (system) => (system === "paxos" ? "paxos" : "raft"))) {
       const port = options.port ?? (await freePorts(NODES[engine]));
       const data = path.join(directory, engine);
@@ -92,7 +95,7 @@ export async function runDemo(context: CommandContext, options: DemoOptions, nod
         for (const system of systems) {
           const [title, workload] = scenarios[system];
           output.note(`\n[${results.length + 1}/${selected.length}] ${output.noteStyle.strong(title)}: ${workload}`);
-          const result = await runScenario(system, { context, cluster, input }, options);
+          const result = await runScenario(system, { context, cluster, input, token }, options);
           report(output, result);
           results.push(result);
         }
@@ -110,7 +113,7 @@ export async function runDemo(context: CommandContext, options: DemoOptions, nod
 /** An error or a timeout fails the scenario, and the demo continues with the next one. */
 async function runScenario(
   system: DemoSystem,
-  { context, cluster, input }: { context: CommandContext; cluster: DevCluster; input: DemoInput },
+  { context, cluster, input, token }: Pick<Stage, "context" | "cluster" | "input" | "token">,
   options: DemoOptions,
 ): Promise<Result> {
   const { output } = context;
@@ -121,7 +124,9 @@ async function runScenario(
   setMaxListeners(0, signal);
   const killed: number[] = [];
   const stage: Stage = {
-    context: { ...context, signal },
+    // The user's own profile and credentials belong to another cluster.
+    context: { ...context, signal, env: { ALTHING_TOKEN: token } },
+    token,
     cluster,
     endpoints: cluster.plan.nodes.map(endpointOf),
     input,

@@ -17,6 +17,8 @@ export interface Stage {
   readonly cluster: DevCluster;
   /** The URL of node `id` is at index `id - 1`. */
   readonly endpoints: readonly string[];
+  /** The administrator's token. */
+  readonly token: string;
   readonly input: DemoInput;
   /** True if the scenario must change a stored value before it verifies, to show that its check can fail. */
   readonly corrupt: boolean;

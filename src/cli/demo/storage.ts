@@ -98,6 +98,7 @@ export function mapReduce(stage: Stage): Promise<ScenarioOutcome> {
       input: "jobs/input",
       output: "jobs/counts",
       endpoints,
+      credentials: { token: stage.token },
       where: "nodes",
       partitions: 2,
       splitMb: splitBytesFor(input.bytes, input.files.length) / 2 ** 20,
