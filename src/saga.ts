@@ -55,6 +55,7 @@ import { DatabaseJournal } from "./saga/journals/database-journal.ts";
 import { type Home, type HomeKeyspace, NodeHome } from "./saga/journals/home.ts";
 import { PostgresJournal } from "./saga/journals/postgres/postgres-journal.ts";
 import { prepareTables } from "./saga/journals/postgres/tables.ts";
+import { checkNamespace, DEFAULT_NAMESPACE } from "./saga/namespace.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type {
@@ -106,6 +107,11 @@ export interface HttpSettings extends NodeOutboundOptions {
 export interface EngineOptions extends Partial<Omit<EngineSettings, "onAttempt" | "timings">>, WaitOptions {
   /** For `ctx.http`. */
   readonly http?: HttpSettings;
+  /**
+   * Each namespace has its own runs, workers, locks and queues, and its own permissions. Only for a journal in a
+   * cluster. Default `default`.
+   */
+  readonly namespace?: string;
 }
 
 const known = [
@@ -117,6 +123,7 @@ const known = [
   "queues",
   "schedules",
   "http",
+  "namespace",
   ...waitOptionNames,
 ] as const satisfies readonly (keyof EngineOptions)[];
 const RUNS_MAX = 10_000;
@@ -161,13 +168,17 @@ async function open(
     );
   checkQueues(queues);
   const calendar = schedules.length === 0 ? undefined : (await import("./host/cron-calendar.ts")).cronCalendar;
-  const journal = await journalOf(source, sagas.length === 0 ? undefined : await homeOf(source, clock, onEvent));
+  const { namespace = DEFAULT_NAMESPACE } = settings;
+  checkNamespace(namespace, typeof source === "string");
+  const isWorker = sagas.length > 0;
+  const home = isWorker && namespace === DEFAULT_NAMESPACE ? await homeOf(source, clock, onEvent) : undefined;
+  const journal = await journalOf(source, { home, namespace, isWorker });
   const services = {
     participants: new Participants(new NodeOutbound(http), clock, http.secrets),
     attempts: attemptScope,
     expectRejection,
   };
-  const address = sagas.length === 0 ? undefined : addressOf(source);
+  const address = sagas.length === 0 ? undefined : addressOf(source, namespace);
   const standby = address === undefined ? undefined : standbyHeartbeat(address, onEvent);
   const ports = {
     journal,
@@ -203,14 +214,27 @@ const isEmbedded = (source: JournalSource): source is JournalSource & Embedded =
   typeof source !== "string" && "keyspace" in source && "status" in source;
 
 /** For a second connection. Undefined: the source is a bare database, a node without a port or a custom journal. */
-function addressOf(source: JournalSource): JournalAddress | undefined {
+function addressOf(source: JournalSource, namespace: string): JournalAddress | undefined {
   if (typeof source === "string") return { postgres: source };
   const urls = source.endpoints ?? [];
-  return urls.length === 0 ? undefined : { urls, credentials: credentialsByEndpoints.get(urls) };
+  return urls.length === 0 ? undefined : { urls, namespace, credentials: credentialsByEndpoints.get(urls) };
 }
 
-async function journalOf(source: JournalSource, home: Home | undefined): Promise<Journal> {
-  if (typeof source !== "string") return new DatabaseJournal(internalDatabase(source.db), home);
+async function journalOf(
+  source: JournalSource,
+  {
+    home,
+    namespace,
+    isWorker,
+  }: { readonly home: Home | undefined; readonly namespace: string; readonly isWorker: boolean },
+): Promise<Journal> {
+  if (typeof source !== "string") {
+    const db = internalDatabase(source.db);
+    const address = isEmbedded(source) ? undefined : addressOf(source, namespace);
+    if (address === undefined || "postgres" in address) return new DatabaseJournal(db, home, namespace);
+    const { NodeJournal } = await import("./client/sagas/node-journal.ts");
+    return new NodeJournal(db, { ...address, isWorker });
+  }
   if (!source.includes("://") || source.startsWith("http")) {
     const next = 'for a cluster, pass `await connect(endpoints)` of "althing/client"';
     throw new AlthingError("CONFIG_INVALID", `Cannot open the engine: a string must be a postgres:// URL; ${next}`);

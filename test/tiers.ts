@@ -57,7 +57,7 @@ const slow: readonly string[] = [
   "src/protocols/api/{response-limits,transactions}.test.ts",
   "src/protocols/http2/{conformance,floods,interop}.test.ts",
   "src/protocols/pg/{hostile-sessions,long-messages}.test.ts",
-  "src/server/{access-limits,access-matrix,protocol-server,query-thread}.test.ts",
+  "src/server/{job-saga-access,access-limits,access-matrix,protocol-server,query-thread}.test.ts",
   "src/protocols/s3/{enforcement,multipart,permission-matrix}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/sql/budget/{budget,every-function}.test.ts",

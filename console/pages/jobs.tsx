@@ -104,7 +104,7 @@ function Job({ id }: { readonly id: string }): JSX.Element {
   const { summary, stages, counters } = job;
   const cancel = (): void =>
     run(async () => {
-      await request(`console/jobs/${encodeURIComponent(id)}/cancel`, { body: {} });
+      await request(`jobs/${encodeURIComponent(id)}/cancel`, { body: {} });
       refresh();
     });
   return (
@@ -122,7 +122,9 @@ function Job({ id }: { readonly id: string }): JSX.Element {
         <p>
           <State tone={tones[job.status]}>{job.status}</State>
           {job.reason !== null && `: ${job.reason}`} · submitted {formatTime(job.createdMs)} ·{" "}
-          {formatDuration((job.endedMs ?? Date.now()) - job.createdMs)} · output {job.output}
+          {formatDuration((job.endedMs ?? Date.now()) - job.createdMs)} · output {job.output} · queue {job.queue}
+          {job.submitter !== null && ` · user ${job.submitter}`}
+          {job.network && " · network access"}
         </p>
         <div class="scroll">
           <table>

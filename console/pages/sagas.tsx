@@ -9,7 +9,7 @@ import { formatMs, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
 import { request } from "../data/request.ts";
-import { hrefOf, route } from "../data/route.ts";
+import { hrefOf, navigate, route } from "../data/route.ts";
 
 const tones: Readonly<Record<RunStatus, Tone>> = {
   queued: "quiet",
@@ -29,14 +29,19 @@ const LIST_POLL_MS = 4_000;
 const hasEnded = (status: RunStatus): boolean => status === "completed" || status === "aborted";
 
 export function Sagas(): JSX.Element {
-  const { rest } = useObservable(route);
-  return rest === "" ? <RunList /> : <RunPage key={rest} id={rest} />;
+  const { rest, query } = useObservable(route);
+  const namespace = query.get("namespace") ?? "";
+  const scope: Scope = namespace === "" ? {} : { namespace };
+  return rest === "" ? <RunList key={namespace} scope={scope} /> : <RunPage key={rest} id={rest} scope={scope} />;
 }
 
-function RunList(): JSX.Element {
+/** The query of links and requests. Empty for the default namespace. */
+type Scope = Readonly<Record<string, string>>;
+
+function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
   const [status, setStatus] = useState("");
   const [starts, setStarts] = useState<readonly string[]>([""]);
-  const query = new URLSearchParams();
+  const query = new URLSearchParams(scope);
   const from = starts.at(-1) ?? "";
   if (from !== "") query.set("from", from);
   if (status !== "") query.set("status", status);
@@ -46,6 +51,14 @@ function RunList(): JSX.Element {
     <section aria-label="Runs">
       <header>
         <h1>Saga runs</h1>
+        <label>
+          Namespace{" "}
+          <input
+            defaultValue={scope["namespace"] ?? ""}
+            placeholder="default"
+            onChange={({ currentTarget }) => navigate("sagas", "", { namespace: currentTarget.value })}
+          />
+        </label>
         <label>
           Status{" "}
           <select
@@ -82,7 +95,7 @@ function RunList(): JSX.Element {
               {runs.map((run) => (
                 <tr key={run.id}>
                   <th scope="row">
-                    <a href={hrefOf("sagas", run.id)}>{run.id}</a>
+                    <a href={hrefOf("sagas", run.id, scope)}>{run.id}</a>
                   </th>
                   <td>{run.saga}</td>
                   <td>
@@ -105,15 +118,17 @@ function RunList(): JSX.Element {
   );
 }
 
-function RunPage({ id }: { readonly id: string }): JSX.Element {
+function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }): JSX.Element {
   const path = `console/sagas/${encodeURIComponent(id)}`;
-  const { value, error, refresh } = usePolling<SagaRun>(path, { intervalMs: 1_000 });
+  const { value, error, refresh } = usePolling<SagaRun>(`${path}?${new URLSearchParams(scope).toString()}`, {
+    intervalMs: 1_000,
+  });
   const { isBusy, error: failure, run: runAction } = useAction();
   if (value === undefined) return error === undefined ? <p class="quiet">Loading…</p> : <Alert>{error}</Alert>;
   const { run, timeline, isTruncated } = value;
   const act = (what: string, body: object = {}): void =>
     runAction(async () => {
-      await request(`${path}/${what}`, { body });
+      await request(`${path}/${what}`, { body: { ...body, ...scope } });
       refresh();
     });
   const isSuspended = run.status === "paused" || run.status === "parked";
@@ -122,7 +137,7 @@ function RunPage({ id }: { readonly id: string }): JSX.Element {
       <section aria-label="Run">
         <header>
           <h1 class="path">
-            <a href={hrefOf("sagas")}>Sagas</a> / {run.id}
+            <a href={hrefOf("sagas", "", scope)}>Sagas</a> / {run.id}
           </h1>
           {!hasEnded(run.status) && (
             <div class="buttons">
@@ -141,6 +156,7 @@ function RunPage({ id }: { readonly id: string }): JSX.Element {
           <State tone={tones[run.status]}>{run.status}</State>
           {run.note !== undefined && `: ${run.note}`} · {run.saga}, version {run.version} · started{" "}
           {formatTime(run.createdMs)}
+          {run.startedBy !== undefined && ` by ${run.startedBy}`}
           {run.owner === "" &&
             run.status !== "parked" &&
             !hasEnded(run.status) &&
@@ -219,7 +235,7 @@ function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JS
                   <i class={toneOf(row)} style={{ left: `${left}%`, width: `${width}%` }} />
                 </td>
                 <td class="number">{row.endedMs === undefined ? "" : formatMs(row.endedMs - row.startedMs)}</td>
-                <td class="wrap">{row.reason}</td>
+                <td class="wrap">{row.user === undefined ? row.reason : `sent by ${row.user}`}</td>
                 <td class="actions">
                   {row.type === "signal" && row.state === "open" && row.reason !== undefined && (
                     <>

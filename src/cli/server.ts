@@ -1,5 +1,6 @@
 /** Runs the server of `server/server.ts` with the settings and hooks of the command line. */
 
+import type { Confinement } from "../host/job-sandbox.ts";
 import { LogObserver } from "../host/observers/log-observer.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
@@ -22,11 +23,15 @@ export interface RunningServer {
   readonly server: Server;
   /** The node's log, for events of the process around it. */
   readonly log: Observer;
+  /** The first call starts a process, so the node's start does not call it. */
+  readonly confinement: () => Promise<Confinement>;
 }
 
 /** Fails as `openServer` of `server/server.ts` does. */
 export async function openServer(settings: NodeSettings, hooks: ServerHooks): Promise<RunningServer> {
   const log = new LogObserver({ level: settings.logLevel, base: { node: settings.node.id } });
+  let probed: Promise<Confinement> | undefined;
+  const confinement = (): Promise<Confinement> => (probed ??= confinementOf(settings));
   const server = await open({
     node: settings.node,
     dir: settings.dir,
@@ -40,6 +45,7 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     guestAccess: settings.guestAccess,
     adminTokenFile: settings.adminTokenFile,
     jobSlots: settings.jobSlots,
+    jobConfinement: settings.jobSlots === 0 ? undefined : confinement,
     observer: log,
     version: VERSION,
     processMetrics: true,
@@ -60,5 +66,10 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
   };
   group.onChange(notify);
   notify();
-  return { server, log };
+  return { server, log, confinement };
+}
+
+async function confinementOf({ jobConfinement }: NodeSettings): Promise<Confinement> {
+  if (jobConfinement === "off") return { type: "none", reason: "its setting jobConfinement is off" };
+  return await (await import("../host/job-sandbox.ts")).probeConfinement();
 }

@@ -27,7 +27,7 @@ async function post(path: string, body: unknown): Promise<unknown> {
 }
 
 async function linesOf(path: string, accessKey?: AccessKey): Promise<string> {
-  const storage = new KeyspaceStorage([url], accessKey);
+  const storage = new KeyspaceStorage([url], { accessKey });
   try {
     let text = "";
     for (const part of await storage.list(path)) for await (const page of storage.read(part, 0)) text += fromUtf8(page);

@@ -102,6 +102,7 @@ export const processFields: Readonly<Record<string, Check>> = {
   priority: optional(isInteger),
   logLevel: optional(isOneOf(["debug", "info", "warn", "error"])),
   jobSlots: optional(isIntegerFrom(0, MAX_JOB_SLOTS)),
+  jobConfinement: optional(isOneOf(["auto", "off"])),
   snapshotBytesPerSecond: optional(isIntegerFrom(1)),
   walSegmentBytes: optional(isIntegerFrom(64 * 1024)),
 };

@@ -12,8 +12,8 @@ import { isEmptyRange, type KeyRange, prefixRange, successor } from "../keyspace
 import { type RowLockStrength, rowLockStrengths } from "../txn/tablet-protocol.ts";
 import type { Row, TransactionStep } from "../txn/transaction-service.ts";
 import { invalid } from "./database-errors.ts";
-import { encodeSpan, formatKey, type Key, type KeyForm, KeySequence, type Span } from "./database-key.ts";
-import { type KeyAccess, keyIn, partsIn } from "./reserved-rows.ts";
+import { formatKey, type Key, type KeyForm, KeySequence, type Span } from "./database-key.ts";
+import { type KeyAccess, keyIn, partsIn, spanIn } from "./reserved-rows.ts";
 import { pageIn, type ScanResult, type StepSuccess, type TransactionCalls, valuesIn } from "./transaction-calls.ts";
 import { decodeValue, encodeValue, type ValueCodec } from "./value-codec.ts";
 
@@ -152,7 +152,7 @@ export class DatabaseTransaction<V> implements Reader<V> {
     if (limit !== Number.POSITIVE_INFINITY && !(Number.isSafeInteger(limit) && limit >= 0)) {
       throw invalid("scan", "limit must be an integer of at least 0");
     }
-    return this.#pages(encodeSpan("scan", options, this.#calls.limits.keyBytesMax), limit, pageRows, {
+    return this.#pages(spanIn(this.#access, options, this.#calls.limits.keyBytesMax), limit, pageRows, {
       reverse: options.reverse === true,
       ...lockOf("scan", options),
     });

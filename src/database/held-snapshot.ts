@@ -10,7 +10,7 @@
  * held-snapshot/expires. The hold of a dead process expires after `HOLD_TTL_MS`, even if a full disk prevents the
  *     deletion of its rows.
  * held-snapshot/rows-or-error. A reader gets the rows of its snapshot or an error, and never newer rows.
- * held-snapshot/invalid-row. Any client can write these rows. An invalid row holds nothing, and is deleted.
+ * held-snapshot/invalid-row. An invalid row holds nothing, and is deleted.
  *
  * Example for held-snapshot/versions-retained: a job reads all users at timestamp 5,000, which takes an hour. A client
  * deletes the user Ada at 6,000. Without the hold, the tablet would remove Ada's last version ten minutes later. With
@@ -30,11 +30,12 @@ import { nextPageRows, PAGE_ROWS, rangeAfter } from "./database-transaction.ts";
 import {
   ExpiryTracker,
   ignoreOperatingError,
-  Liveness,
   type LivenessPorts,
-  type LivenessSession,
+  LivenessSession,
   newSessionId,
+  type SessionStore,
 } from "./liveness.ts";
+import { NO_KEYS } from "./reserved-rows.ts";
 import { SessionRows } from "./session-rows.ts";
 import { pageIn, type ScanResult, TransactionCalls, valuesIn } from "./transaction-calls.ts";
 
@@ -49,15 +50,22 @@ export const HOLD_TTL_MS: number = 4 * 60_000;
 const HEARTBEAT_MS = 30_000;
 const PAGE_ROWS_MAX = 1_000;
 
-type HoldRows = SessionRows<{ readonly at: Timestamp }>;
+/** `user`: the client for which a node has created the hold. */
+type HoldRows = SessionRows<{ readonly at: Timestamp; readonly user?: string }>;
 
-const holdRows = (db: Pick<Database, "withValues">): HoldRows =>
-  new SessionRows(db, ["althing history"], ({ at }) => (isCount(at) ? { at: timestamp(at) } : undefined));
+/** Where a holder keeps its sessions: `holdRows`, or the calls of a node. */
+export interface HoldStore extends SessionStore {
+  create(id: string, data: { readonly at: Timestamp }): Promise<void>;
+}
+
+export const holdRows = (db: Pick<Database, "withValues">): HoldRows =>
+  new SessionRows(db, ["althing history"], ({ at, user }) =>
+    isCount(at) ? { at: timestamp(at), ...(typeof user === "string" ? { user } : {}) } : undefined,
+  );
 
 /** No transaction that begins afterwards has an older snapshot. Fails as reads do. */
 export async function newSnapshot(service: TransactionService): Promise<Timestamp> {
-  const emptyRange: KeyRange = { from: Uint8Array.of(0), to: Uint8Array.of(0, 0) };
-  return (await pageAt(service, { range: emptyRange, limit: 1 }, undefined)).at;
+  return (await pageAt(service, { range: NO_KEYS, limit: 1 }, undefined)).at;
 }
 
 /** Takes a snapshot and holds it for one TTL. Call `renewHold` to hold it longer. Fails as transactions do. */
@@ -81,18 +89,27 @@ export interface Holding {
 
 /** Holds a snapshot until `end` or `leave`, in a session of its own, which is replaced after an outage. */
 export function renewHold(
-  db: Database,
+  source: Database | HoldStore,
   ports: LivenessPorts,
   { id, at }: { readonly id?: string; readonly at: Timestamp },
 ): Holding {
-  const rows = holdRows(db);
-  const liveness = new Liveness(rows, ports, { ttlMs: HOLD_TTL_MS, heartbeatMs: HEARTBEAT_MS });
+  const rows: HoldStore = "withValues" in source ? holdRows(source) : source;
   const stop = new AbortController();
+  const open = async (): Promise<LivenessSession> => {
+    const own = { id: newSessionId(ports.random), createdMs: ports.clock.monotonicMs(), signal: stop.signal };
+    await rows.create(own.id, { at });
+    return new LivenessSession({
+      ...own,
+      store: rows,
+      clock: ports.clock,
+      ttlMs: HOLD_TTL_MS,
+      heartbeatMs: HEARTBEAT_MS,
+    });
+  };
   let session: LivenessSession | undefined;
   const keepOpen = async (): Promise<void> => {
     while (!stop.signal.aborted) {
-      if (session?.lost.aborted !== false)
-        session = await liveness.open({ at }, stop.signal).catch(ignoreOperatingError);
+      if (session?.lost.aborted !== false) session = await open().catch(ignoreOperatingError);
       await sleep(ports.clock, HEARTBEAT_MS, stop.signal);
     }
   };
@@ -171,7 +188,7 @@ async function pageAt(
   const calls = new TransactionCalls(service, { level: "read-committed", run: 1, readOnly: true });
   try {
     // The first statement takes a new timestamp. Only then may a scan request an older one.
-    const first = calls.call("scan", () => ({ type: "read", keys: [Uint8Array.of(0)] }), valuesIn);
+    const first = calls.call("scan", () => ({ type: "read", keys: [NO_KEYS.from] }), valuesIn);
     const scan = { type: "scan", ...request, reverse: false, ...(at === undefined ? {} : { at }) } as const;
     const found = calls.call("scan", () => scan, pageIn);
     const [, response] = await Promise.all([first, found]);

@@ -25,7 +25,7 @@ import type { Timer } from "../ports/clock.ts";
 import { keyName } from "../txn/key-name.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import type { Key } from "./database-key.ts";
-import { type KeyAccess, keyIn } from "./reserved-rows.ts";
+import { type KeyAccess, keyIn, NO_KEYS } from "./reserved-rows.ts";
 import type { RunPorts } from "./transaction-runner.ts";
 
 export type KeyChange =
@@ -51,7 +51,6 @@ const BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 800 };
 const FAILURES_MAX = 6;
 /** No key is watched for this long after `lost`. */
 export const LOST_PAUSE_MS = 5_000;
-const NO_KEYS = { from: Uint8Array.of(0), to: Uint8Array.of(0, 0) } as const;
 
 export class KeyWatch {
   readonly #service: TransactionService;

@@ -1,7 +1,7 @@
 /**
  * The reserved rows, in which Althing stores its own data next to application rows (ADR 33):
  *
- *     ["althing …", …]     sagas, jobs, held snapshots     clients write them, through `withValues(codec, "reserved")`
+ *     ["althing …", …]     sagas, jobs, held snapshots     nodes and saga workers (`protocols/api/system-rows.ts`)
  *     ["fs", …]            files                           only nodes read and write them
  *     the byte 60, …       SQL                             only nodes write them; no `Key` is stored there
  *
@@ -17,16 +17,22 @@ import { BytesError, EMPTY_BYTES } from "../base/bytes.ts";
 import { containsKey, intersectRanges, type KeyRange, prefixRange, rangesOverlap } from "../keyspace/key-range.ts";
 import { decodeTuple, encodeTuple, tupleRange } from "../keyspace/tuple.ts";
 import { invalid } from "./database-errors.ts";
-import { encodeKey, formatKey, type Key } from "./database-key.ts";
+import { encodeKey, encodeSpan, formatKey, type Key, type Span } from "./database-key.ts";
 
-/** The rows that a database can access. `reserved` includes the reserved rows. */
-export type KeyAccess = "application" | "reserved";
+/**
+ * The rows that a database can access. `reserved` includes the reserved rows. So does a renaming, which stores tuples
+ * that begin with `from` as if they began with `to`. Scans return the stored keys.
+ */
+export type KeyAccess = "application" | "reserved" | { readonly from: string; readonly to: string };
 
 /** Without the string's terminating zero, so it is a prefix of every longer string. */
 export const SERVICE_ROWS: KeyRange = prefixRange(encodeTuple(["althing "]).slice(0, -1));
 export const FILE_ROWS: KeyRange = tupleRange(["fs"]);
 /** As in `sql/storage/row-keys.ts`. */
 export const SQL_ROWS: KeyRange = prefixRange(Uint8Array.of(0x60));
+
+/** No `Key` is encoded in this range. A scan of it only takes a timestamp, and needs no permission. */
+export const NO_KEYS: KeyRange = { from: Uint8Array.of(0), to: Uint8Array.of(0, 0) };
 
 /** The ranges of all other keys, in key order. */
 const applicationRanges: readonly KeyRange[] = [
@@ -37,15 +43,28 @@ const applicationRanges: readonly KeyRange[] = [
 
 /** own-rows/hidden: as `encodeKey`. */
 export function keyIn(access: KeyAccess, action: string, key: Key, bytesMax: number): Uint8Array {
-  const bytes = encodeKey(action, key, bytesMax);
-  if (access === "reserved" || !(containsKey(FILE_ROWS, bytes) || containsKey(SERVICE_ROWS, bytes))) return bytes;
+  const bytes = encodeKey(action, typeof access === "string" ? key : renamed(access, key), bytesMax);
+  if (access !== "application" || !(containsKey(FILE_ROWS, bytes) || containsKey(SERVICE_ROWS, bytes))) return bytes;
   const reason = `tuples that begin with "fs", or with "althing" and a space, are reserved`;
   throw invalid(`${action} ${formatKey(key)}`, `${reason}; begin the key with another word`);
 }
 
+/** As `encodeSpan`. */
+export function spanIn(access: KeyAccess, span: Span, bytesMax: number): KeyRange {
+  if (typeof access === "string") return encodeSpan("scan", span, bytesMax);
+  const bounds = (["prefix", "from", "to"] as const).flatMap((name) => {
+    const bound = span[name];
+    return bound === undefined ? [] : [[name, renamed(access, bound)] as const];
+  });
+  return encodeSpan("scan", Object.fromEntries(bounds), bytesMax);
+}
+
+const renamed = ({ from, to }: Exclude<KeyAccess, string>, key: Key): Key =>
+  typeof key !== "string" && !(key instanceof Uint8Array) && key[0] === from ? [to, ...key.slice(1)] : key;
+
 /** own-rows/hidden: the parts of a range that a scan reads, in its direction. None is empty. */
 export function partsIn(access: KeyAccess, range: KeyRange, reverse = false): readonly KeyRange[] {
-  const parts = (access === "reserved" ? [range] : applicationRanges).flatMap(
+  const parts = (access === "application" ? applicationRanges : [range]).flatMap(
     (part) => intersectRanges(part, range) ?? [],
   );
   return reverse ? parts.reverse() : parts;

@@ -4,8 +4,8 @@ import { join } from "node:path";
 
 const PASSED_ON = ["PATH", "TZ", "LANG", "LC_ALL", "LC_CTYPE"];
 
-export function childEnvironment(): NodeJS.ProcessEnv {
+export function childEnvironment(compileCache: string = join(tmpdir(), "node-compile-cache")): NodeJS.ProcessEnv {
   const own: NodeJS.ProcessEnv = {};
   for (const name of PASSED_ON) own[name] = process.env[name]; // Node.js omits undefined values
-  return { ...own, NODE_COMPILE_CACHE: join(tmpdir(), "node-compile-cache") };
+  return { ...own, NODE_COMPILE_CACHE: compileCache };
 }

@@ -23,13 +23,8 @@ export class ClusterStorage implements JobStorage {
 
   async list(path: string): Promise<readonly StoredFile[]> {
     const isPattern = path.includes("*");
-    if (!isPattern && path.includes("/") && !path.endsWith("/")) {
-      try {
-        return [storedFile(await this.#files.stat(path))];
-      } catch (error) {
-        if (!hasCode(error, "NOT_FOUND")) throw error;
-      }
-    }
+    const file = await this.#fileAt(path);
+    if (file !== undefined) return [storedFile(file)];
     const folder = isPattern ? fixedPart(path) : folderOf(path);
     if (folder === "") throw new AlthingError("REQUEST_INVALID", `Cannot list ${path}: a pattern begins with a bucket`);
     const pattern = isPattern ? patternOf(path) : undefined;
@@ -39,6 +34,21 @@ export class ClusterStorage implements JobStorage {
       if (pattern === undefined || pattern.test(entry.path)) found.push(storedFile(entry));
     }
     return found;
+  }
+
+  async resolve(path: string): Promise<string> {
+    return path.includes("*") || (await this.#fileAt(path)) !== undefined ? path : folderOf(path);
+  }
+
+  /** A permission on the folder `a/` does not cover the file `a`. */
+  async #fileAt(path: string, mayBePattern = true): Promise<FileInfo | undefined> {
+    if ((mayBePattern && path.includes("*")) || !path.includes("/") || path.endsWith("/")) return undefined;
+    try {
+      return await this.#files.stat(path);
+    } catch (error) {
+      if (!hasCode(error, "NOT_FOUND") && !hasCode(error, "ACCESS_DENIED")) throw error;
+      return undefined;
+    }
   }
 
   async *read({ path, version, size }: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
@@ -56,7 +66,7 @@ export class ClusterStorage implements JobStorage {
   }
 
   async exists(path: string): Promise<boolean> {
-    if (path.includes("/") && !path.endsWith("/") && (await this.#files.exists(path))) return true;
+    if ((await this.#fileAt(path, false)) !== undefined) return true;
     for await (const _ of this.#files.list(folderOf(path))) return true;
     return false;
   }

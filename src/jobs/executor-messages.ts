@@ -19,6 +19,10 @@ export interface LoadCommand {
   readonly runStorage?: RunStorage | undefined;
   /** Whether `ready` should include the job's modules, for other machines. */
   readonly packs: boolean;
+  /** Lowers the CPU priority of the process. */
+  readonly isNice?: boolean | undefined;
+  /** A file with the token for the cluster, which the worker renews. It replaces the credentials of `access`. */
+  readonly tokenFile?: string | undefined;
 }
 
 export type ExecutorCommand = LoadCommand | TaskCommand;

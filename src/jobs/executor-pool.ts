@@ -1,16 +1,16 @@
 /** The executors of a job: starts as many as there is work for, and replaces those that exit. */
-import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ExecutorListener, Executors, StageDescription, TaskCommand } from "../mapreduce/master/task-messages.ts";
 import type { ExecutorReport, LoadCommand, ReadyReport } from "./executor-messages.ts";
-import { ExecutorProcess } from "./executor-process.ts";
+import { type ExecutorOptions, ExecutorProcess } from "./executor-process.ts";
+import { removeTree } from "./remove-tree.ts";
 
-export interface PoolOptions extends Pick<LoadCommand, "program" | "directory" | "access" | "runStorage"> {
+export interface PoolOptions
+  extends Omit<LoadCommand, "type" | "packs">,
+    Partial<Pick<ExecutorOptions, "sandbox" | "compileCache">> {
   /** Whether to collect the job's modules in `packed`. */
   readonly packs?: boolean;
   readonly heapMb: number;
-  /** Runs the processes at a lower CPU priority. */
-  readonly isNice?: boolean;
   readonly onLine: (line: string) => void;
   /**
    * The job was loaded once, but no process is left and no new one can load it. Absent: the listener counts failures.
@@ -27,6 +27,8 @@ export class ExecutorPool implements Executors {
   readonly #options: PoolOptions;
   readonly #executors = new Map<string, ExecutorProcess>();
   readonly #ready = new Set<string>();
+  /** One for each process that has not exited, including those that were stopped. */
+  readonly #exits = new Set<Promise<void>>();
   readonly #watch: NodeJS.Timeout;
   #listener: ExecutorListener | undefined;
   #size = 0;
@@ -83,21 +85,36 @@ export class ExecutorPool implements Executors {
     this.#executors.clear();
   }
 
+  /** Resolves when the processes that were started so far have exited, and their directories are removed. */
+  async exited(): Promise<void> {
+    await Promise.all(this.#exits);
+  }
+
   #start(): void {
     const name = `executor-${this.#count++}`;
-    const { program, access, runStorage, heapMb, isNice = false, onLine } = this.#options;
+    const { program, access, runStorage, tokenFile, heapMb, isNice, sandbox, compileCache, onLine } = this.#options;
     const packs = this.#options.packs === true && this.#packed === undefined;
     const directory = join(this.#options.directory, name);
+    const exit = Promise.withResolvers<void>();
     const executor = new ExecutorProcess(
-      { directory, heapMb, isNice },
+      { directory, heapMb, sandbox, compileCache },
       {
         onLine,
         onReport: (report) => this.#onReport(name, report),
-        onExit: (reason) => this.#onExit(name, directory, reason),
+        onExit: (reason) => {
+          // Anything left is removed when the job ends
+          void removeTree(directory).then(() => {
+            this.#exits.delete(exit.promise);
+            exit.resolve();
+          });
+          this.#onExit(name, reason);
+        },
       },
     );
     this.#executors.set(name, executor);
-    executor.send({ type: "load", program, directory: this.#options.directory, access, runStorage, packs });
+    this.#exits.add(exit.promise);
+    const load = { program, directory: this.#options.directory, access, runStorage, tokenFile, packs, isNice };
+    executor.send({ type: "load", ...load });
   }
 
   #onReport(name: string, report: ExecutorReport): void {
@@ -116,9 +133,7 @@ export class ExecutorPool implements Executors {
     } else this.#listener?.onReport(name, report);
   }
 
-  #onExit(name: string, directory: string, reason: string): void {
-    // Anything left is removed when the job ends
-    void rm(directory, { recursive: true, force: true, maxRetries: 5 }).catch(() => undefined);
+  #onExit(name: string, reason: string): void {
     if (!this.#executors.delete(name)) return;
     const wasReady = this.#ready.delete(name);
     this.#listener?.onLost(name, reason);

@@ -7,11 +7,11 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { setPriority } from "node:os";
 import type { Readable } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { siblingModule } from "../host/sibling-module.ts";
 import { childEnvironment } from "./child-environment.ts";
+import { ConfinedChild, type ExecutorSandbox } from "./confined-child.ts";
 import type { ExecutorCommand, ExecutorReport } from "./executor-messages.ts";
 
 export interface ExecutorHandlers {
@@ -25,7 +25,10 @@ export interface ExecutorOptions {
   /** Its working directory, which is created. */
   readonly directory: string;
   readonly heapMb: number;
-  readonly isNice: boolean;
+  /** Undefined: the process is not confined. */
+  readonly sandbox: ExecutorSandbox | undefined;
+  /** The directory for compiled code. Default: the one that all processes of this user share. */
+  readonly compileCache?: string | undefined;
 }
 
 /** The maximum number of lines shown per executor. A map that prints every record would flood the output. */
@@ -35,37 +38,45 @@ const LINE_CHARACTERS = 10_000;
 /** How long to wait for the pipes to drain after a process exits. */
 const LAST_LINES_MS = 1_000;
 const PAGE_BYTES = 4096;
-/** Under CPU contention, this gives a third of the share of other processes. */
-const NICENESS = 5;
 /** The young generation in MiB. With Node.js's initial 1 MiB, a map would collect garbage every 200 KB of input. */
 const YOUNG_MB = 16;
 
 export class ExecutorProcess {
   readonly #child: ChildProcess;
+  readonly #confined: ConfinedChild | undefined;
   readonly #heapMb: number;
   #lastLine = "";
   #lines = 0;
   /** Why we killed it. */
   #reason: string | undefined;
 
-  constructor({ directory, heapMb, isNice }: ExecutorOptions, { onReport, onLine, onExit }: ExecutorHandlers) {
+  constructor(options: ExecutorOptions, { onReport, onLine, onExit }: ExecutorHandlers) {
+    const { directory, heapMb, sandbox, compileCache } = options;
     this.#heapMb = heapMb;
     mkdirSync(directory, { recursive: true });
-    this.#child = fork(fileURLToPath(siblingModule(import.meta.url, "job-executor")), [], {
-      cwd: directory,
-      env: { ...childEnvironment(), TMPDIR: directory },
-      execArgv: [
-        `--max-old-space-size=${heapMb}`,
-        `--min-semi-space-size=${YOUNG_MB}`,
-        "--disable-warning=ExperimentalWarning",
-        "--disable-warning=MODULE_TYPELESS_PACKAGE_JSON", // it would name a package.json that `unpackProgram` wrote
-      ],
-      serialization: "advanced",
-      stdio: ["ignore", "pipe", "pipe", "ipc"],
-      // Its own process group: for executor/kills-descendants, and so that Ctrl-C does not end it before its master
-      detached: true,
-    });
-    if (isNice) lowerPriority(this.#child.pid);
+    const module = fileURLToPath(siblingModule(import.meta.url, "job-executor"));
+    const env = { ...childEnvironment(compileCache), TMPDIR: directory };
+    const execArgv = [
+      `--max-old-space-size=${heapMb}`,
+      `--min-semi-space-size=${YOUNG_MB}`,
+      "--disable-warning=ExperimentalWarning",
+      "--disable-warning=MODULE_TYPELESS_PACKAGE_JSON", // it would name a package.json that `unpackProgram` wrote
+    ];
+    if (sandbox === undefined) {
+      this.#child = fork(module, [], {
+        ...{ cwd: directory, env, execArgv },
+        serialization: "advanced",
+        stdio: ["ignore", "pipe", "pipe", "ipc"],
+        // Its own process group: for executor/kills-descendants, and so that Ctrl-C does not end it before its master
+        detached: true,
+      });
+      this.#child.on("message", (report) => onReport(report as ExecutorReport)); // our own program sends them
+    } else {
+      const onViolation = (reason: string): void => this.kill(reason);
+      const args = [...execArgv, module];
+      this.#confined = new ConfinedChild({ sandbox, directory, args, env, onReport, onViolation });
+      this.#child = this.#confined.process;
+    }
     const lines = (stream: Readable | null): void => {
       if (stream === null) return;
       eachLine(stream, (line) => {
@@ -77,7 +88,6 @@ export class ExecutorProcess {
     };
     lines(this.#child.stdout);
     lines(this.#child.stderr);
-    this.#child.on("message", (report) => onReport(report as ExecutorReport)); // our own program sends them
     this.#child.on("error", (error) => {
       this.#reason ??= error.message;
     });
@@ -86,14 +96,16 @@ export class ExecutorProcess {
     const end = (code: number | null, signal: string | null): void => {
       if (hasEnded) return;
       hasEnded = true;
-      onExit(this.#reason ?? this.#describe(code, signal));
+      const reason = this.#reason ?? this.#describe(code, signal);
+      if (this.#confined === undefined) onExit(reason);
+      else void this.#confined.ended().then(() => onExit(reason)); // executor/dead-before-cleanup
     };
     this.#child.on("close", end);
     this.#child.on("exit", () => {
       this.#killGroup(); // executor/kills-descendants: processes that a function started and left running
       // A program that has left the group may keep the pipes open, and `close` would wait for it.
       const closePipes = (): void => {
-        for (const stream of [this.#child.stdout, this.#child.stderr]) stream?.destroy();
+        for (const stream of this.#child.stdio) stream?.destroy();
       };
       setTimeout(closePipes, LAST_LINES_MS).unref();
     });
@@ -101,7 +113,8 @@ export class ExecutorProcess {
   }
 
   send(command: ExecutorCommand): void {
-    if (this.#child.connected) this.#child.send(command, () => undefined); // if it has exited, `onExit` reports that
+    if (this.#confined !== undefined) this.#confined.send(command);
+    else if (this.#child.connected) this.#child.send(command, () => undefined); // `onExit` reports an exit
   }
 
   kill(reason: string): void {
@@ -114,7 +127,8 @@ export class ExecutorProcess {
     const { pid } = this.#child;
     if (pid === undefined || process.platform !== "linux") return;
     try {
-      const pages = Number((await readFile(`/proc/${pid}/statm`, "utf8")).split(" ")[1]);
+      const path = (await this.#confined?.statmPath()) ?? `/proc/${pid}/statm`;
+      const pages = Number((await readFile(path, "utf8")).split(" ")[1]);
       const limitMb = 2 * this.#heapMb + 256;
       if (pages * PAGE_BYTES > limitMb * 2 ** 20)
         this.kill(`It needs more than ${limitMb} MiB of memory, with its buffers`);
@@ -149,12 +163,4 @@ function eachLine(stream: Readable, onLine: (line: string) => void): void {
   stream.on("end", () => {
     if (rest !== "") onLine(rest);
   });
-}
-
-function lowerPriority(pid: number | undefined): void {
-  try {
-    if (pid !== undefined) setPriority(pid, NICENESS);
-  } catch {
-    // It has just exited, and `onExit` reports that.
-  }
 }

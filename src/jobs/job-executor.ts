@@ -9,6 +9,8 @@
 
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { flushCompileCache, registerHooks } from "node:module";
+import { Socket } from "node:net";
+import { getPriority, setPriority } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { Worker } from "node:worker_threads";
@@ -40,6 +42,7 @@ import {
   type TaskCommand,
 } from "../mapreduce/master/task-messages.ts";
 import { jsonl } from "../mapreduce/outputs.ts";
+import { CHANNEL_FD, CONFINED_FLAG, onCommands, sendReport } from "./confined-channel.ts";
 import { DiskRunStore, OutputFile } from "./disk-run-store.ts";
 import {
   type ExecutorCommand,
@@ -55,7 +58,7 @@ import { recordStarts } from "./record-starts.ts";
 import type { StreamingCommands } from "./shipped-commands.ts";
 import { hashOf, ImportRecorder, useShipped } from "./shipped-program.ts";
 import { SideFiles } from "./side-files.ts";
-import { Storages } from "./storages.ts";
+import { type ClusterAccess, Storages } from "./storages.ts";
 import { gatherRuns, type RunStorage, storeRuns } from "./stored-runs.ts";
 import { streamingJob, streamMap, streamReduce } from "./streaming.ts";
 import { TaskDisk } from "./task-disk.ts";
@@ -68,6 +71,10 @@ const SAMPLE_BYTES = 256 * 1024;
 const nowhere = { append: () => undefined };
 /** Saved before a user function can change the working directory. */
 const ownDirectory = process.cwd();
+/** Undefined: this process is not confined, and uses the IPC channel of Node.js. */
+const channel = process.argv.includes(CONFINED_FLAG) ? new Socket({ fd: CHANNEL_FD }) : undefined;
+/** Under CPU contention, this gives a third of the share of other processes. */
+const NICENESS = 5;
 
 class Executor {
   #stages: readonly AnyJob[] = [];
@@ -117,10 +124,11 @@ class Executor {
     if (this.#runStorage !== undefined) rmSync(directory, { recursive: true, force: true });
   }
 
-  async #load({ program, directory, access, packs, runStorage }: LoadCommand): Promise<void> {
+  async #load({ program, directory, access, packs, runStorage, isNice, tokenFile }: LoadCommand): Promise<void> {
+    if (isNice === true) setPriority(Math.max(NICENESS, getPriority()));
     this.#directory = directory;
     this.#runStorage = runStorage;
-    this.#storages = new Storages(access);
+    this.#storages = new Storages(tokenFile === undefined ? access : { ...access, credentials: tokenIn(tokenFile) });
     this.#sides = new SideFiles(this.#storages, join(directory, "side"));
     let packed: ReadyReport["packed"];
     let fileHash: string | undefined;
@@ -249,7 +257,7 @@ class Executor {
   ): Promise<readonly Run[]> {
     const { RunFetcher } = await import("./run-fetcher.ts"); // jobs over local files start faster without it
     const runStorage = this.#requireRunStorage();
-    const fetcher = new RunFetcher(runStorage.url, runStorage.job, heartbeat);
+    const fetcher = new RunFetcher(runStorage.url, runStorage.job, heartbeat, this.#storages.credentials);
     try {
       return await gatherRuns(runStorage, { fetcher, disk, directory }, stored, partition);
     } finally {
@@ -271,7 +279,8 @@ class Executor {
     const isHere = runsAt === "here";
     const partitionCount =
       command.type === "map" && command.partitioning !== undefined ? partitionsOf(command.partitioning) : 0;
-    const stored = isHere ? [] : storeRuns(this.#requireRunStorage(), attempt, runs, partitionCount);
+    const handoff = channel && ownDirectory; // stored-runs/regular-files
+    const stored = isHere ? [] : storeRuns(this.#requireRunStorage(), attempt, runs, partitionCount, handoff);
     report({ type: "done", attempt, output: { runs: isHere ? runs : [], stored, files: names }, counters });
   }
 
@@ -305,9 +314,9 @@ class Executor {
   /** The command already names its side files. */
   async #identityOf(
     { taskKey, attempt, params, sideFiles }: TaskCommand,
-    { disk, directory, options }: EngineFiles,
+    { disk, options }: EngineFiles,
   ): Promise<TaskIdentity> {
-    const copy = { disk, directory, heartbeat: options.heartbeat };
+    const copy = { disk, heartbeat: options.heartbeat };
     return { taskKey, attempt, params, sidePaths: await this.#sides.pathsOf(sideFiles, copy) };
   }
 
@@ -323,7 +332,7 @@ class Executor {
     const codec = zstdCodec(command.type === "map" && command.compress);
     // executor/no-leftover-files: the parent removes this process's own directory after it exits.
     const directory = join(this.#runStorage === undefined ? join(this.#directory, WORK) : ownDirectory, attempt);
-    const disk = new TaskDisk(this.#directory, this.#runStorage?.reserveBytes ?? 0);
+    const disk = new TaskDisk(ownDirectory, this.#runStorage?.reserveBytes ?? 0);
     const store = new DiskRunStore(directory, disk, () => heartbeat.beatNow());
     const files = new AttemptFiles(directory, disk);
     const options = {
@@ -459,8 +468,12 @@ async function firstBytes(pages: AsyncIterable<Uint8Array>, count: number): Prom
 }
 
 function report(message: ExecutorReport): void {
-  process.send?.(message);
+  if (channel === undefined) process.send?.(message);
+  else sendReport(channel, message);
 }
+
+/** Reads the file for each request, because the worker replaces it while a task runs. */
+const tokenIn = (file: string): ClusterAccess["credentials"] => ({ token: () => readFileSync(file, "utf8") });
 
 /** Resolves `althing/mapreduce` to this program's copy, so the package need not be installed next to the job. */
 function registerOwnModule(): void {
@@ -490,7 +503,12 @@ function exitWithGroup(): void {
   }
 }
 
-if (process.send !== undefined) {
+if (channel !== undefined) {
+  registerOwnModule();
+  const executor = new Executor();
+  onCommands(channel, (command) => void executor.do(command));
+  channel.on("error", () => undefined).on("close", () => process.exit()); // the sandbox ends its other processes
+} else if (process.send !== undefined) {
   registerOwnModule();
   const executor = new Executor();
   process.on("message", (command: ExecutorCommand) => void executor.do(command));

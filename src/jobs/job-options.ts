@@ -13,7 +13,12 @@ export interface RunJobOptions {
   readonly pointer?: string;
   /** The nodes of a cluster. Paths that start with one of its buckets refer to the cluster. */
   readonly endpoints?: readonly string[];
-  /** The credentials for a cluster on other machines. */
+  /** The profile, the CA and the credentials for the cluster, with the same meaning and defaults as in `connect()`. */
+  readonly profile?: string;
+  readonly ca?: string;
+  readonly cert?: string;
+  readonly key?: string;
+  readonly token?: string;
   readonly accessKey?: AccessKey;
   /** The endpoint and credentials for `s3://` input. With credentials, the job runs locally unless `sendKey` is set. */
   readonly s3?: S3Access;
@@ -41,6 +46,10 @@ export interface RunJobOptions {
    * `here`: locally. `nodes`: on the nodes, or the call fails.
    */
   readonly where?: "auto" | "here" | "nodes";
+  /** The queue on which the user needs the permission `submit`, for tasks on the nodes. Default `default`. */
+  readonly queue?: string;
+  /** Lets tasks on the nodes use the network, which needs that permission on the queue. Implied by `s3://` input. */
+  readonly network?: boolean;
   /** The weight of the job when the nodes share their slots among jobs, from 1 to 100. Default 1. */
   readonly priority?: number;
   /** Compresses map output, for networks or disks below about 100 MB/s. Automatic if local disk space is low. */

@@ -4,18 +4,16 @@
  */
 import * as v from "valibot";
 import { fromBase64, toBase64 } from "../base/base64.ts";
-import { EMPTY_BYTES, utf8 } from "../base/bytes.ts";
+import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
-import { clock } from "../client/clock.ts";
-import { Failover } from "../client/http/failover.ts";
-import { jsonOf } from "../client/http/response-error.ts";
-import { HttpTransport } from "../client/http/transport.ts";
+import { timestamp } from "../base/timestamp.ts";
+import type { Credentials } from "../client/credentials.ts";
+import type { ApiClient } from "../client/http/api-client.ts";
 import { openRemoteTransactions } from "../client/remote-database.ts";
-import type { AccessKey } from "../client/request-signer.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { decodeKey, encodeSpan } from "../database/database-key.ts";
-import { type HeldSnapshot, type Holding, holdSnapshot, renewHold, rowsAt } from "../database/held-snapshot.ts";
-import { API_PREFIX } from "../database/remote/api-path.ts";
+import { type HeldSnapshot, type Holding, type HoldStore, renewHold, rowsAt } from "../database/held-snapshot.ts";
+import { newSessionId } from "../database/liveness.ts";
 import { keyIn, partsIn } from "../database/reserved-rows.ts";
 import { retryIdempotent } from "../database/retry-idempotent.ts";
 import { decodeValue, jsonValues, textValues } from "../database/value-codec.ts";
@@ -23,48 +21,58 @@ import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { nodeTimeZones } from "../host/node-time-zones.ts";
-import { intersectRanges, isEmptyRange, type KeyRange } from "../keyspace/key-range.ts";
+import type { KeyRange } from "../keyspace/key-range.ts";
 import { type JobStorage, type StoredFile, TABLE, type Transact } from "../mapreduce/job-storage.ts";
 import { keyPrefix } from "../mapreduce/row-output.ts";
-import { sleep } from "../ports/clock.ts";
-import { boundary } from "../protocols/api/fields.ts";
 import type { Row, TransactionService } from "../txn/transaction-service.ts";
+import { apiOf } from "./cluster/job-client.ts";
 
 const PAGE_CHARACTERS = 256 * 1024;
-const IDLE_TIMEOUT_MS = 10_000;
-const RETRY_MS = 1_000;
+const IDEMPOTENT = { idempotent: true };
+const nothing = v.object({});
+const holdResponse = v.object({ at: v.number() });
+const partsResponse = v.object({ parts: v.array(v.object({ from: v.string(), to: v.string(), bytes: v.number() })) });
 
 export class KeyspaceStorage implements JobStorage {
   readonly #urls: readonly string[];
-  readonly #accessKey: AccessKey | undefined;
+  readonly #credentials: Credentials | undefined;
+  readonly #api: ApiClient;
+  readonly #random = new NodeRandom();
   readonly #clock = new NodeClock({ keepsAlive: true });
   #opened: Promise<Opened> | undefined;
   /** The snapshots held here, with reference counts: all parts of a snapshot share one hold. */
   readonly #held = new Map<string, { count: number; readonly holding: Holding }>();
 
-  /** `accessKey`: an administrator's key, to read tables from another machine. */
-  constructor(urls: readonly string[], accessKey?: AccessKey) {
-    this.#accessKey = accessKey;
+  constructor(urls: readonly string[], credentials?: Credentials) {
+    this.#credentials = credentials;
+    this.#api = apiOf({ urls, credentials });
     this.#urls = urls;
   }
 
   /** `path`: a key prefix as JSON, such as `["user"]`, or `table:orders`. Each tablet is one file; one snapshot. */
   async list(path: string, like?: StoredFile): Promise<readonly StoredFile[]> {
-    const { db, service, random } = await this.#database();
-    const tablets = await this.#tablets();
-    const snapshot = like === undefined ? await holdSnapshot(service, db, random) : partIn(like.version).snapshot;
+    const snapshot = like === undefined ? await this.#newHold(path) : partIn(like.version).snapshot;
     const requested = (await this.#sourceOf(path, snapshot)).range;
-    const files = tablets.flatMap(({ range, bytes }) => {
-      const ours = intersectRanges(requested, range);
-      if (ours === undefined || isEmptyRange(ours)) return [];
-      return { path, size: bytes, version: versionOf(snapshot, ours) };
+    const { from, to = from } = requested; // both kinds of input are bounded
+    // Tablets that split meanwhile are read through the same ranges.
+    const request = { from: { stored: toBase64(from) }, to: { stored: toBase64(to) }, at: snapshot.at };
+    const { parts } = await this.#api.post("snapshots/parts", request, partsResponse, { reads: true });
+    const files = parts.map((part) => {
+      const range = { from: fromBase64(part.from), to: fromBase64(part.to) };
+      return { path, size: part.bytes, version: versionOf(snapshot, range) };
     });
     return files.length === 0 ? [{ path, size: 0, version: versionOf(snapshot, requested) }] : files;
   }
 
-  hold({ version }: StoredFile): Holding {
+  async #newHold(input: string): Promise<HeldSnapshot> {
+    const id = newSessionId(this.#random);
+    return { id, at: timestamp((await this.#api.post("snapshots/hold", { id, input }, holdResponse, IDEMPOTENT)).at) };
+  }
+
+  hold({ path, version }: StoredFile): Holding {
     const { snapshot } = partIn(version);
-    const held = this.#held.get(snapshot.id) ?? { count: 0, holding: this.#startHolding(snapshot) };
+    const ports = { clock: this.#clock, random: this.#random };
+    const held = this.#held.get(snapshot.id) ?? { count: 0, holding: renewHold(this.#holds(path), ports, snapshot) };
     held.count++;
     this.#held.set(snapshot.id, held);
     const isLast = (): boolean => {
@@ -82,32 +90,14 @@ export class KeyspaceStorage implements JobStorage {
     };
   }
 
-  /** Retries until the cluster responds, because a job may run for hours. */
-  #startHolding(snapshot: HeldSnapshot): Holding {
-    const ending = new AbortController();
-    const { signal } = ending;
-    const begin = async (): Promise<Holding | undefined> => {
-      while (!signal.aborted) {
-        try {
-          const { db, clock, random } = await this.#database();
-          return renewHold(db, { clock, random }, snapshot);
-        } catch (error) {
-          if (!(error instanceof AlthingError)) throw error;
-          await sleep(this.#clock, RETRY_MS, signal);
-        }
-      }
-      return undefined;
+  #holds(input: string): HoldStore {
+    const call = async (name: string, request: object): Promise<void> => {
+      await this.#api.post(`snapshots/${name}`, request, nothing, IDEMPOTENT);
     };
-    const begun = begin();
     return {
-      end: async () => {
-        ending.abort();
-        await (await begun)?.end();
-      },
-      leave: () => {
-        ending.abort();
-        void begun.then((holding) => holding?.leave());
-      },
+      create: (id, { at }) => call("hold", { id, input, at }),
+      heartbeat: (id, beat) => call("heartbeat", { id, beat }),
+      end: (id) => call("release", { id }).then(() => true),
     };
   }
 
@@ -176,27 +166,6 @@ export class KeyspaceStorage implements JobStorage {
     };
   }
 
-  /** Returns the tablets as any node knows them. Tablets that split meanwhile are read through the same ranges. */
-  async #tablets(): Promise<readonly { readonly range: KeyRange; readonly bytes: number }[]> {
-    const transport = new HttpTransport({ idleTimeoutMs: IDLE_TIMEOUT_MS });
-    try {
-      const body = await new Failover(this.#urls, clock).run(
-        { idempotent: true, readOnly: true, retryForMs: 0 },
-        (url) => transport.send(url, { method: "GET", path: `${API_PREFIX}tablets` }),
-      );
-      const { tablets } = jsonOf(body) as { readonly tablets: readonly TabletJson[] }; // written by a node
-      return tablets.map(({ from, to, leader }) => ({
-        range: {
-          from: from === null ? EMPTY_BYTES : v.parse(boundary, from),
-          to: to === null ? undefined : v.parse(boundary, to),
-        },
-        bytes: leader?.sizeBytes ?? 0,
-      }));
-    } finally {
-      transport.close();
-    }
-  }
-
   /** A failure is not cached: the next call retries. */
   async #database(): Promise<Opened> {
     const opened = (this.#opened ??= this.#open());
@@ -209,8 +178,8 @@ export class KeyspaceStorage implements JobStorage {
   }
 
   async #open(): Promise<Opened> {
-    const service = await openRemoteTransactions(this.#urls, { accessKey: this.#accessKey });
-    const ports = { clock: this.#clock, random: new NodeRandom() };
+    const service = await openRemoteTransactions(this.#urls, this.#credentials);
+    const ports = { clock: this.#clock, random: this.#random };
     return { ...ports, service, db: openDatabase(service, ports) };
   }
 }
@@ -225,12 +194,6 @@ interface Opened {
   readonly service: TransactionService & { close(): void };
   readonly clock: NodeClock;
   readonly random: NodeRandom;
-}
-
-interface TabletJson {
-  readonly from: unknown;
-  readonly to: unknown;
-  readonly leader: { readonly sizeBytes: number } | null;
 }
 
 /** Reads only the application rows of the keyspace. */

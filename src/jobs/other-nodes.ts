@@ -1,21 +1,37 @@
-/** A job can outlive the node that the user named, so it queries that node for the other members. */
+/** Finds the cluster of a job. A job can outlive the node that the user named, so it also finds the other members. */
 import * as v from "valibot";
 import { AlthingError } from "../base/errors.ts";
+import { resolveConnection } from "../client/connection-settings.ts";
+import type { Credentials } from "../client/credentials.ts";
 import { urlsOf } from "../client/endpoint-url.ts";
 import { jsonOf } from "../client/http/response-error.ts";
 import { HttpTransport } from "../client/http/transport.ts";
+import type { RunJobOptions } from "./job-options.ts";
 
 const IDLE_TIMEOUT_MS = 2_000;
 const memberList = v.object({ members: v.array(v.object({ clientURLs: v.optional(v.array(v.string()), []) })) });
+
+/** Resolves the endpoints and credentials as `connect()` does, unless the caller has. Fails with CONFIG_INVALID. */
+export async function findCluster(
+  options: RunJobOptions & { readonly credentials?: Credentials },
+): Promise<{ readonly urls: readonly string[]; readonly credentials: Credentials }> {
+  const { endpoints, profile, ca, cert, key, token, accessKey } = options;
+  const settings =
+    options.credentials === undefined
+      ? resolveConnection({ endpoints, profile, ca, cert, key, token, accessKey }, process.env, process.cwd())
+      : { endpoints: endpoints ?? [], credentials: options.credentials };
+  const { credentials } = settings;
+  return { urls: await withOtherNodes(urlsOf(settings.endpoints), credentials), credentials };
+}
 
 /**
  * Returns the endpoints. A single endpoint is followed by those of the other members, but only if it is itself a
  * member's published address: behind a tunnel or proxy, the other addresses may lead to another cluster.
  */
-export async function withOtherNodes(endpoints: readonly string[]): Promise<readonly string[]> {
+async function withOtherNodes(endpoints: readonly string[], credentials: Credentials): Promise<readonly string[]> {
   if (endpoints.length !== 1) return endpoints;
-  const [url = ""] = urlsOf(endpoints);
-  const http = new HttpTransport({ idleTimeoutMs: IDLE_TIMEOUT_MS });
+  const [url = ""] = endpoints;
+  const http = new HttpTransport({ credentials, idleTimeoutMs: IDLE_TIMEOUT_MS });
   try {
     const request = { method: "POST", path: "/v3/cluster/member/list", body: Buffer.from("{}") };
     const response = v.safeParse(memberList, jsonOf(await http.send(url, request)));

@@ -1,6 +1,7 @@
 /** Reads map output from other nodes, through this process's local node. */
 import { constantDelay } from "../base/backoff.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import type { Credentials } from "../client/credentials.ts";
 import { HttpTransport } from "../client/http/transport.ts";
 import { NODE_UNREACHABLE, RUN_RANGES_MAX, RUNS_PATH } from "../database/remote/api-path.ts";
 import { NodeClock } from "../host/node-clock.ts";
@@ -26,12 +27,13 @@ export class RunFetcher {
   readonly #url: string;
   readonly #job: string;
   readonly #heartbeat: () => void;
-  readonly #transport = new HttpTransport({ idleTimeoutMs: IDLE_TIMEOUT_MS });
+  readonly #transport: HttpTransport;
 
   /**
    * `url`: the local node. `heartbeat` is called for each chunk, so that a slow task is not mistaken for a hung one.
    */
-  constructor(url: string, job: string, heartbeat: () => void) {
+  constructor(url: string, job: string, heartbeat: () => void, credentials?: Credentials) {
+    this.#transport = new HttpTransport({ credentials, idleTimeoutMs: IDLE_TIMEOUT_MS });
     this.#url = url;
     this.#job = job;
     this.#heartbeat = heartbeat;

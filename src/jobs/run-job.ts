@@ -12,6 +12,7 @@ import { availableParallelism, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { assert } from "../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
+import type { Credentials } from "../client/credentials.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { settingRanges } from "../mapreduce/cluster/row-schemas.ts";
 import type { Counters } from "../mapreduce/engine/task.ts";
@@ -30,6 +31,7 @@ import type { StageDescription } from "../mapreduce/master/task-messages.ts";
 import { receiptOf, storeRows, withdrawRows } from "../mapreduce/row-output.ts";
 import { Deadline } from "../ports/deadline.ts";
 import { claimDirectory, isResumable } from "./abandoned-directories.ts";
+import type { JobClient } from "./cluster/job-client.ts";
 import { RunsDirectory } from "./cluster/runs-directory.ts";
 import { WORK } from "./executor-messages.ts";
 import { ExecutorPool } from "./executor-pool.ts";
@@ -57,9 +59,12 @@ const DISK_FACTOR = 2.1;
 
 /**
  * Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, ALREADY_EXISTS for the output, ABORTED or TIMEOUT.
- * There is then no output, except for rows that the message names.
+ * There is then no output, except for rows that the message names. `credentials`: the caller has resolved them.
  */
-export async function runJobFile(program: string | StreamingCommands, options: RunJobOptions = {}): Promise<JobResult> {
+export async function runJobFile(
+  program: string | StreamingCommands,
+  options: RunJobOptions & { readonly credentials?: Credentials } = {},
+): Promise<JobResult> {
   checkSettings(options);
   const deadline = new Deadline(new NodeClock(), "finish the job", options);
   const { signal } = deadline;
@@ -75,13 +80,15 @@ export async function runJobFile(program: string | StreamingCommands, options: R
 
 async function runWithPool(
   program: string | StreamingCommands,
-  options: RunJobOptions & { readonly signal: AbortSignal },
+  options: RunJobOptions & { readonly signal: AbortSignal; readonly credentials?: Credentials },
 ): Promise<JobResult> {
-  const { endpoints: named = [], memoryMb = 512, onEvent = () => undefined } = options;
-  const endpoints = named.length === 1 ? await (await import("./other-nodes.ts")).withOtherNodes(named) : named;
+  const { memoryMb = 512, onEvent = () => undefined } = options;
+  const hasCluster = (options.endpoints ?? []).length > 0 || options.profile !== undefined;
+  const cluster = hasCluster ? await (await import("./other-nodes.ts")).findCluster(options) : { urls: [] };
+  const endpoints = cluster.urls;
   const directory = await mkdtemp(join(tmpdir(), TEMPORARY));
   await claimDirectory(directory, TEMPORARY);
-  const access = { urls: endpoints, accessKey: options.accessKey, s3: options.s3 };
+  const access = { ...cluster, s3: options.s3 };
   const storages = new Storages(access, options.clusterOptional);
   const stuck = new AbortController();
   const signal = AbortSignal.any([stuck.signal, options.signal]);
@@ -241,11 +248,13 @@ class JobRun {
   /** Whether an earlier run's staged output still exists, and will not be removed. */
   async #stagingExists({ type, path }: StorageLocation, id: string): Promise<boolean> {
     if (type === "local") return await isResumable(path);
-    const { withJobStore } = await import("./cluster/submitted-job.ts");
-    const isRenewed = await withJobStore(this.#options.endpoints ?? [], (jobStore) =>
-      jobStore.renewUpload(id, Date.now()),
-    );
+    const isRenewed = await (await this.#jobs()).renewUpload(id);
     return isRenewed && (await (await this.#storages.at(type)).exists(path));
+  }
+
+  async #jobs(): Promise<JobClient> {
+    const { JobClient } = await import("./cluster/job-client.ts");
+    return new JobClient({ urls: this.#options.endpoints ?? [], credentials: this.#storages.credentials });
   }
 
   /** The result releases the folder. If this process dies or cannot remove it, the next job or a worker does. */
@@ -255,7 +264,7 @@ class JobRun {
       return () => Promise.resolve();
     }
     const { holdStaging } = await import("./cluster/submitted-job.ts");
-    const release = await holdStaging(this.#options.endpoints ?? [], { id, staging: path });
+    const release = await holdStaging(await this.#jobs(), { id, staging: path });
     try {
       // For `#stagingExists`: a folder of the cluster exists only with a file in it.
       const empty = join(this.#directory, "begun");
@@ -300,21 +309,15 @@ class JobRun {
       return runLocally("it reads from s3://, and the nodes get the key for that only with --send-key");
     if (output.type === "keyspace" && !inputs.flat(2).some((location) => location?.type === "cluster"))
       return runLocally("neither input nor output is in a bucket, where the nodes could store intermediate files");
-    const { areJobsRun, followJob, submitJob, withJobStore } = await import("./cluster/submitted-job.ts");
-    return await withJobStore(endpoints, async (jobStore) => {
-      if (!(await areJobsRun(endpoints))) return runLocally("no node runs jobs; start them with --job-slots");
-      const storage = await this.#storages.at("cluster");
-      const job = await submitJob(
-        jobStore,
-        storage,
-        { stages, inputs, output, program: packed.text, s3 },
-        this.#options,
-      );
-      this.#pool.close();
-      onEvent({ type: "submitted", job });
-      if (detach) return { output: output.path, counters: {}, job };
-      return await followJob(jobStore, job, { signal, onEvent });
-    });
+    const { followJob, submitJob } = await import("./cluster/submitted-job.ts");
+    const jobs = await this.#jobs();
+    if (!(await jobs.areJobsRun())) return runLocally("no node runs jobs; start them with --job-slots");
+    const storage = await this.#storages.at("cluster");
+    const job = await submitJob(jobs, storage, { stages, inputs, output, program: packed.text, s3 }, this.#options);
+    this.#pool.close();
+    onEvent({ type: "submitted", job });
+    if (detach) return { output: output.path, counters: {}, job };
+    return await followJob(jobs, job, { signal, onEvent });
   }
 
   async #runStages(
@@ -359,8 +362,8 @@ class JobRun {
     const keyspace = await this.#storages.at("keyspace");
     const { transact } = keyspace;
     assert(transact !== undefined, "the keyspace has transactions");
-    const target = { job, prefix, pointer: this.#options.pointer };
-    const forget = (): Promise<void> => transact((tx) => Promise.resolve(tx.delete(receiptOf(job))));
+    const target = { job, prefix, pointer: this.#options.pointer, isLocal: true };
+    const forget = (): Promise<void> => transact((tx) => Promise.resolve(tx.delete(receiptOf(target))));
     if (!(await keyspace.exists(prefix))) await forget(); // a user may have removed the rows of a killed run
     try {
       await storeRows(await this.#storages.at(from.type), from.path, target, transact);

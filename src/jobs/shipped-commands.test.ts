@@ -47,3 +47,13 @@ test.each([
   await writeFile(join(directory, name), "new");
   expect(packCommands({ mapper, reducer: undefined, directory })).not.toEqual(before);
 });
+
+test("job-program/own-directory a submitted file name cannot leave the job's directory", async () => {
+  const root = await mkdtemp(join(tmpdir(), "althing-commands-"));
+  onTestFinished(() => rm(root, { recursive: true, force: true }));
+  for (const name of ["../identity", "a/../../job-2/x"]) {
+    const text = JSON.stringify({ commands: { mapper: "cat" }, files: [{ name, mode: 0o600, base64: "" }] });
+    expect(() => unpackProgram(text, hashOf(text), join(root, "job"))).toThrow("outside its directory");
+  }
+  expect(await readdir(root, { recursive: true })).toEqual(["job"]);
+});

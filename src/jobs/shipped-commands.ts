@@ -4,7 +4,7 @@
  * `--file`, like `-files` in Hadoop Streaming. All other programs must be installed on the nodes.
  */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
-import { delimiter, dirname, isAbsolute, join, relative, resolve } from "node:path";
+import { delimiter, dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 
 /** Two programs instead of a module. */
@@ -31,6 +31,8 @@ export interface ShippedCommands {
 }
 
 export const PROGRAM_BYTES_MAX: number = 32 * 1024 * 1024;
+/** The worker of a node writes the files synchronously, and must not miss its heartbeats. */
+export const PROGRAM_FILES_MAX = 10_000;
 
 /** Fails with NOT_FOUND if an added file does not exist, and with REQUEST_INVALID for an unclosed quote. */
 export function packCommands(streaming: StreamingCommands): PackedProgram {
@@ -49,6 +51,7 @@ export function packCommands(streaming: StreamingCommands): PackedProgram {
   const names = [...new Set(paths.map((path) => relative(directory, path)))].sort();
   const outside = names.find((name) => /^\.\.[/\\]/.test(name));
   if (outside !== undefined) return { unshippable: `it needs ${outside}, which is outside this directory` };
+  if (names.length > PROGRAM_FILES_MAX) return { unshippable: `it has more than ${PROGRAM_FILES_MAX} files` };
   const found = names.map((name) => ({ name, stats: statSync(join(directory, name)) }));
   if (found.reduce((sum, { stats }) => sum + stats.size, 0) > PROGRAM_BYTES_MAX)
     return { unshippable: `its files have more than ${PROGRAM_BYTES_MAX / 2 ** 20} MiB` };
@@ -71,8 +74,11 @@ export function unpackCommands({ commands, files }: ShippedCommands, directory: 
   mkdirSync(directory, { recursive: true });
   for (const { name, mode, base64 } of files) {
     const path = join(directory, name);
+    // job-program/own-directory
+    if (!path.startsWith(join(directory, sep)))
+      throw new AlthingError("DATA_CORRUPT", "Cannot run the job: one of its files is outside its directory");
     mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, base64, { encoding: "base64", mode: mode | 0o600 });
+    writeFileSync(path, base64, { encoding: "base64", mode: (mode & 0o777) | 0o600 });
   }
   return { ...commands, directory };
 }

@@ -6,6 +6,8 @@
  *
  * job-program/as-submitted. A node runs only the program that was submitted. S3 users may write to the bucket that
  *     holds it, but must not be able to run code on the nodes.
+ * job-program/own-directory. Unpacking writes only below the job's directory. The worker does it outside the sandbox,
+ *     and the submitter chooses the file names.
  */
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -13,7 +15,13 @@ import { createRequire, findPackageJSON, isBuiltin, registerHooks } from "node:m
 import { basename, dirname, extname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { AlthingError } from "../base/errors.ts";
-import { PROGRAM_BYTES_MAX, type ShippedCommands, type StreamingCommands, unpackCommands } from "./shipped-commands.ts";
+import {
+  PROGRAM_BYTES_MAX,
+  PROGRAM_FILES_MAX,
+  type ShippedCommands,
+  type StreamingCommands,
+  unpackCommands,
+} from "./shipped-commands.ts";
 
 /** The location of the modules that `unpackProgram` has written. */
 export interface ShippedProgram {
@@ -136,6 +144,8 @@ export function unpackProgram(text: string, hash: string, directory: string): Sh
   // job-program/as-submitted
   if (hashOf(text) !== hash) throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program was changed");
   const modules = JSON.parse(text) as readonly ShippedModule[] | ShippedCommands; // written by one of them
+  if (("commands" in modules ? modules.files : modules).length > PROGRAM_FILES_MAX)
+    throw new AlthingError("DATA_CORRUPT", `Cannot run the job: its program has more than ${PROGRAM_FILES_MAX} files`);
   if ("commands" in modules) return unpackCommands(modules, directory);
   const files = modules.map(({ name }, i) => join(directory, String(i), basename(name)));
   const table: Record<string, Record<string, string | null>> = {};

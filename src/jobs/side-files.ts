@@ -5,7 +5,8 @@
  * side-files/same-bytes. All tasks see the same bytes. If a file has changed since the job started, the job fails.
  */
 
-import { existsSync, renameSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { existsSync, renameSync, rmSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { AlthingError } from "../base/errors.ts";
@@ -19,8 +20,6 @@ import type { TaskDisk } from "./task-disk.ts";
 /** The attempt that needs the files first. */
 export interface SideCopy {
   readonly disk: TaskDisk;
-  /** The attempt's own directory, which is removed with it. */
-  readonly directory: string;
   readonly heartbeat: (() => void) | undefined;
 }
 
@@ -68,7 +67,7 @@ export class SideFiles {
     return paths;
   }
 
-  async #pathOf({ type, file }: SideFile, { disk, directory, heartbeat }: SideCopy): Promise<string> {
+  async #pathOf({ type, file }: SideFile, { disk, heartbeat }: SideCopy): Promise<string> {
     const id = `${type} ${file.path} ${file.version}`;
     const known = this.#paths.get(id);
     if (known !== undefined) return known;
@@ -81,13 +80,17 @@ export class SideFiles {
       path = join(this.#directory, hashOf(id));
       if (!existsSync(path)) {
         await mkdir(this.#directory, { recursive: true });
-        // Other tasks of this node copy it as well, and the last one wins
-        const own = new OutputFile(join(directory, "side"), disk);
+        // Other tasks of this node copy it as well, and the last one wins. In a sandbox, no other directory is on the
+        // same mount, as the rename requires.
+        const own = new OutputFile(join(this.#directory, randomUUID()), disk);
         try {
           for await (const chunk of storage.read(file, 0)) {
             own.append(chunk);
             heartbeat?.();
           }
+        } catch (error) {
+          rmSync(own.path, { force: true });
+          throw error;
         } finally {
           own.close();
         }

@@ -7,8 +7,7 @@
  */
 import { resolve } from "node:path";
 import { AlthingError } from "../base/errors.ts";
-import { urlsOf } from "../client/endpoint-url.ts";
-import type { AccessKey } from "../client/request-signer.ts";
+import type { Credentials } from "../client/credentials.ts";
 import type { Files } from "../fs/files/files.ts";
 import { type JobStorage, type StorageLocation, TABLE } from "../mapreduce/job-storage.ts";
 import { LocalStorage } from "./local-storage.ts";
@@ -16,9 +15,9 @@ import type { S3Access } from "./s3-storage.ts";
 
 /** How to reach the cluster. Without URLs there is only this machine. */
 export interface ClusterAccess {
+  /** As `urlsOf` returns them, or `unix:PATH` on a node. */
   readonly urls: readonly string[];
-  /** For nodes on other machines. */
-  readonly accessKey?: AccessKey | undefined;
+  readonly credentials?: Credentials | undefined;
   /** For paths that begin with `s3://`. */
   readonly s3?: S3Access | undefined;
 }
@@ -36,6 +35,10 @@ export class Storages {
   constructor(access: ClusterAccess, mayBeDown = false) {
     this.#access = access;
     this.#mayBeDown = mayBeDown;
+  }
+
+  get credentials(): Credentials | undefined {
+    return this.#access.credentials;
   }
 
   /** Local paths become absolute, because executors have their own working directories. */
@@ -56,11 +59,6 @@ export class Storages {
     return await opened;
   }
 
-  async text(path: string): Promise<string> {
-    const files = await this.#files();
-    return await files.text(path).finally(() => files.close());
-  }
-
   close(): void {
     // A failure to open has already been reported to its caller.
     for (const opened of this.#remote.values()) void opened.then((storage) => storage.close()).catch(() => undefined);
@@ -75,7 +73,7 @@ export class Storages {
       if (this.#access.urls.length === 0)
         throw new AlthingError("REQUEST_INVALID", "Cannot use rows or tables: no cluster is named; use --endpoints");
       const { KeyspaceStorage } = await import("./keyspace-storage.ts");
-      return new KeyspaceStorage(urlsOf(this.#access.urls), this.#access.accessKey);
+      return new KeyspaceStorage(this.#access.urls, this.#access.credentials);
     }
     const { ClusterStorage } = await import("./cluster-storage.ts");
     return new ClusterStorage(await this.#files());
@@ -83,8 +81,7 @@ export class Storages {
 
   async #files(): Promise<Files> {
     const { openHttpFiles } = await import("../client/http-files.ts");
-    const { urls, accessKey } = this.#access;
-    return openHttpFiles(urlsOf(urls), accessKey === undefined ? {} : { accessKey });
+    return openHttpFiles(this.#access.urls, this.#access.credentials);
   }
 
   async #names(): Promise<ReadonlySet<string>> {

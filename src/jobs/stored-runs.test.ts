@@ -1,6 +1,15 @@
 /** Runs on the disk of a node, from a map to a reduce beside it. Other nodes: `test/e2e/jobs/jobs-cluster.test.ts`. */
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
@@ -11,7 +20,7 @@ import { utf8 } from "../base/bytes.ts";
 import { type Run, RunCursor, RunWriter } from "../mapreduce/engine/run-file.ts";
 import { DiskRunStore, OutputFile } from "./disk-run-store.ts";
 import { RunFetcher } from "./run-fetcher.ts";
-import { gatherRuns, storeRuns } from "./stored-runs.ts";
+import { adoptRuns, gatherRuns, storeRuns } from "./stored-runs.ts";
 import { TaskDisk } from "./task-disk.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "althing-runs-"));
@@ -144,4 +153,22 @@ test("task-disk/reserve task-disk/write-errors a task leaves its reserve on the 
   new OutputFile(join(directory, "part"), free).append(utf8("a"));
   expect(free.failure).toBeUndefined();
   expect(readFileSync(join(directory, "part"), "utf8")).toBe("a");
+});
+
+test("stored-runs/regular-files only regular files with plain names reach the node's directory", () => {
+  const root = mkdtempSync(join(directory, "adopt-"));
+  const places = { from: join(root, "executor"), via: root, to: join(root, "runs") };
+  mkdirSync(places.from);
+  for (const name of ["a+run-0", "a+index", "b+index"]) writeFileSync(join(places.from, name), name);
+  symlinkSync(join(places.from, "b+index"), join(places.from, "b+run-0"));
+  adoptRuns(places, "a", ["run-0"]);
+  expect(() => adoptRuns(places, "b", ["run-0"])).toThrow("run-0 is not a regular file");
+  expect(() => adoptRuns(places, "..", ["run-0"])).toThrow("invalid name");
+  expect(() => adoptRuns(places, "a", ["x/../../identity"])).toThrow("invalid name");
+  expect(readdirSync(places.to, { recursive: true, encoding: "utf8" }).sort()).toEqual([
+    "a",
+    "a/index",
+    "a/run-0",
+    "b",
+  ]);
 });

@@ -4,12 +4,15 @@
  * the others (`run-fetcher.ts`).
  *
  * stored-runs/index-last. A run is complete in the directory, or the attempt is not done: the index is written last.
+ * stored-runs/regular-files. The node serves the files of this directory, and follows symbolic links. So a confined
+ *     executor cannot write there: it leaves its runs in its own directory, and the worker moves only regular files.
  */
 
-import { closeSync, mkdirSync, openSync, readSync, renameSync, writeFileSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { closeSync, lstatSync, mkdirSync, openSync, readSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
-import { RUN_RANGES_MAX } from "../database/remote/api-path.ts";
+import { RUN_NAME, RUN_RANGES_MAX } from "../database/remote/api-path.ts";
 import { errnoOf } from "../host/disk-error.ts";
 import { Arena } from "../mapreduce/engine/arena.ts";
 import type { Run, RunPart } from "../mapreduce/engine/run-file.ts";
@@ -46,20 +49,43 @@ export interface GatherPorts {
 /** Concurrent requests per reduce. Each has its own credit at the node. */
 const FETCHES_MAX = 4;
 
-/** Moves the runs into the node's directory. Returns their names. */
+/** Moves the runs into the node's directory, or for `adoptRuns` into `handoff`. Returns their names. */
 export function storeRuns(
   { directory }: RunStorage,
   attempt: string,
   runs: readonly Run[],
   partitionCount: number,
+  handoff?: string,
 ): readonly string[] {
   const names = runs.map(({ name }) => name.slice(attempt.length + 1));
   if (names.length === 0) return names;
-  const own = join(directory, attempt);
-  mkdirSync(own, { recursive: true });
-  for (const [i, { file }] of runs.entries()) renameSync(file, join(own, names[i] ?? ""));
-  writeFileSync(join(own, INDEX_FILE), encodeIndex(crc32, attempt, runs, partitionCount)); // stored-runs/index-last
+  const pathOf = (name: string): string =>
+    handoff === undefined ? join(directory, attempt, name) : join(handoff, `${attempt}+${name}`);
+  if (handoff === undefined) mkdirSync(join(directory, attempt), { recursive: true });
+  for (const [i, { file }] of runs.entries()) renameSync(file, pathOf(names[i] ?? ""));
+  writeFileSync(pathOf(INDEX_FILE), encodeIndex(crc32, attempt, runs, partitionCount)); // stored-runs/index-last
   return names;
+}
+
+/**
+ * Moves what `storeRuns` has left in `from` to the job's directory `to` (stored-runs/regular-files). Each file is
+ * checked in `via`, where the executor cannot replace it. It cannot replace `from` either, which is a mount point of
+ * its sandbox. Throws if a name or a file is invalid.
+ */
+export function adoptRuns(
+  { from, via, to }: Readonly<Record<"from" | "via" | "to", string>>,
+  attempt: string,
+  names: readonly string[],
+): void {
+  if (names.length === 0) return;
+  if (![attempt, ...names].every((name) => RUN_NAME.test(name))) throw new Error("a run has an invalid name");
+  mkdirSync(join(to, attempt), { recursive: true });
+  for (const name of [...names, INDEX_FILE]) {
+    const checked = join(via, randomUUID());
+    renameSync(join(from, `${attempt}+${name}`), checked);
+    if (!lstatSync(checked).isFile()) throw new Error(`${name} is not a regular file`);
+    renameSync(checked, join(to, attempt, name));
+  }
 }
 
 /** The runs with records of one partition, in the order of the maps. Fails with DATA_CORRUPT if one is gone. */

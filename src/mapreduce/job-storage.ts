@@ -39,6 +39,8 @@ export interface JobStorage {
   hold?(file: StoredFile): Holding;
   /** Returns which cluster nodes store which bytes. Absent if that is unknown, or the same for all nodes. */
   locate?(file: StoredFile): Promise<readonly BlockLocation[]>;
+  /** Appends a slash unless the path is a file or a pattern. Absent if jobs need no permissions here. */
+  resolve?(path: string): Promise<string>;
   /** Whether a file or a non-empty folder exists. */
   exists(path: string): Promise<boolean>;
   /** Durably copies or moves a local file to the path. */

@@ -28,6 +28,8 @@ export interface RowTarget {
   /** Both in the key syntax that users write. */
   readonly prefix: string;
   readonly pointer: string | undefined;
+  /** The job runs in a client's process, which cannot write the rows of jobs. */
+  readonly isLocal?: boolean;
 }
 
 interface Batch {
@@ -90,8 +92,8 @@ export async function storeRows(
 
 /** row-output/receipt. Resolves with whether all rows are now written. */
 async function putBatch(tx: DatabaseTransaction<string>, target: RowTarget, batch: Batch): Promise<boolean> {
-  const { job, prefix, pointer } = target;
-  const receipt = await tx.get(receiptOf(job));
+  const { prefix, pointer } = target;
+  const receipt = await tx.get(receiptOf(target));
   if (receipt === DONE) return true;
   if (receipt !== WRITING && (await keysBelow(tx, prefix, 1)).length > 0)
     throw new AlthingError(
@@ -102,24 +104,21 @@ async function putBatch(tx: DatabaseTransaction<string>, target: RowTarget, batc
   for (const [key, value] of batch.rows) plain.put(key, value);
   // It was JSON
   if (batch.isLast && pointer !== undefined) plain.put(keyPrefix(pointer), keyPrefix(prefix) as JsonCompatible);
-  if (batch.isLast || receipt !== WRITING) tx.put(receiptOf(job), batch.isLast ? DONE : WRITING);
+  if (batch.isLast || receipt !== WRITING) tx.put(receiptOf(target), batch.isLast ? DONE : WRITING);
   return batch.isLast;
 }
 
 /** row-output/cleanup, after `storeRows` failed. Resolves with the reason, or undefined if all rows exist after all. */
-export async function withdrawRows(
-  error: unknown,
-  { job, prefix }: RowTarget,
-  transact: Transact,
-): Promise<string | undefined> {
+export async function withdrawRows(error: unknown, target: RowTarget, transact: Transact): Promise<string | undefined> {
+  const { prefix } = target;
   const reason = messageOf(error);
   const removeSome = async (tx: DatabaseTransaction<string>): Promise<string> => {
-    const receipt = await tx.get(receiptOf(job));
+    const receipt = await tx.get(receiptOf(target));
     if (receipt === DONE) return DONE;
     const keys = receipt === WRITING ? await keysBelow(tx, prefix, PART.rows + 1) : [];
     for (const key of keys.slice(0, PART.rows)) tx.delete(key);
     if (keys.length > PART.rows) return WRITING;
-    tx.put(receiptOf(job), REMOVED); // with the last row, because from then on the prefix may be another job's
+    tx.put(receiptOf(target), REMOVED); // with the last row, because from then on the prefix may be another job's
     return REMOVED;
   };
   try {
@@ -132,8 +131,12 @@ export async function withdrawRows(
   }
 }
 
+/** The first key part of the receipts of local jobs. The rest is a key in the output, whose permissions apply. */
+export const RECEIPT_SPACE = "althing receipt";
+
 /** The receipt row of row-output/receipt. It is deleted when the job ends. */
-export const receiptOf = (job: string): Key => jobKey("receipt", job);
+export const receiptOf = ({ job, prefix, isLocal }: RowTarget): Key =>
+  isLocal === true ? [RECEIPT_SPACE, ...keyPrefix(prefix), job] : jobKey("receipt", job);
 
 async function keysBelow(tx: DatabaseTransaction<string>, prefix: string, limit: number): Promise<readonly Key[]> {
   const keys: Key[] = [];

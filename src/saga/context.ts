@@ -133,6 +133,12 @@ export interface Approval {
   readonly ok: boolean;
   /** True if no decision arrived within `timeoutMs`. */
   readonly timedOut: boolean;
+  /**
+   * The user who sent the decision, as the node has authenticated it. Undefined after a timeout, for a decision from an
+   * embedded node's own process, and with a journal in PostgreSQL.
+   */
+  readonly user: string | undefined;
+  /** The name that the sender has given. It is not verified. */
   readonly by: string | undefined;
   readonly note: string | undefined;
 }

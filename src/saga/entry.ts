@@ -52,8 +52,14 @@ export type Entry =
       readonly dueMs: number;
       readonly reason: string;
     }
-  /** `message`: the id of the signal that was received. */
-  | { readonly type: "done"; readonly path: string; readonly message?: string; readonly data?: JsonValue }
+  /** `message`: the id of the signal that was received. `user`: its sender, as a node has authenticated it. */
+  | {
+      readonly type: "done";
+      readonly path: string;
+      readonly message?: string;
+      readonly user?: string;
+      readonly data?: JsonValue;
+    }
   | { readonly type: "failed"; readonly path: string; readonly failure: Failure }
   /** `notStarted`: no attempt has begun, so there is nothing to compensate. */
   | { readonly type: "cancelled"; readonly path: string; readonly notStarted?: true }
@@ -112,7 +118,7 @@ const shapes: Readonly<Record<Entry["type"], Shape>> = {
   value: { path: isString },
   choice: { path: isString, branch: isString, undoes: isBoolean },
   retry,
-  done: { path: isString, message: optional(isString) },
+  done: { path: isString, message: optional(isString), user: optional(isString) },
   failed: { path: isString, failure: isFailure },
   cancelled: { path: isString, notStarted: flag },
   unwinding: { failure: isFailure },

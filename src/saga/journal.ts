@@ -28,6 +28,8 @@ export interface RunHeader {
   readonly createdMs: number;
   /** The queue that must admit the run before it starts. */
   readonly queue?: string | undefined;
+  /** The user who started the run through a node. Absent: a worker or an embedded node started it. */
+  readonly startedBy?: string | undefined;
 }
 
 export const SEED_MARK = "~";
@@ -69,6 +71,8 @@ export interface InboxMessage {
   readonly name: string;
   readonly data: JsonValue;
   readonly sentMs: number;
+  /** The sender, as a node has authenticated it. Absent: the message did not pass through a node's API. */
+  readonly user?: string | undefined;
 }
 
 export interface ClaimedRun extends RunView {
@@ -134,7 +138,14 @@ export type JournalNotification =
   | { readonly type: "gap" };
 
 /** Makes a suspended run `running` or `queued`, atomically with shared rows. It may be retried, or throw to abort. */
-export type Resumption = (rows: SharedRows, status: RunStatus) => Promise<Omit<RunState, "owner">>;
+export interface Resumption {
+  (rows: SharedRows, status: RunStatus): Promise<Omit<RunState, "owner">>;
+  /** Identifies the function, so that a node can execute it for a client. */
+  readonly reason?: "operator" | "cancel";
+}
+
+/** The part of a journal that the handle of a run uses. */
+export type RunStore = Pick<Journal, "payloadMax" | "views" | "entries" | "deployed" | "send" | "resume">;
 
 /** Methods fail with AlthingError SESSION_EXPIRED when the calling worker has been ended. */
 export interface Journal {
@@ -167,6 +178,8 @@ export interface Journal {
   write(worker: string, changes: readonly JournalChange[], isRetry?: boolean): Promise<readonly string[]>;
   /** Creates an unowned run. With a queue it is `queued`, and unclaimable until `resume`. False: its id is taken. */
   create(header: RunHeader): Promise<boolean>;
+  /** Like `create`, and also enqueues a run that has a queue. If present, it replaces both. */
+  readonly start?: (header: RunHeader) => Promise<boolean>;
   /** Fails with AlthingError NOT_FOUND, or CONFLICT when the run has ended. */
   send(run: string, message: InboxMessage): Promise<void>;
   /** New messages of a run that the worker owns. */

@@ -17,6 +17,8 @@ export interface TimelineRow {
   readonly untilMs: number | undefined;
   /** The state of the compensation. `none`: the step has none. `owed`: it will run if the run is compensated. */
   readonly undo: "none" | "owed" | "failing" | "done" | "skipped";
+  /** The authenticated user who sent the signal. */
+  readonly user?: string;
 }
 
 type Row = { -readonly [K in keyof TimelineRow]: TimelineRow[K] };
@@ -59,6 +61,7 @@ function change(row: Row | undefined, entry: RecordedEntry): void {
       row.endedMs = entry.atMs;
       row.untilMs = undefined;
       row.reason = entry.type === "failed" ? entry.failure.message : undefined;
+      if (entry.type === "done" && entry.user !== undefined) row.user = entry.user;
       if (entry.type === "cancelled" && entry.notStarted === true) row.undo = "none";
       return;
     case "undo-retry":

@@ -8,6 +8,7 @@
 import { connect } from "node:http2";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";
+import { defaultLimits } from "../config/limits.ts";
 import * as auth from "../coordination/auth-messages.ts";
 import * as m from "../coordination/messages.ts";
 import { encodeKey } from "../database/database-key.ts";
@@ -32,6 +33,24 @@ const bucket = { bucket: "aaa" };
 const put = { statements: [{ type: "put", key: { text: "a/key" }, value: { text: "" } }] };
 const read = { type: "read", step: { type: "read", keys: [encodeKey("read", "a/key", 100)] } } as const;
 const call = { handle: new Uint8Array(16), number: 1, isRetry: false, options: { level: "serializable" } } as const;
+
+const staging = { id: "job", staging: "aaa/.althing-job-job" };
+const stage = {
+  name: "job",
+  inputs: [],
+  hasReduce: false,
+  isSorted: false,
+  suffix: "",
+  outputs: {},
+  badRecordsMax: 0,
+  sideFiles: {},
+};
+const job = {
+  ...{ ...staging, name: "job", createdMs: 0, stages: [stage], inputs: [], rows: null, programHash: "", params: {} },
+  ...{ output: { type: "cluster", path: "aaa/out" }, partitions: null },
+  ...{ memoryMb: 64, maxAttempts: 1, taskTimeoutMs: 1_000, priority: 1, compress: false },
+};
+const run = { id: "run", saga: "aaa", version: 1, seed: "1", createdMs: 0 };
 
 function under(prefix: string, rows: Readonly<Record<string, Row>>): Readonly<Record<string, Row>> {
   return Object.fromEntries(Object.entries(rows).map(([path, row]) => [prefix + path, row]));
@@ -85,13 +104,17 @@ const rows: Readonly<Record<string, Row>> = {
     "files/": ["reader", undefined, "files/aaa/file"],
     "keyspace/copy": "administrator",
     "blobs/": ["administrator", undefined, "blobs/hold"],
-    "runs/": ["administrator", undefined, "runs/1/job?ranges=a/b/0/1"],
+    "runs/": ["writer", undefined, "runs/1/job?ranges=a/b/0/1"],
   }),
   ...under(`GET ${API_PREFIX}`, {
     ca: "anonymous",
     ...each("tenant", "limits whoami"),
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
-    ...under("console/", each("reader", "jobs jobs/{} sagas sagas/{}")),
+    // These omit what the principal may not read. See `job-saga-access.test.ts`.
+    ...each("tenant", "jobs console/jobs console/sagas console/sagas/{}"),
+    "jobs/{}": ["reader", undefined, "jobs/job"],
+    "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
+    "console/jobs/{}": ["reader", undefined, "console/jobs/job"],
     "console/keys": ["reader", undefined, "console/keys?prefix=a/"],
     ...each("administrator", "users users/{} roles roles/{} console/leases audit audit/verify"),
   }),
@@ -108,8 +131,30 @@ const rows: Readonly<Record<string, Row>> = {
     ...under("roles/{}/", each("administrator", "remove grant revoke")),
     "console/sql": ["reader", { text: "select 1" }],
     "console/versions": ["reader", file],
-    "console/jobs/{}/cancel": "writer",
-    ...under("console/sagas/{}/", each("writer", "retry resume pause compensate skip answer")),
+    "job-uploads": ["writer", staging],
+    ...under("job-uploads/{}/", {
+      renew: ["writer", {}, "job-uploads/staged/renew"],
+      delete: ["writer", {}, "job-uploads/staged/delete"],
+    }),
+    jobs: ["writer", { header: job }],
+    "jobs/{}/cancel": ["writer", {}, "jobs/job/cancel"],
+    ...under("snapshots/", {
+      hold: ["reader", { id: "reader", input: "table:t" }],
+      heartbeat: ["writer", { id: "held", beat: 1 }],
+      release: ["writer", { id: "released" }],
+      parts: ["reader", { from: { text: "a/a" }, to: { text: "a/b" }, at: 1 }],
+    }),
+    ...under("sagas/", {
+      start: ["writer", run],
+      send: ["writer", { run: "run", id: "1", type: "signal", name: "go", sentMs: 0 }],
+      resume: ["writer", { run: "run", reason: "operator" }],
+      ...each("tenant", "views entries list deployed access"),
+    }),
+    ...under("console/sagas/{}/", {
+      ...each("tenant", "retry resume pause skip"), // they first read the run, and then use `send` or `resume`
+      compensate: ["writer", {}, "console/sagas/run/compensate"],
+      answer: ["writer", { name: "go", ok: true }, "console/sagas/run/answer"],
+    }),
     ...under("files/", {
       health: "reader",
       ...each(["reader", file], "stat list usage quota quotas snapshots trash locate uploads"),
@@ -128,6 +173,8 @@ const rows: Readonly<Record<string, Row>> = {
 /** A lease needs the permission to write some key, which the reader lacks and the tenant has. */
 const exceptions: Readonly<Record<string, readonly Name[]>> = {
   "RPC /etcdserverpb.Lease/LeaseGrant": ["tenant", "writer", "administrator"],
+  // The first allowed principal owns the hold.
+  [`POST ${API_PREFIX}snapshots/hold`]: ["reader", "administrator"],
 };
 
 /** By the tag of the parse tree. */
@@ -190,7 +237,7 @@ const accounts = new Map<Name, Account>([["anonymous", { name: "nobody", token: 
 
 beforeAll(async () => {
   const dev = { around: <T>(network: T): T => network, states: {}, request: () => undefined };
-  node = await SecuredNode.open({ dev });
+  node = await SecuredNode.open({ dev }, { ...defaultLimits, loginFailuresMax: 1_000 }); // every statement fails one login
   const reads = ["read etcd:a/*", "read keyspace:a/*", "connect,read database:althing", "read,list bucket:aaa"];
   reads.push("read saga:*", "read queue:*", "monitor cluster");
   const writes = ["write etcd:a/*", "write keyspace:a/*", "write database:althing", "write,delete bucket:aaa"];
@@ -204,6 +251,11 @@ beforeAll(async () => {
   await node.post(writer, "/v3/election/campaign", { name: btoa("a/lock"), lease: 1 });
   await node.administer("files/create-bucket", bucket);
   await node.fetch(node.root, "files/aaa/file", { method: "PUT", body: "contents" });
+  for (const body of [staging, { id: "staged", staging: "aaa/.althing-job-staged" }])
+    await node.post(writer, "job-uploads", body);
+  await node.post(writer, "jobs", { header: job });
+  await node.post(writer, "sagas/start", run);
+  for (const id of ["held", "released"]) await node.post(writer, "snapshots/hold", { id, input: "table:t" });
   const sql = await node.connectSql("administrator");
   await sql.query("create table t (n int primary key); insert into t values (1); create sequence s");
   await sql.query("create view counting as select nextval('s')");

@@ -46,6 +46,8 @@ export interface ProtocolRouter {
   /** See `ProtocolServer.routes`. */
   readonly routes: readonly string[];
   http1(socket: Socket): void;
+  /** As `HttpServer.takeForApi`. */
+  api(socket: Socket): void;
   postgresql(socket: Socket): void;
   closeIfIdle(socket: Socket): boolean;
   close(): Promise<void>;
@@ -83,6 +85,7 @@ export function routeProtocols(port: Port, protocols: readonly Protocol[]): Prot
       ...protocols.flatMap((protocol) => protocol.routes ?? []),
     ],
     http1: (socket) => (front ?? http).take(socket),
+    api: (socket) => http.takeForApi(socket),
     postgresql: (socket) => postgresql?.take(socket),
     closeIfIdle: (socket) => [front, http, postgresql].some((handler) => handler?.closeIfIdle(socket) === true),
     close: async () => {

@@ -2,6 +2,7 @@
 import type { Authenticator } from "../access/authenticator.ts";
 
 import type { Limits } from "../config/limits.ts";
+import type { Confinement } from "../host/job-sandbox.ts";
 import type { BackgroundLane } from "../ports/background-lane.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { TaskRegistry } from "../ports/task-registry.ts";
@@ -50,6 +51,8 @@ export interface ProtocolServerOptions {
   readonly limits: Limits;
   /** The number of job tasks that this node runs concurrently, as reported to clients. Default: none. */
   readonly jobSlots?: number | undefined;
+  /** Whether this node confines jobs. Absent if it runs none. */
+  readonly jobConfinement?: (() => Promise<Confinement>) | undefined;
   readonly observer: Observer;
   /** The node's background lane, for large responses. Default: the server creates its own. */
   readonly lane?: BackgroundLane;

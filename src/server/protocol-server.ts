@@ -23,6 +23,8 @@ export interface ProtocolServer {
   readonly routes: readonly string[];
   /** Bytes received from and sent to clients since startup. */
   readonly bytes: { readonly received: number; readonly sent: number };
+  /** Serves the JSON API on a connection that the caller has accepted, and will close. */
+  serveApi(socket: Socket): void;
   /** Stops accepting, ends the streams, waits up to `graceMs` (default 1 s) for calls, and closes all connections. */
   close(options?: { readonly graceMs?: number }): Promise<void>;
 }
@@ -63,7 +65,7 @@ export async function openProtocolServer(
     router = routeProtocols(port, protocolsOf(port));
     return router;
   };
-  const dispatch = (protocol: "http1" | "postgresql", socket: Socket): void => {
+  const dispatch = (protocol: "http1" | "api" | "postgresql", socket: Socket): void => {
     if (router !== undefined) return router[protocol](socket);
     load().then(
       (loaded) =>
@@ -116,6 +118,7 @@ export async function openProtocolServer(
     get bytes() {
       return listener.bytes;
     },
+    serveApi: (socket) => dispatch("api", socket),
     close: ({ graceMs = 1_000 } = {}) => (closing ??= close(graceMs)),
   };
 }

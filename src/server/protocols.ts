@@ -1,5 +1,6 @@
 /** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
 import type { Store } from "../coordination/store/store.ts";
+import { type Database, openDatabase } from "../database/database.ts";
 import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.ts";
 import { OpenTransactions } from "../database/remote/open-transactions.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
@@ -8,6 +9,7 @@ import type { BlobExport } from "../fs/upkeep/holds.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
+import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { JobRuns } from "../node/jobs/job-runs.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
@@ -17,11 +19,18 @@ import { BLOBS_PATH, serveBlobCopy } from "../protocols/api/blob-copy.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
 import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
 import { FileGuard } from "../protocols/api/file-guard.ts";
+import { JobAccess } from "../protocols/api/job-access.ts";
+import { jobRoutes } from "../protocols/api/job-routes.ts";
 import { COPY_PATH, serveKeyspaceCopy } from "../protocols/api/keyspace-copy.ts";
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
+import { SagaAccess } from "../protocols/api/saga-access.ts";
+import { sagaRoutes } from "../protocols/api/saga-routes.ts";
+import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
+import { TableAccess } from "../protocols/api/table-access.ts";
 import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
 import { consoleRoutes } from "../protocols/console/console-routes.ts";
 import { NODE_PATH, NodeReport } from "../protocols/console/node-report.ts";
+import { jobPageRoutes, sagaPageRoutes } from "../protocols/console/run-routes.ts";
 import { JsonGateway } from "../protocols/etcd/json-gateway.ts";
 import { TrustedProxies } from "../protocols/http/trusted-proxies.ts";
 import { PgServer } from "../protocols/pg/pg-server.ts";
@@ -112,18 +121,23 @@ export function keyspaceApi(
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
   const http = httpAccessOf(port);
   const files = objects && { service: new StoredFiles(objects, nodeKernels), guard: new FileGuard(http, objects) };
+  const { access } = http;
+  const tables = new TableAccess(service, access);
   const shared = { transactions, limits, budget: port.pending, observer, http };
-  const calls = new ClientCalls({ service, ...shared });
+  const calls = new ClientCalls({ service, tables, ...shared });
+  const ports = { clock: new NodeClock(), random: new NodeRandom() };
+  const db = openDatabase(service, ports);
+  const jobs = jobAccess(port, db);
+  const sagas = new SagaAccess(db, access);
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
-    extraRoutes: consoleRoutes({
-    extraRoutes: [...(auditLogs === undefined ? [] : auditRoutes(auditLogs)), ...consoleRoutes({
-      ...{ service, store, sql },
-      access: http.access,
-      guard: files?.guard,
-      dev: port.report?.dev,
-    })],
+    extraRoutes: [
+      ...[...jobRoutes(jobs), ...jobPageRoutes(jobs), ...snapshotRoutes({ keyspace, db, access, tables })],
+      ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
+      ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
+      ...consoleRoutes({ store, sql, access, guard: files?.guard, dev: port.report?.dev }),
+    ],
   });
   return {
     routes: api.routes,
@@ -138,6 +152,10 @@ export function keyspaceApi(
       calls.close();
     },
   };
+}
+
+function jobAccess({ authenticator, jobConfinement }: Port, db: Database): JobAccess {
+  return new JobAccess({ store: new JobStore(db), access: authenticator.access, confinement: jobConfinement });
 }
 
 export function fileContents(port: Port, { objects }: Pick<DataServices, "objects">): Protocol {
@@ -156,8 +174,9 @@ export function blobCopy(port: Port, { blobs }: Pick<DataServices, "blobs">): Pr
   };
 }
 
-function runCopy(port: Port, { runs }: DataServices): Protocol {
-  const source = { runs, http: httpAccessOf(port), observer: port.observer };
+function runCopy(port: Port, { runs, keyspace }: DataServices): Protocol {
+  const jobs = jobAccess(port, openDatabase(keyspace.service, { clock: new NodeClock(), random: new NodeRandom() }));
+  const source = { runs, jobs, http: httpAccessOf(port), observer: port.observer };
   return {
     nonBrowserPaths: [RUNS_PATH],
     mounts: { [RUNS_PATH]: (_, request, response) => serveRunCopy(source, request, response) },

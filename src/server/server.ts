@@ -5,6 +5,7 @@
  */
 
 import { existsSync } from "node:fs";
+import type { Socket } from "node:net";
 import { join } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import { Scope } from "../base/scope.ts";
@@ -12,6 +13,7 @@ import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
 import { AlarmType } from "../coordination/messages.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
+import type { Confinement } from "../host/job-sandbox.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
@@ -92,6 +94,8 @@ export interface ServerOptions extends CertificateFiles {
   readonly adminTokenFile?: string | undefined;
   /** Concurrent job tasks alongside this node, which the owner of the server starts. Default: none. */
   readonly jobSlots?: number;
+  /** As in `ProtocolServerOptions`. */
+  readonly jobConfinement?: (() => Promise<Confinement>) | undefined;
   readonly observer: Observer;
   /** This package's version. */
   readonly version: string;
@@ -140,6 +144,12 @@ export class Server {
     return this.#server?.routes ?? [];
   }
 
+  /** See `ProtocolServer.serveApi`. */
+  serveApi(socket: Socket): void {
+    if (this.#server === undefined) socket.destroy();
+    else this.#server.serveApi(socket);
+  }
+
   get peerAddress(): string {
     return this.node.peerAddress;
   }
@@ -186,8 +196,10 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
   const adminToken =
     givenToken ?? (options.dir === undefined ? undefined : await openAdminToken(join(options.dir, ADMIN_TOKEN_FILE)));
-  const onRejected = (why: string, address: string | undefined): void =>
+  const onRejected = (why: string, address: string | undefined): void => {
     observer.observe({ type: "client-certificate-rejected", level: "warn", address, why });
+    node.audit.logins.failed({ protocol: "tls", method: "certificate", name: undefined, address: address ?? "" }, why);
+  };
   const tls = () => ({ insecure: options.insecure, ...certificates.report() });
   const server = scope.own(
     await openProtocolServer(
@@ -207,6 +219,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         limits: options.node.limits,
         timings: { unreadMs: options.node.timings.unreadMs },
         jobSlots: options.jobSlots,
+        jobConfinement: options.jobConfinement,
         tasks: node.tasks,
         join: { tokens: node.joinTokens, ca: () => certificates.ca },
         observer,
@@ -384,12 +397,12 @@ function problemsOf({ group, store }: AlthingNode): KnownProblems {
 }
 
 function reportOf(
-  { node: { id, name, cluster }, version, invocation = "althing", dev }: ServerOptions,
+  { node: { id, name, cluster }, version, invocation = "althing", dev, jobConfinement }: ServerOptions,
   { coordination, store, keyspace, files }: AlthingNode,
   parts: Pick<NodeReportOptions, "traffic" | "events" | "tls">,
 ): NodeReportOptions {
   return {
-    ...{ id, name, cluster, version, invocation, dev, ...parts },
+    ...{ id, name, cluster, version, invocation, dev, jobConfinement, ...parts },
     status: () => coordination.maintenance.status(),
     members: async () => (await coordination.cluster.list({ linearizable: false })).members,
     keys: () => store.keyCount,

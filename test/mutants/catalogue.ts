@@ -3,6 +3,7 @@
 import { accessMutants } from "./access.ts";
 import { auditMutants } from "./audit.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
+import { confinementMutants } from "./confinement.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { fileSpaceMutants } from "./file-space.ts";
@@ -69,6 +70,7 @@ export const mutants: readonly Mutant[] = [
   ...tlsMutants,
   ...mapreduceMutants,
   ...auditMutants,
+  ...confinementMutants,
   ...filesMutants,
   ...fileApiMutants,
   ...s3Mutants,

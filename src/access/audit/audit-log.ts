@@ -38,7 +38,8 @@ export interface AuditLog {
 }
 
 export interface LoginAttempt {
-  readonly protocol: "postgresql" | "etcd" | "s3" | "http" | "peer";
+  /** `tls`: the handshake failed before the protocol was known. */
+  readonly protocol: "postgresql" | "etcd" | "s3" | "http" | "tls";
   /** Tokens and certificates cannot be guessed, so the rate limit does not apply to them. */
   readonly method: "password" | "access-key" | "token" | "certificate";
   /** The user name or access key id that the client claims, whether or not it exists. Undefined: there is none. */

@@ -4,8 +4,8 @@
  * Owns    which chain an event belongs to, the queues of unwritten entries, and the counters.
  * Leaves  files to `audit-chain.ts`, repetitions to `event-aggregator.ts`, the rate limit to `login-limiter.ts`.
  *
- * audit/separate-chains. Each chain has its own size limit and queue. Clients without credentials reach only the chain
- *     `failures`, so they cannot displace other records.
+ * audit/separate-chains. Each chain has its own size limit and queue. Anonymous clients reach only the chain
+ *     `failures`, and only privileged users reach `changes` and `actions`. So neither can displace those records.
  * audit/counted-loss. While the disk rejects writes, entries wait in a bounded queue. The number of events beyond it is
  *     recorded when writes succeed again.
  */
@@ -21,7 +21,7 @@ import { type AuditEntry, type AuditRecord, entryOf, truncated } from "./audit-r
 import { type AggregatorLimits, EventAggregator } from "./event-aggregator.ts";
 import { LoginLimiter, networkOf } from "./login-limiter.ts";
 
-export const chainNames = ["changes", "actions", "logins", "denials", "failures"] as const;
+export const chainNames = ["changes", "credentials", "actions", "activity", "logins", "denials", "failures"] as const;
 export type ChainName = (typeof chainNames)[number];
 
 export interface AuditPorts extends TaskPorts {
@@ -104,6 +104,7 @@ export class NodeAudit implements Audit {
     });
     this.#streams = {
       ...{ changes: stream("changes"), actions: stream("actions"), logins: stream("logins") },
+      ...{ credentials: stream("credentials"), activity: stream("activity") },
       ...{ denials: stream("denials"), failures: stream("failures") },
     };
     const aggregator = (name: ChainName, bounds: AggregatorLimits): EventAggregator =>
@@ -126,7 +127,7 @@ export class NodeAudit implements Audit {
     const { action, outcome, user, address = "", target = "", details } = event;
     this.#count(`${event.category} ${outcome}`);
     const name = chainOf(event);
-    if (name === "changes" || name === "actions") return this.#enqueue(name, event, 1);
+    if (name !== "logins" && name !== "denials" && name !== "failures") return this.#enqueue(name, event, 1);
     const key = JSON.stringify([action, outcome, user, address, truncated(target), details?.["reason"]]);
     this.#aggregators[name].add(key, name === "failures" ? networkOf(address) : (user ?? ""), event);
   }
@@ -235,8 +236,10 @@ const DROPPED: AuditEvent = {
 };
 
 /** audit/separate-chains */
-function chainOf({ category, outcome, user }: AuditEvent): ChainName {
+function chainOf({ category, action, outcome, user }: AuditEvent): ChainName {
   if (outcome !== "success") return user === undefined || user === ANONYMOUS.user ? "failures" : "denials";
+  if (/^(?:token|key)\.|^user\.password$/.test(action)) return "credentials";
+  if (/^(?:job|saga|snapshot)\./.test(action)) return "activity";
   if (category === "permission" || category === "membership") return "changes";
   return category === "admin" ? "actions" : "logins";
 }

@@ -4,6 +4,7 @@ import { DEFAULT_PORT } from "../../client/endpoint-url.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import {
   checkClock,
+  checkConfinement,
   checkDescriptors,
   checkDiskSpace,
   checkEngine,
@@ -40,6 +41,7 @@ export async function doctor(context: CommandContext, options: DoctorOptions): P
     checkDescriptors,
     checkMemory,
     checkClock,
+    checkConfinement,
   ];
   const marks = { ok: style.ok("ok  "), warn: style.warn("warn"), fail: style.bad("FAIL") };
   const findings: Finding[] = [];

@@ -4,11 +4,11 @@ import type { JobRunEvent } from "../../jobs/job-options.ts";
 import { runJobFile } from "../../jobs/run-job.ts";
 import type { S3Access } from "../../jobs/s3-storage.ts";
 import type { StreamingCommands } from "../../jobs/shipped-commands.ts";
-import type { CommandContext, GlobalOptions } from "../context.ts";
+import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
 
-interface JobRunOptions extends GlobalOptions {
+interface JobRunOptions extends Omit<ClientOptions, "timeout"> {
   readonly input?: readonly string[];
   readonly output?: string;
   readonly param?: readonly string[];
@@ -22,7 +22,6 @@ interface JobRunOptions extends GlobalOptions {
   readonly partitions?: number;
   /** MiB. */
   readonly split?: number;
-  readonly endpoints?: string;
   readonly executors?: number;
   readonly memory: number;
   /** Milliseconds. */
@@ -32,6 +31,8 @@ interface JobRunOptions extends GlobalOptions {
   readonly compress?: boolean;
   readonly priority?: number;
   readonly detach?: boolean;
+  readonly queue?: string;
+  readonly network?: boolean;
 }
 
 export async function run(
@@ -41,7 +42,6 @@ export async function run(
 ): Promise<void> {
   const { input, param = [], executors, memory, taskTimeout } = options;
   const { urls, source, credentials } = resolveEndpoints(options, env, process.cwd());
-  const { accessKey } = credentials;
   const startedMs = performance.now();
   const progress = new ProgressLine();
   const result = await runJobFile(programOf(file, options), {
@@ -49,6 +49,8 @@ export async function run(
     endpoints: source === "the default" ? [] : urls,
     clusterOptional: options.endpoints === undefined,
     s3: s3AccessOf(env),
+    credentials,
+    network: options.network === true,
     memoryMb: memory,
     signal,
     where: options.here === true ? "here" : "auto",
@@ -57,7 +59,7 @@ export async function run(
     sendKey: options.sendKey === true,
     fresh: options.fresh === true,
     ...(options.pointer === undefined ? {} : { pointer: options.pointer }),
-    ...(accessKey === undefined ? {} : { accessKey }),
+    ...(options.queue === undefined ? {} : { queue: options.queue }),
     ...(input === undefined ? {} : { input }),
     ...(options.output === undefined ? {} : { output: options.output }),
     ...(options.partitions === undefined ? {} : { partitions: options.partitions }),

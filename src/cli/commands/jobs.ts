@@ -1,7 +1,6 @@
 /** `althing job list`, `show`, `logs` and `cancel`: the jobs that run on the nodes of a cluster. */
-import { withJobStore } from "../../jobs/cluster/submitted-job.ts";
-import { type JobView, outputOf } from "../../mapreduce/cluster/job-rows.ts";
-import { type JobStore, unknownJob } from "../../mapreduce/cluster/job-store.ts";
+import { JobClient } from "../../jobs/cluster/job-client.ts";
+import { type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { showTime } from "../parse.ts";
@@ -24,7 +23,7 @@ const columns: readonly Column[] = [
 
 export async function list(context: CommandContext, options: JobListOptions): Promise<void> {
   const { output } = context;
-  const jobs = await withStore(context, options, (store) => store.list(options.limit));
+  const jobs = await jobsOf(context, options).list(options.limit);
   for (const job of jobs) output.record(recordOf(job));
   output.table(
     columns,
@@ -46,12 +45,12 @@ export async function list(context: CommandContext, options: JobListOptions): Pr
 
 export async function show(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const job = await withStore(context, options, (store) => store.view(id));
-  if (job === undefined) throw unknownJob(id);
+  const job = await jobsOf(context, options).view(id);
   const { header, state, summary } = job;
   output.record(recordOf(job));
   output.line(`${header.name}: ${state.status}${state.reason === null ? "" : `: ${state.reason}`}`);
   output.line(`output: ${outputOf(header)}${state.status === "done" ? "" : " (not published)"}`);
+  output.line(`submitted by ${header.submitter ?? "an unknown user"} to the queue ${queueOf(header)}`);
   if (summary !== undefined && state.status === "running") {
     const { map, reduce, bytes, inputBytes, executors } = summary;
     const stage = header.stages.length === 1 ? "" : `stage ${summary.stage + 1} of ${header.stages.length}, `;
@@ -64,10 +63,7 @@ export async function show(context: CommandContext, id: string, options: ClientO
 
 export async function logs(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const lines = await withStore(context, options, async (store) => {
-    if ((await store.view(id)) === undefined) throw unknownJob(id);
-    return await store.lines(id);
-  });
+  const lines = await jobsOf(context, options).lines(id);
   for (const line of lines) {
     output.record({ job: id, line });
     output.line(line);
@@ -76,19 +72,13 @@ export async function logs(context: CommandContext, id: string, options: ClientO
 
 export async function cancel(context: CommandContext, id: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  await withStore(context, options, (store) => store.cancel(id));
+  await jobsOf(context, options).cancel(id);
   output.record({ job: id, cancel: true });
   output.line(`${id} is being cancelled`);
 }
 
-async function withStore<T>(
-  context: CommandContext,
-  options: ClientOptions,
-  work: (store: JobStore) => Promise<T>,
-): Promise<T> {
-  const { urls } = resolveEndpoints(options, context.env, process.cwd());
-  return await withJobStore(urls, work);
-}
+const jobsOf = (context: CommandContext, options: ClientOptions): JobClient =>
+  new JobClient(resolveEndpoints(options, context.env, process.cwd()));
 
 function recordOf({ header, state, summary }: JobView): Readonly<Record<string, unknown>> {
   const { id, name, createdMs } = header;
@@ -99,6 +89,9 @@ function recordOf({ header, state, summary }: JobView): Readonly<Record<string, 
     status,
     reason,
     output: outputOf(header),
+    queue: queueOf(header),
+    submitter: header.submitter ?? null,
+    network: header.network === true,
     createdMs,
     endedMs,
     counters,

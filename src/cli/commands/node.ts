@@ -8,7 +8,6 @@ import path from "node:path";
 import { notifySystemd, startWatchdog } from "../../host/sd-notify.ts";
 import type { JobHost } from "../../jobs/cluster/job-host.ts";
 import { RUNS_DIRECTORY, WORK_DIRECTORY } from "../../node/jobs/job-directories.ts";
-import type { Observer } from "../../ports/observer.ts";
 import {
   completeSettings,
   configFromEnvironment,
@@ -18,12 +17,12 @@ import {
   parseNodeConfig,
   readConfigFile,
 } from "../../server/config/node-config.ts";
-import type { Server } from "../../server/server.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import type { NodeAction, NodeEvent } from "../dev/node-events.ts";
 import { SupervisorLink } from "../dev/supervisor-link.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { type CliFailure, toFailure } from "../failure.ts";
+import type { RunningServer } from "../server.ts";
 import { StopRequests } from "../stop-signal.ts";
 import { setHeapFlags } from "../v8-flags.ts";
 import { VERSION } from "../version.ts";
@@ -55,6 +54,7 @@ interface NodeFlags extends GlobalOptions {
   readonly guestAccess?: string;
   readonly adminTokenFile?: string;
   readonly jobSlots?: number;
+  readonly jobConfinement?: string;
   readonly exitWithParent?: boolean;
 }
 
@@ -119,12 +119,13 @@ async function serve(
     // Loads the whole node, so only after the configuration was checked.
     const { openServer } = await import("../server.ts");
     const request = (action: NodeAction, id: number): void => emit({ event: "action-requested", action, node: id });
-    const { server, log } = await openServer(settings, {
+    const running = await openServer(settings, {
       localTls,
       onLeader: (leader, term) => emit({ event: "leader-changed", leader, term }),
       ...(exitWithParent ? { dev: new SupervisorLink(process.stdin, request) } : {}),
     });
-    const jobs = await openJobs(settings, server, log);
+    const { server, log } = running;
+    const jobs = await openJobs(settings, running);
     try {
       const { address, peerAddress } = server;
       emit({ event: "ready", id: settings.node.id, pid: process.pid, address, peerAddress });
@@ -162,9 +163,9 @@ async function serve(
 /** A node without job slots runs no user code. An acceptor has no data, and runs no jobs either. */
 async function openJobs(
   { node: { id, limits }, dir, jobSlots: slots }: NodeSettings,
-  { address, node: { keyspace } }: Server,
-  observer: Observer,
+  { server, log: observer, confinement }: RunningServer,
 ): Promise<JobHost | undefined> {
+  const { keyspace, access } = server.node;
   const directories = { directory: path.join(dir, WORK_DIRECTORY), runsDirectory: path.join(dir, RUNS_DIRECTORY) };
   if (keyspace === undefined || slots === 0) {
     // Removes the files of tasks from when the node still had slots. This can be slow, so the node does not wait.
@@ -172,9 +173,13 @@ async function openJobs(
       rm(directory, { recursive: true, force: true }).catch(() => undefined);
     return undefined;
   }
-  const { JobHost, urlFromHere } = await import("../../jobs/cluster/job-host.ts");
+  const { JobHost } = await import("../../jobs/cluster/job-host.ts");
   const reserveBytes = JOB_RESERVES * limits.diskReserveBytes;
-  return new JobHost({ node: id, slots, url: urlFromHere(address), ...directories, reserveBytes, keyspace, observer });
+  return new JobHost({
+    ...{ node: id, slots, dataDirectory: dir, ...directories, reserveBytes },
+    ...{ keyspace, access, confinement, observer },
+    serve: (socket) => server.serveApi(socket),
+  });
 }
 
 /** Tasks leave this multiple of the disk reserve free. Below half of that, the node starts to reject row writes. */

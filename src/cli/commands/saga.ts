@@ -83,6 +83,7 @@ export async function show(context: CommandContext, id: string, options: ClientO
     output.record({ ...recordOf(view), steps: rows });
     const note = noteOf(view);
     output.line(`${view.saga}, version ${view.version}: ${view.status}${note === "" ? "" : `: ${note}`}`);
+    if (view.startedBy !== undefined) output.line(`started by: ${view.startedBy}`);
     if (view.status === "completed") output.line(`result: ${view.data ?? "none"}`);
     output.line();
     output.table(stepColumns, rows.map(cellsOf));
@@ -228,11 +229,21 @@ async function change(
 }
 
 function recordOf(view: RunView): Readonly<Record<string, unknown>> {
-  const { id: run, saga, version, status, createdMs, note = null, owner, input, data } = view;
-  return { run, saga, version, status, createdMs, note, owner, input: parsed(input), data: parsed(data) };
+  const { id: run, saga, version, status, createdMs, note = null, owner, input, data, startedBy } = view;
+  return { run, saga, version, status, createdMs, startedBy, note, owner, input: parsed(input), data: parsed(data) };
 }
 
-function cellsOf({ path, startedMs, endedMs, state, failures, undo, reason, untilMs }: TimelineRow): readonly string[] {
+function cellsOf({
+  path,
+  startedMs,
+  endedMs,
+  state,
+  failures,
+  undo,
+  reason,
+  untilMs,
+  user,
+}: TimelineRow): readonly string[] {
   const tries = failures === 0 ? "" : `, failed ${plural(failures, "time")}`;
   const until = untilMs === undefined ? "" : `until ${showTime(untilMs)}`;
   return [
@@ -241,7 +252,7 @@ function cellsOf({ path, startedMs, endedMs, state, failures, undo, reason, unti
     endedMs === undefined ? "" : `${Math.max(0, endedMs - startedMs)} ms`,
     `${state}${tries}`,
     undo === "none" ? "" : undo,
-    [until, reason ?? ""].filter((text) => text !== "").join(": "),
+    [until, reason ?? "", user === undefined ? "" : `sent by ${user}`].filter((text) => text !== "").join(": "),
   ];
 }
 

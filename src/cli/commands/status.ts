@@ -9,7 +9,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { hint } from "../invocation.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
-import { diagnose } from "../status/advice.ts";
+import { confinementAdvice, diagnose } from "../status/advice.ts";
 import { nodeDetails } from "../status/node-details.ts";
 import { queryMembers } from "../status/query-members.ts";
 import { appliedBy, reportJson, reportRow, statusColumns } from "../status/view.ts";
@@ -33,7 +33,7 @@ export async function status(context: CommandContext, options: ClientOptions & {
     return tls === undefined ? [] : tlsAdvice(member.name, tls, { nowMs: Date.now(), command: hint });
   });
   const advice = [...diagnose(reports, options.endpoints), ...tablets, ...ofTls.filter(({ isProblem }) => isProblem)];
-  const warnings = ofTls.filter(({ isProblem }) => !isProblem);
+  const warnings = [...ofTls.filter(({ isProblem }) => !isProblem), ...confinementAdvice(reports, details)];
   const applied = appliedBy(reports);
   output.record({
     healthy: advice.length === 0,

@@ -5,6 +5,7 @@ import os from "node:os";
 import path from "node:path";
 import { clock } from "../../client/clock.ts";
 import { defaultLimits, defaultTimings } from "../../config/limits.ts";
+import { probeConfinement } from "../../host/job-sandbox.ts";
 import { sleep } from "../../ports/clock.ts";
 import { portHolder, portProblem } from "../dev/port-check.ts";
 import { toFailure } from "../failure.ts";
@@ -162,4 +163,12 @@ export async function checkClock(): Promise<Finding> {
   if (new Date().getFullYear() < 2025)
     return warn(`the wall clock shows ${new Date().toISOString()}`, "set the clock: log timestamps depend on it");
   return ok(new Date().toISOString());
+}
+
+export async function checkConfinement(): Promise<Finding> {
+  const { ok, warn } = findingsOf("job sandbox");
+  const confinement = await probeConfinement();
+  if (confinement.type !== "none") return ok("jobs are confined with bubblewrap");
+  const next = "install the package bubblewrap, and allow unprivileged user namespaces";
+  return warn(`jobs cannot be confined, so only administrators may submit them: ${confinement.reason}`, next);
 }

@@ -15,13 +15,13 @@ export function defineAudit(program: Command): void {
     .option("--user <name>", "only actions of this user, and failed logins with this name")
     .addOption(new Option("--category <category>", "only this category").choices(auditCategories))
     .addOption(new Option("--outcome <outcome>", "only this outcome").choices(auditOutcomes))
-    .option("--limit <n>", "the maximum number of records", integerIn(1, 1_000), 100)
-    .option("--dir <path>", DIR)
+    .option("--limit <count>", "the maximum number of records", integerIn(1, 1_000), 100)
+    .option("--dir <directory>", DIR)
     .action(oneShot(async () => (await import("../commands/audit.ts")).list));
   clientCommand(audit.command("verify"))
     .description("check the hash chains of all nodes")
     .option("--expect <hash>", "also require a record with this hash, from an earlier verification", hash)
-    .option("--dir <path>", DIR)
+    .option("--dir <directory>", DIR)
     .action(oneShot(async () => (await import("../commands/audit.ts")).verify));
 }
 

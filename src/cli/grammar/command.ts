@@ -22,7 +22,7 @@ export function common(command: Command): Command {
 
 /** Adds the flags of the commands that connect to a cluster. */
 export function clientCommand(command: Command): Command {
-  return common(command)
+  const connecting = common(command)
     .option(
       "--endpoints <list>",
       "nodes to connect to, as host:port,host:port (env ALTHING_ENDPOINTS, ETCDCTL_ENDPOINTS)",
@@ -31,7 +31,13 @@ export function clientCommand(command: Command): Command {
       "--timeout <duration>",
       "request timeout, for example 500ms, 10s or 2m (default: 5s; longer for some commands)",
       duration,
-    )
+    );
+  return credentialFlags(connecting);
+}
+
+/** Adds the flags for the CA and the credentials. */
+export function credentialFlags(command: Command): Command {
+  return command
     .option("--profile <file>", "endpoints, CA and credentials, as `althing init` writes them (env ALTHING_PROFILE)")
     .option("--ca-file <file>", "the CA certificate that verifies the nodes (env ALTHING_CA_FILE)")
     .option("--cert-file <file>", "a client certificate (env ALTHING_CERT_FILE)")

@@ -1,11 +1,11 @@
 /** The grammar of `job`: MapReduce over files. */
 import type { Command } from "commander";
 import { collect, duration, integerIn } from "../parse.ts";
-import { clientCommand, common, group, oneShot } from "./command.ts";
+import { clientCommand, common, credentialFlags, group, oneShot } from "./command.ts";
 
 export function defineJob(program: Command): void {
   const job = group(program, "job", "run and manage MapReduce jobs");
-  common(job.command("run"))
+  credentialFlags(common(job.command("run")))
     .description("run the job that a TypeScript or JavaScript file exports")
     .argument("[file]", "the job file; its default export is `job({ … })`, or an array of jobs to run in sequence")
     .option(
@@ -34,6 +34,8 @@ export function defineJob(program: Command): void {
     .option("--memory <mib>", "heap limit per task, in MiB", integerIn(64, 65_536), 512)
     .option("--task-timeout <duration>", "stop a task that completes no record in this time (default: 2m)", duration)
     .option("--priority <number>", "relative share of the nodes' task slots (default: 1)", integerIn(1, 100))
+    .option("--queue <name>", "the queue on which you may submit jobs (default: default)")
+    .option("--network", "let tasks on the nodes use the network; needs that permission on the queue")
     .option("--compress", "compress map output; useful on networks of 1 Gbit/s or less")
     .option("--detach", "submit the job to the nodes, print its id, and exit")
     .option("--send-key", "store the key for s3:// in the cluster until the job ends, so that the nodes can run it")
@@ -42,7 +44,7 @@ export function defineJob(program: Command): void {
     .action(oneShot(async () => (await import("../commands/job.ts")).run));
   clientCommand(job.command("list"))
     .description("list running jobs, then the most recent finished ones")
-    .option("--limit <count>", "print at most this many jobs", integerIn(1, 10_000), 20)
+    .option("--limit <count>", "print at most this many jobs", integerIn(1, 1_000), 20)
     .action(oneShot(async () => (await import("../commands/jobs.ts")).list));
   const byId = (name: string): Command =>
     clientCommand(job.command(name)).argument("<job>", "the id of the job, as `job list` prints it");

@@ -68,6 +68,7 @@ export function defineNode(program: Command): void {
       "number of concurrent MapReduce tasks (default: 1, or 0 if the node listens on a non-loopback address)",
       integerIn(0, 64),
     )
+    .option("--job-confinement <mode>", "auto: run tasks in a sandbox if this machine can (default); off: never")
     .addOption(new Option("--local-tls", "offer TLS to clients with a certificate from the local CA").hideHelp())
     .addOption(new Option("--exit-with-parent", "exit when stdin closes").hideHelp())
     .action(server(async () => (await import("../commands/node.ts")).node));

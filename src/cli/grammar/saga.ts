@@ -59,6 +59,10 @@ export function defineSaga(program: Command): void {
     .argument("[step]", "the step, as `saga show` prints it; with --all: in the runs where its compensation fails")
     .action(oneShot(async () => (await import("../commands/saga.ts")).skip));
   defineRunCommands(saga, byFilter);
+  for (const command of saga.commands) {
+    if (command.options.some(({ long }) => long === "--endpoints"))
+      command.option("--namespace <name>", "the namespace of the sagas (env ALTHING_SAGA_NAMESPACE)");
+  }
 }
 
 /** Defines the commands that start or replay runs. */

@@ -2,6 +2,7 @@
 import { Deferred } from "../../base/deferred.ts";
 import { clock } from "../../client/clock.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
+import { NodeJournal } from "../../client/sagas/node-journal.ts";
 import { type JournalAddress, standbyHeartbeat } from "../../client/sagas/standby-heartbeat.ts";
 import { openDatabase } from "../../database/database.ts";
 import { attemptScope } from "../../host/attempt-scope.ts";
@@ -14,9 +15,9 @@ import { RETENTION_MS, type SagaEvent } from "../../saga/engine/engine-options.t
 import { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import { Participants } from "../../saga/http/participants.ts";
 import type { Journal } from "../../saga/journal.ts";
-import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { PostgresJournal } from "../../saga/journals/postgres/postgres-journal.ts";
 import { prepareTables } from "../../saga/journals/postgres/tables.ts";
+import { checkNamespace, DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
 import type { AnySaga } from "../../saga/saga.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
@@ -27,16 +28,20 @@ export interface ExecutionOptions {
   readonly allowPrivate: boolean;
 }
 
+interface SagaOptions extends ClientOptions {
+  readonly namespace?: string;
+}
+
 const RUNS_MAX = 10_000;
 
 export async function withSagas(
   context: CommandContext,
-  options: ClientOptions,
+  options: SagaOptions,
   work: (engine: SagaEngine) => Promise<void>,
   { sagas, allowPrivate }: ExecutionOptions = { sagas: [], allowPrivate: false },
 ): Promise<void> {
   const random = new NodeRandom();
-  const { journal, address, close } = await openJournal(context, options, random);
+  const { journal, address, close } = await openJournal(context, options, random, sagas.length > 0);
   const participants = new Participants(new NodeOutbound({ allowPrivate }), clock);
   const onEvent = (event: SagaEvent): void => {
     if (event.type === "run-stuck") context.output.note(`${event.run} is stuck: ${event.reason}`);
@@ -68,15 +73,25 @@ interface OpenJournal {
 }
 
 /** Opens the journal in the cluster, or in PostgreSQL for a `postgres://` endpoint. The engine closes it. */
-async function openJournal(context: CommandContext, options: ClientOptions, random: Random): Promise<OpenJournal> {
+async function openJournal(
+  context: CommandContext,
+  options: SagaOptions,
+  random: Random,
+  isWorker: boolean,
+): Promise<OpenJournal> {
   const url = options.endpoints ?? context.env["ALTHING_ENDPOINTS"] ?? "";
-  if (/^postgres(ql)?:/.test(url)) {
+  const isInPostgres = /^postgres(ql)?:/.test(url);
+  const given = options.namespace ?? context.env["ALTHING_SAGA_NAMESPACE"] ?? "";
+  const namespace = given === "" ? DEFAULT_NAMESPACE : given;
+  checkNamespace(namespace, isInPostgres);
+  if (isInPostgres) {
     const postgres = await PgLink.open(url);
     await prepareTables(postgres);
     return { journal: new PostgresJournal(postgres), address: { postgres: url }, close: () => undefined };
   }
   const { urls, credentials } = resolveEndpoints(options, context.env, process.cwd());
   const transactions = await openRemoteTransactions(urls, credentials);
-  const journal = new DatabaseJournal(openDatabase(transactions, { clock, random }));
-  return { journal, address: { urls, credentials }, close: () => transactions.close() };
+  const address = { urls, credentials, namespace };
+  const journal = new NodeJournal(openDatabase(transactions, { clock, random }), { ...address, isWorker });
+  return { journal, address, close: () => transactions.close() };
 }

@@ -3,6 +3,7 @@
 import { type Advice, diagnoseCluster } from "../../client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import { hint, shellWord } from "../invocation.ts";
+import type { NodeDetails } from "./node-details.ts";
 
 /** A hint that targets the same cluster. */
 export function hintFor(words: string, endpoints: string | undefined): string {
@@ -12,4 +13,17 @@ export function hintFor(words: string, endpoints: string | undefined): string {
 /** The most important problem first. `endpoints` is the text of the flag; the suggested commands repeat it. */
 export function diagnose(reports: readonly MemberReport[], endpoints?: string): readonly Advice[] {
   return diagnoseCluster(reports, { local: hint, remote: (words) => hintFor(words, endpoints) });
+}
+
+/** One warning for each reason why nodes cannot confine jobs. `details` is in the order of `reports`. */
+export function confinementAdvice(
+  reports: readonly MemberReport[],
+  details: readonly (NodeDetails | undefined)[],
+): readonly Advice[] {
+  const byReason = Map.groupBy(reports, (_, i) => details[i]?.jobConfinement?.reason ?? "");
+  byReason.delete("");
+  return [...byReason].map(([reason, members]) => ({
+    problem: `${members.map(({ member }) => member.name).join(", ")} cannot confine jobs, so only administrators may submit them: ${reason}`,
+    next: hint("doctor"),
+  }));
 }

@@ -14,14 +14,23 @@ export interface NodeDetails {
   /** The node's replicas of file contents. */
   readonly fileBytes: number;
   readonly tls?: TlsReport | undefined;
+  /** Absent if the node runs no jobs. `reason`: why its type is `none`. */
+  readonly jobConfinement?: { readonly type: string; readonly reason: string | null } | undefined;
 }
 
-const tls = v.object({
-  insecure: v.boolean(),
-  certificates: v.array(v.object({ use: v.string(), file: v.string(), expiresAtMs: v.number() })),
-  reloadError: v.optional(v.string()),
+const schema = v.object({
+  version: v.string(),
+  rowBytes: v.number(),
+  fileBytes: v.number(),
+  tls: v.optional(
+    v.object({
+      insecure: v.boolean(),
+      certificates: v.array(v.object({ use: v.string(), file: v.string(), expiresAtMs: v.number() })),
+      reloadError: v.optional(v.string()),
+    }),
+  ),
+  jobConfinement: v.optional(v.object({ type: v.string(), reason: v.nullable(v.string()) })),
 });
-const schema = v.object({ version: v.string(), rowBytes: v.number(), fileBytes: v.number(), tls: v.optional(tls) });
 
 /** Undefined if the member is unreachable, or is an etcd server. */
 export async function nodeDetails(report: MemberReport, options: QueryOptions): Promise<NodeDetails | undefined> {

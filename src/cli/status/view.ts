@@ -125,6 +125,7 @@ export function reportJson(
           ...(status.quorums === "" ? {} : { quorums: status.quorums }),
           size: sizeOf(report, details),
           tls: details?.tls,
+          ...(details?.jobConfinement === undefined ? {} : { jobConfinement: details.jobConfinement.type }),
           revision: status.header?.revision ?? 0,
           term: status.raftTerm,
           appliedIndex: status.raftAppliedIndex,

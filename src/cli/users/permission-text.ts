@@ -31,7 +31,8 @@ Resources and their actions (or: all):
   keyspace:PREFIX*  keyspace:["tuple"]*     read, write
   database:NAME                             connect, read, write, ddl
   bucket:NAME[/PREFIX], or NAME[/PREFIX]    read, write, delete, list, manage
-  saga:NAME                                 read, start, signal, work
+  saga:[NAMESPACE/]NAME                     read, start, signal
+  saga:NAMESPACE/*                          read, start, signal, work
   queue:NAME                                read, submit, cancel, network
-  cluster                                   monitor, operate, backup, users, members
+  cluster                                   monitor, operate, backup, users, members, audit
 NAME may be *. Quote a resource that contains * or [.`;

@@ -67,6 +67,7 @@ interface Origin {
   readonly port: string | undefined;
   /** The value of the `host` header. */
   readonly host: string;
+  readonly socketPath?: string;
 }
 
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
@@ -100,6 +101,7 @@ export class HttpTransport {
         path,
         host: origin.hostname,
         port: origin.port,
+        socketPath: origin.socketPath,
         agent: origin.agent,
         headers: this.#signer?.signed({ method, path, headers: { ...headers, host: origin.host } }) ?? headers,
         signal,
@@ -129,7 +131,12 @@ export class HttpTransport {
 
   #originOf(endpoint: string): Origin {
     let origin = this.#origins.get(endpoint);
-    if (origin === undefined) this.#origins.set(endpoint, (origin = createOrigin(new URL(endpoint), this.#options)));
+    if (origin !== undefined) return origin;
+    // The job worker of a node, and its tasks, use `unix:PATH`.
+    origin = endpoint.startsWith("unix:")
+      ? { ...createOrigin(new URL("http://localhost"), this.#options), socketPath: endpoint.slice("unix:".length) }
+      : createOrigin(new URL(endpoint), this.#options);
+    this.#origins.set(endpoint, origin);
     return origin;
   }
 }

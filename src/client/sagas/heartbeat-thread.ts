@@ -46,6 +46,7 @@ async function loadConnector(address: JournalAddress): Promise<() => Promise<Jou
   const { DatabaseJournal } = await import("../../saga/journals/database-journal.ts");
   const { openRemoteTransactions } = await import("../remote-database.ts");
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
-  const { urls, credentials } = address;
-  return async () => new DatabaseJournal(openDatabase(await openRemoteTransactions(urls, credentials), ports));
+  const { urls, credentials, namespace } = address;
+  return async () =>
+    new DatabaseJournal(openDatabase(await openRemoteTransactions(urls, credentials), ports), undefined, namespace);
 }

@@ -12,7 +12,7 @@ import type { Credentials } from "../credentials.ts";
 
 /** The location of the journal: a cluster or a PostgreSQL database. */
 export type JournalAddress =
-  | { readonly urls: readonly string[]; readonly credentials: Credentials | undefined }
+  | { readonly urls: readonly string[]; readonly credentials: Credentials | undefined; readonly namespace: string }
   | { readonly postgres: string };
 
 /** A message to the thread. It replaces the previous one. */

@@ -6,6 +6,8 @@ export const LIMITS_NAME = "limits";
 export const CALLS_PATH: string = `${API_PREFIX}calls`;
 /** The map output of jobs (`protocols/api/run-copy.ts`). */
 export const RUNS_PATH: string = `${API_PREFIX}runs/`;
+/** A job, attempt or file in that path. It begins with a letter or a digit, so it is never `..`. */
+export const RUN_NAME: RegExp = /^[a-z0-9][a-z0-9.-]{0,99}$/;
 /** The maximum number of run ranges in one request. */
 export const RUN_RANGES_MAX = 64;
 /** `details.reason` of an UNREACHABLE from that path: the node that stores the run is unreachable, not this node. */

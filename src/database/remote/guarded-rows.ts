@@ -5,13 +5,15 @@ import type { TransactionStep } from "../../txn/transaction-service.ts";
 import { hasGuardedKeys, isGuardedKey, isMalformedReservedKey, SQL_ROWS } from "../reserved-rows.ts";
 import type { TransactionCall } from "./call-wire.ts";
 
+export type TableReaderCheck = (scan: Extract<TransactionStep, { readonly type: "scan" }>) => Promise<void>;
+
 /**
- * Fails with REQUEST_INVALID or ACCESS_DENIED. So does `checkReader`, if the client may not read all tables (the input
+ * Fails with REQUEST_INVALID or ACCESS_DENIED. So does `checkReader`, if the client may not read that table (the input
  * of a job may be a table). Returns the promise of `checkReader` if it was called.
  */
 export function checkRows(
   { action, options }: TransactionCall,
-  checkReader: () => Promise<void> = deny,
+  checkReader: TableReaderCheck = deny,
 ): Promise<void> | undefined {
   if (options.readBefore?.keys.some(isGuardedKey) === true) deny();
   if (action.type === "watch" && action.keys.some(namesGuardedKey)) deny();
@@ -19,12 +21,12 @@ export function checkRows(
   return "step" in action ? checkStep(action.step, checkReader) : undefined;
 }
 
-function checkStep(step: TransactionStep, checkReader: () => Promise<void>): Promise<void> | undefined {
+function checkStep(step: TransactionStep, checkReader: TableReaderCheck): Promise<void> | undefined {
   if ("keys" in step && step.keys.some(isGuardedKey)) deny();
   if ("writes" in step) checkWrites(step.writes);
   if (!("range" in step) || !hasGuardedKeys(step.range)) return undefined;
   return step.type === "scan" && step.lock === undefined && containsRange(SQL_ROWS, step.range)
-    ? checkReader()
+    ? checkReader(step)
     : deny();
 }
 

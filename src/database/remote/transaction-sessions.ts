@@ -36,7 +36,7 @@ import type {
 } from "../../txn/transaction-service.ts";
 import { TOO_MANY_BYTES } from "../../txn/txn-limits.ts";
 import { type CallAction, type CallResponse, isRunStep, READ_BYTES_MAX, type TransactionCall } from "./call-wire.ts";
-import { checkRows } from "./guarded-rows.ts";
+import { checkRows, type TableReaderCheck } from "./guarded-rows.ts";
 import {
   type OpenTransaction,
   type OpenTransactions,
@@ -92,7 +92,7 @@ export class TransactionSessions {
   /** Fails without effect as the gateway and `checkRows` do, and with CLOSED, GROUP_OVERLOADED or CONFLICT. */
   async respond(
     call: TransactionCall,
-    checkReader?: () => Promise<void>,
+    checkReader?: TableReaderCheck,
     owner?: TransactionOwner,
   ): Promise<CallResponse> {
     const checking = checkRows(call, checkReader);

@@ -3,25 +3,34 @@
  * and user code run in other processes, so they cannot delay consensus or access the node's memory.
  */
 import { type ChildProcess, fork } from "node:child_process";
-import { mkdirSync, rmSync } from "node:fs";
+import { mkdir, rename } from "node:fs/promises";
+import type { Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import type { Authorizer } from "../../access/authorizer.ts";
+import { NODE } from "../../access/principal.ts";
+import { fromBase64 } from "../../base/base64.ts";
+import { AlthingError, messageOf } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
-import { formatAddress } from "../../host/network/address.ts";
+import type { Confinement } from "../../host/job-sandbox.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { siblingModule } from "../../host/sibling-module.ts";
+import type { JobHeader } from "../../mapreduce/cluster/job-rows.ts";
 import { OpenJobs } from "../../mapreduce/cluster/open-jobs.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { parseAddress } from "../../protocols/address.ts";
+import { denialOf, taskPermissions } from "../../protocols/api/job-permissions.ts";
 import { childEnvironment } from "../child-environment.ts";
+import { removeTree } from "../remove-tree.ts";
+import type { Grant } from "./job-grants.ts";
+import { openJobSockets } from "./job-sockets.ts";
 import { RunsDirectory } from "./runs-directory.ts";
 
 export interface JobHostOptions {
   readonly node: number;
   readonly slots: number;
-  /** This node's URL, for its worker. */
-  readonly url: string;
+  /** The node's data directory, which confined tasks must not see. */
+  readonly dataDirectory: string;
   /** The directory for task output before it is stored in the cluster. It is emptied at startup. */
   readonly directory: string;
   /** The directory for map output. It is on the same disk, and outlives all processes. */
@@ -33,17 +42,38 @@ export interface JobHostOptions {
     /** Empty if the keyspace has never been used, in which case a query would create it. */
     readonly descriptors: readonly object[];
   };
+  readonly access: Authorizer;
+  readonly confinement: () => Promise<Confinement>;
+  /** Serves HTTP on a connection of the worker or a task. */
+  readonly serve: (socket: Socket) => void;
   readonly observer: Observer;
 }
 
-export type WorkerStart = Omit<JobHostOptions, "node" | "keyspace" | "observer"> & { readonly node: string };
-
-/** The local URL of a node that listens on `address`. File requests need no access key there. */
-export function urlFromHere(address: string): string {
-  const { host, port } = parseAddress(address);
-  return `http://${formatAddress({ host: host === "0.0.0.0" || host === "::" ? "127.0.0.1" : host, port })}`;
+export interface WorkerStart
+  extends Pick<JobHostOptions, "slots" | "dataDirectory" | "directory" | "runsDirectory" | "reserveBytes"> {
+  readonly node: string;
+  readonly workerSocket: string;
+  readonly taskSocket: string;
+  /** It has the node's permissions, and never leaves the worker's memory. */
+  readonly token: string;
+  readonly confinement: Confinement;
 }
 
+export interface GrantRequest {
+  readonly id: number;
+  readonly header: JobHeader;
+}
+
+export interface GrantResponse {
+  readonly id: number;
+  /** Undefined: the node cannot decide now. */
+  readonly grant: Grant | undefined;
+}
+
+/** A worker exits when it is idle, so this only has to exceed the longest busy period. */
+const WORKER_TOKEN_MS = 10 * 365 * 86_400_000;
+/** The worker replaces a job's token every minute. The rest allows for stalls and for clock differences. */
+const TASK_TOKEN_MS = 10 * 60_000;
 const POLL_MS = 1_000;
 const RESTART_MS = 5_000;
 
@@ -77,7 +107,7 @@ export class JobHost {
       try {
         const mayBeOpen = this.#worker === undefined && keyspace.descriptors.length > 0;
         const isNeeded = mayBeOpen && ((await this.#jobs.exist()) || (await this.#hasRuns()));
-        if (isNeeded && !signal.aborted) this.#start();
+        if (isNeeded && !signal.aborted) await this.#start().catch((error: unknown) => this.#startFailed(error));
       } catch {
         pauseMs = RESTART_MS; // there is no quorum, so no job can be submitted either
       }
@@ -90,10 +120,20 @@ export class JobHost {
     return (await new RunsDirectory(this.#options.runsDirectory).jobs()).length > 0;
   }
 
-  #start(): void {
-    const { node, slots, url, directory, runsDirectory, reserveBytes, observer } = this.#options;
-    rmSync(directory, { recursive: true, force: true });
-    mkdirSync(directory, { recursive: true });
+  #startFailed(error: unknown): never {
+    this.#options.observer.observe({ type: "job-worker-failed", level: "warn", why: messageOf(error) });
+    throw error;
+  }
+
+  async #start(): Promise<void> {
+    const { node, slots, dataDirectory, directory, runsDirectory, reserveBytes, access, observer } = this.#options;
+    // What a job has made impossible to remove must not keep other jobs from running.
+    if (!(await removeTree(directory))) await rename(directory, `${directory}-left-${Date.now()}`);
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    const confinement = await this.#options.confinement();
+    const token = access.issueToken(NODE, { ttlMs: WORKER_TOKEN_MS });
+    const sockets = await openJobSockets(directory, this.#options.serve);
+    if (this.#stop.signal.aborted) return await sockets.close();
     const worker = fork(fileURLToPath(siblingModule(import.meta.url, "worker-process")), [], {
       cwd: directory,
       env: childEnvironment(),
@@ -108,14 +148,36 @@ export class JobHost {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#ended = promise;
     const end = (): void => {
-      resolve();
+      void sockets.close().then(resolve, resolve);
       // If it has failed, an immediate restart would fail again.
       void sleep(this.#clock, worker.exitCode === 0 ? 0 : RESTART_MS).then(() => {
         this.#worker = undefined;
       });
     };
     worker.on("error", end).on("exit", end);
-    const start: WorkerStart = { node: String(node), slots, url, directory, runsDirectory, reserveBytes };
+    worker.on("message", ({ id, header }: GrantRequest) => {
+      void this.#grant(header, confinement).then((grant) => {
+        if (worker.connected) worker.send({ id, grant } satisfies GrantResponse, () => undefined);
+      });
+    });
+    const start: WorkerStart = {
+      ...{ node: String(node), slots, dataDirectory, directory, runsDirectory, reserveBytes, token, confinement },
+      ...{ workerSocket: sockets.workerSocket, taskSocket: sockets.taskSocket },
+    };
     worker.send(start, () => undefined); // if it has exited, `exit` reports that
+  }
+
+  /** job-access/within-submitter */
+  async #grant(header: JobHeader, confinement: Confinement): Promise<Grant | undefined> {
+    const { access } = this.#options;
+    try {
+      const submitter = access.resume(fromBase64(header.delegation ?? ""));
+      const denial = await denialOf(access, submitter, header, { confinement, operation: "continue the job" });
+      if (denial !== undefined) return { denial: denial.message };
+      return { token: access.issueToken(submitter, { ttlMs: TASK_TOKEN_MS, permissions: taskPermissions(header) }) };
+    } catch (error) {
+      // job-rows/invalid-row: the header must not end the node.
+      return error instanceof AlthingError && error.retry !== "never" ? undefined : { denial: messageOf(error) };
+    }
   }
 }

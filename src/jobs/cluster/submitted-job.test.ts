@@ -1,20 +1,18 @@
 import { expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
-import { MemoryCluster } from "../../database/testing/memory-database.ts";
 import type { JobView } from "../../mapreduce/cluster/job-rows.ts";
-import { JobStore } from "../../mapreduce/cluster/job-store.ts";
 import { followJob } from "./submitted-job.ts";
 
 /** The first call does not reach the cluster. */
-class UnsteadyBook extends JobStore {
+class FlakyJobs {
   #cancels = 0;
 
-  override cancel(): Promise<void> {
+  cancel(): Promise<void> {
     if (++this.#cancels > 1) return Promise.resolve();
     return Promise.reject(new AlthingError("UNREACHABLE", "Cannot reach the node"));
   }
 
-  override view(id: string): Promise<JobView> {
+  view(id: string): Promise<JobView> {
     const status = this.#cancels > 1 ? "cancelled" : "running";
     const place = { type: "cluster", path: "b/out" } as const;
     const more = { rows: null, staging: "b/.job", programHash: "", params: {}, partitions: null };
@@ -26,14 +24,12 @@ class UnsteadyBook extends JobStore {
     });
   }
 
-  override lines(): Promise<readonly string[]> {
+  lines(): Promise<readonly string[]> {
     return Promise.resolve([]);
   }
 }
 
 test("a job is cancelled although the first call fails", async () => {
-  const cluster = new MemoryCluster();
-  const jobStore = new UnsteadyBook(cluster.databaseOf(cluster.newGateway()));
-  const following = followJob(jobStore, "a", { signal: AbortSignal.abort(), onEvent: () => undefined });
+  const following = followJob(new FlakyJobs(), "a", { signal: AbortSignal.abort(), onEvent: () => undefined });
   await expect(following).rejects.toMatchObject({ code: "ABORTED" });
 }, 30_000);

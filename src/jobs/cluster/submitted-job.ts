@@ -6,16 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { urlsOf } from "../../client/endpoint-url.ts";
-import { fieldOf, jsonOf } from "../../client/http/response-error.ts";
-import { HttpTransport } from "../../client/http/transport.ts";
-import { openRemoteTransactions } from "../../client/remote-database.ts";
-import { openDatabase } from "../../database/database.ts";
-import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
-import { NodeClock } from "../../host/node-clock.ts";
-import { NodeRandom } from "../../host/node-random.ts";
 import { type JobHeader, type JobView, outputOf, pack, unpack } from "../../mapreduce/cluster/job-rows.ts";
-import { JobStore, unknownJob } from "../../mapreduce/cluster/job-store.ts";
 import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";
 import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
@@ -24,6 +15,7 @@ import { type JobInputs, lastAsRows } from "../job-locations.ts";
 import type { JobResult, JobRunEvent, RunJobOptions } from "../job-options.ts";
 import type { S3Access } from "../s3-storage.ts";
 import { hashOf } from "../shipped-program.ts";
+import type { JobClient } from "./job-client.ts";
 
 export interface JobToSubmit {
   readonly stages: readonly StageDescription[];
@@ -35,8 +27,9 @@ export interface JobToSubmit {
   readonly s3: S3Access | undefined;
 }
 
+type JobSource = Pick<JobClient, "view" | "lines" | "cancel">;
+
 const POLL_MS = 250;
-const RESPONSE_TIMEOUT_MS = 5_000;
 /** Workers consider an upload abandoned after an hour. */
 const RENEW_MS = 300_000;
 /** How long the cluster may be unresponsive before the submitter stops polling. The job continues. */
@@ -44,54 +37,29 @@ const UNRESPONSIVE_MS = 60_000;
 
 export const programPath = (staging: string): string => `${staging}/program.json`;
 
-async function openJobStore(endpoints: readonly string[], clock: NodeClock) {
-  const transactions = await openRemoteTransactions(urlsOf(endpoints));
-  return { transactions, jobStore: new JobStore(openDatabase(transactions, { clock, random: new NodeRandom() })) };
-}
-
-export async function withJobStore<T>(
-  endpoints: readonly string[],
-  work: (jobStore: JobStore) => Promise<T>,
-): Promise<T> {
-  const { transactions, jobStore } = await openJobStore(endpoints, new NodeClock({ keepsAlive: true }));
-  return await work(jobStore).finally(() => transactions.close());
-}
-
 /** job-submit/abandoned-upload, for a local job that writes to the cluster. The result releases the folder. */
 export async function holdStaging(
-  endpoints: readonly string[],
-  { id, staging }: Pick<JobHeader, "id" | "staging">,
+  jobs: JobClient,
+  upload: Pick<JobHeader, "id" | "staging">,
 ): Promise<(isRemoved: boolean) => Promise<void>> {
-  const { transactions, jobStore } = await openJobStore(endpoints, new NodeClock());
-  const renew = (): Promise<void> => jobStore.beginUpload({ id, staging, createdMs: Date.now() });
-  await renew();
-  const timer = setInterval(() => void renew().catch(() => undefined), RENEW_MS); // a later one may succeed
+  await jobs.beginUpload(upload);
+  const timer = setInterval(() => void jobs.beginUpload(upload).catch(() => undefined), RENEW_MS); // it is retried
   timer.unref();
   return async (isRemoved) => {
     clearInterval(timer);
-    if (isRemoved) await jobStore.deleteUpload(id).catch(() => undefined); // then a worker finds nothing to remove
-    transactions.close();
+    if (isRemoved) await jobs.deleteUpload(upload.id).catch(() => undefined); // then a worker finds nothing to remove
   };
-}
-
-/** Whether one of these nodes runs tasks of jobs. */
-export async function areJobsRun(endpoints: readonly string[]): Promise<boolean> {
-  const transport = new HttpTransport();
-  const request = { method: "GET", path: `${API_PREFIX}${LIMITS_NAME}`, timeoutMs: RESPONSE_TIMEOUT_MS };
-  const responses = await Promise.allSettled(urlsOf(endpoints).map((url) => transport.send(url, request)));
-  transport.close();
-  return responses.some((one) => one.status === "fulfilled" && Number(fieldOf(jsonOf(one.value), "jobSlots")) > 0);
 }
 
 /** Uploads the program next to the output, and then submits the job to the workers. Returns its id. */
 export async function submitJob(
-  jobStore: JobStore,
+  jobs: JobClient,
   storage: JobStorage,
   { stages, inputs, output, program, s3 }: JobToSubmit,
   options: RunJobOptions,
 ): Promise<string> {
   const { params = {}, partitions, splitMb, memoryMb = 512, maxAttempts, taskTimeoutMs } = options;
-  const { priority = 1, compress = false, pointer } = options;
+  const { priority = 1, compress = false, pointer, queue, network = false } = options;
   const id = randomBytes(6).toString("hex");
   const isRows = output.type === "keyspace";
   const bucket =
@@ -105,7 +73,7 @@ export async function submitJob(
     name: stages.map(({ name }) => name).join(", "),
     createdMs: Date.now(),
     stages: lastAsRows(stages, isRows),
-    inputs,
+    inputs: await resolved(storage, inputs),
     output: isRows ? { type: "cluster", path: `${staging}/rows` } : output,
     rows: isRows ? output.path : null,
     ...(pointer === undefined ? {} : { pointer }),
@@ -119,6 +87,8 @@ export async function submitJob(
     taskTimeoutMs: taskTimeoutMs ?? defaultJobRules.taskTimeoutMs,
     priority,
     compress,
+    network,
+    ...(queue === undefined ? {} : { queue }),
   };
   const problem = problemIn("job", unpack(pack(header)));
   if (problem !== undefined) throw new AlthingError("REQUEST_INVALID", `Cannot submit the job: ${problem}`);
@@ -126,23 +96,34 @@ export async function submitJob(
   try {
     const file = join(directory, "program.json");
     await writeFile(file, program);
-    await jobStore.beginUpload(header);
+    await jobs.beginUpload(header);
     const own = { ...header, stages: await uploadSideFiles(storage, header) };
     await storage.put(file, programPath(staging));
-    await jobStore.submit(own, s3 && pack(s3));
+    await jobs.submit(own, s3);
     return id;
   } catch (error) {
     // The first error is reported. A worker removes whatever remains (job-submit/abandoned-upload).
-    if (!hasCode(error, "OUTCOME_UNKNOWN")) {
+    if (!hasCode(error, "OUTCOME_UNKNOWN") && !hasCode(error, "TIMEOUT")) {
       await storage
         .removeFolder(staging)
-        .then(() => jobStore.deleteUpload(id))
+        .then(() => jobs.deleteUpload(id))
         .catch(() => undefined);
     }
     throw error;
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
+}
+
+/** Marks folders as such. A token for the input `logs` would otherwise also cover `logs-private/`. */
+function resolved(storage: JobStorage, inputs: JobInputs): Promise<JobInputs> {
+  const one = async ({ type, path }: StorageLocation): Promise<StorageLocation> => ({
+    type,
+    path: type === "cluster" ? ((await storage.resolve?.(path)) ?? path) : path,
+  });
+  const all = async (locations: readonly StorageLocation[] | null) =>
+    locations && (await Promise.all(locations.map(one)));
+  return Promise.all(inputs.map((stage) => Promise.all(stage.map(all))));
 }
 
 /** Uploads local side files with the program. */
@@ -168,16 +149,16 @@ async function uploadSideFiles(
 
 /** Waits for the job to end, and emits its events. The signal cancels the job. Fails as `runJobFile` does. */
 export async function followJob(
-  jobStore: JobStore,
+  jobs: JobSource,
   id: string,
   { signal, onEvent }: { readonly signal: AbortSignal | undefined; readonly onEvent: (event: JobRunEvent) => void },
 ): Promise<JobResult> {
-  const follower = new Follower(jobStore, id, onEvent);
+  const follower = new Follower(jobs, id, onEvent);
   let isCancelled = false;
   for (let respondedMs = performance.now(); ; ) {
     try {
       if (signal?.aborted === true && !isCancelled) {
-        await jobStore.cancel(id).catch((error: unknown) => {
+        await jobs.cancel(id).catch((error: unknown) => {
           if (!hasCode(error, "CONFLICT")) throw error; // it has just ended
         });
         isCancelled = true; // not earlier: a failed call is retried
@@ -194,7 +175,7 @@ export async function followJob(
 }
 
 class Follower {
-  readonly #jobStore: JobStore;
+  readonly #jobs: JobSource;
   readonly #id: string;
   readonly #emit: (event: JobRunEvent) => void;
   #stage = -1;
@@ -202,20 +183,19 @@ class Follower {
   #lines = 0;
   #polls = 0;
 
-  constructor(jobStore: JobStore, id: string, emit: (event: JobRunEvent) => void) {
-    this.#jobStore = jobStore;
+  constructor(jobs: JobSource, id: string, emit: (event: JobRunEvent) => void) {
+    this.#jobs = jobs;
     this.#id = id;
     this.#emit = emit;
   }
 
   /** Undefined while the job is running. */
   async poll(): Promise<JobResult | undefined> {
-    const view = await this.#jobStore.view(this.#id);
-    if (view === undefined) throw unknownJob(this.#id);
+    const view = await this.#jobs.view(this.#id);
     const { header, state } = view;
     this.#emitProgress(view);
     if (state.status !== "running" || this.#polls++ % 4 === 0) {
-      const lines = await this.#jobStore.lines(this.#id);
+      const lines = await this.#jobs.lines(this.#id);
       for (const text of lines.slice(this.#lines)) this.#emit({ type: "line", text });
       this.#lines = lines.length;
     }

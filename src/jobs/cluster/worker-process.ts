@@ -1,10 +1,12 @@
 /**
- * The worker process of a node, which runs the tasks of jobs. It accesses the cluster through its node like any client.
+ * The worker process of a node, which runs the tasks of jobs. It reads and writes the rows of jobs with the node's
+ * permissions, and everything else with those of each job. It runs no user code, and is not confined.
  *
  * job-process/exits-with-node. When the node exits, for any reason, all processes with user code exit soon after.
  */
-import { rmSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, mkdtempSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { AlthingError } from "../../base/errors.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
 import { openDatabase } from "../../database/database.ts";
 import { NodeClock } from "../../host/node-clock.ts";
@@ -16,55 +18,51 @@ import { jobTimings } from "../../mapreduce/cluster/job-timings.ts";
 import { JobWorker } from "../../mapreduce/cluster/job-worker.ts";
 import { WorkStore } from "../../mapreduce/cluster/work-store.ts";
 import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
-import { ExecutorPool } from "../executor-pool.ts";
+import { ExecutorPool, type PoolOptions } from "../executor-pool.ts";
+import { removeTree } from "../remove-tree.ts";
 import type { S3Access } from "../s3-storage.ts";
+import { PROGRAM_BYTES_MAX } from "../shipped-commands.ts";
 import { unpackProgram } from "../shipped-program.ts";
 import { Storages } from "../storages.ts";
-import type { WorkerStart } from "./job-host.ts";
+import { type Grant, JobGrants } from "./job-grants.ts";
+import type { GrantRequest, GrantResponse, WorkerStart } from "./job-host.ts";
 import { RunsDirectory } from "./runs-directory.ts";
 import { programPath } from "./submitted-job.ts";
 
 const RETENTION_MS = 7 * 86_400_000;
 
-async function work({ node, slots, url, directory, runsDirectory, reserveBytes }: WorkerStart): Promise<void> {
-  const access = { urls: [url] };
+async function work(start: WorkerStart): Promise<void> {
+  const { node, slots, workerSocket, token, runsDirectory } = start;
+  const access = { urls: [`unix:${workerSocket}`], credentials: { token } };
   const clock = new NodeClock({ keepsAlive: true });
   const random = new NodeRandom();
-  const transactions = await openRemoteTransactions(access.urls);
-  const db = openDatabase(transactions, { clock, random });
+  const db = openDatabase(await openRemoteTransactions(access.urls, access.credentials), { clock, random });
   const storages = new Storages(access);
-  const runs = new RunsDirectory(runsDirectory);
+  const grants = new JobGrants(`unix:${workerSocket}`, grantRequests());
   const warn = (text: string): void => void process.stderr.write(`${text}\n`); // the node logs each line
   const jobStore = new JobStore(db, warn);
   const s3Of = async (job: string): Promise<S3Access | undefined> => {
     const text = await jobStore.s3Of(job);
     return text === undefined ? undefined : unpack<S3Access>(text);
   };
-  const at = async (type: StorageLocation["type"], job = ""): Promise<JobStorage> => {
-    if (type !== "s3") return await storages.at(type);
+  /** Without `job`, the worker removes what a job has left. */
+  const at = async (type: StorageLocation["type"], job?: string): Promise<JobStorage> => {
+    // job-access/cluster-paths
+    if (type === "local") throw new AlthingError("REQUEST_INVALID", "Cannot use a local path: the job runs on nodes");
+    if (job === undefined) return await storages.at(type);
+    if (type !== "s3") return await grants.storagesOf(job).at(type);
     const s3 = await s3Of(job);
     if (s3 === undefined) throw unknownJob(job);
     return await new Storages({ urls: [], s3 }).at(type); // a master only lists, and the server closes idle connections
   };
-  const openProcesses = async (job: JobHeader, print: (line: string) => void): Promise<JobProcesses> => {
-    const own = join(directory, job.id);
-    const program = unpackProgram(await storages.text(programPath(job.staging)), job.programHash, join(own, "program"));
-    const runStorage = { job: job.id, node, directory: join(runsDirectory, job.id), url, reserveBytes };
-    const common = { program, directory: own, runStorage, heapMb: job.memoryMb, isNice: true, onLine: print };
-    const pool = new ExecutorPool({ ...common, access: { ...access, s3: await s3Of(job.id) } });
-    return {
-      use: (listener) => pool.use(listener),
-      send: (executor, command) => pool.send(executor, command),
-      stop: (executor) => pool.stop(executor),
-      resize: (count) => pool.resize(count),
-      close: () => {
-        pool.close();
-        rmSync(own, { recursive: true, force: true, maxRetries: 5 });
-      },
-    };
-  };
   const worker = new JobWorker(
-    { workStore: new WorkStore(db), jobStore, clock, random, storages: { at }, runs, warn, openProcesses },
+    {
+      ...{ workStore: new WorkStore(db), jobStore, clock, random, warn },
+      storages: { at },
+      runs: new RunsDirectory(runsDirectory),
+      authorize: (jobs) => grants.authorize(jobs),
+      openProcesses: async (job, onLine) => await openProcesses(start, grants, job, { onLine, s3: await s3Of(job.id) }),
+    },
     { node, slots, timings: jobTimings, retentionMs: RETENTION_MS },
   );
   process.on("disconnect", () => {
@@ -72,7 +70,91 @@ async function work({ node, slots, url, directory, runsDirectory, reserveBytes }
     setTimeout(() => process.exit(), 3_000).unref(); // job-process/exits-with-node: the node may no longer respond
   });
   await worker.run();
+  await Promise.all(removals);
   process.exit();
+}
+
+/** The directories of closed jobs that are not removed yet. */
+const removals = new Set<Promise<unknown>>();
+
+async function openProcesses(
+  { node, directory, runsDirectory, reserveBytes, taskSocket, dataDirectory, confinement }: WorkerStart,
+  grants: JobGrants,
+  job: JobHeader,
+  { onLine, s3 }: Pick<PoolOptions, "onLine"> & { readonly s3: S3Access | undefined },
+): Promise<JobProcesses> {
+  const text = await programOf(await grants.storagesOf(job.id).at("cluster"), job);
+  const own = mkdtempSync(join(directory, `${job.id}-`)); // an earlier one may still be in use
+  const [programDirectory, side, cache] = [join(own, "program"), join(own, "side"), join(own, "cache")];
+  const tokenFile = join(own, "credentials", "token");
+  let pool: ExecutorPool;
+  let unpublish: () => void;
+  try {
+    for (const path of [programDirectory, side, cache, dirname(tokenFile)]) mkdirSync(path);
+    const program = unpackProgram(text, job.programHash, programDirectory);
+    const url = `unix:${taskSocket}`;
+    const runStorage = { job: job.id, node, directory: join(runsDirectory, job.id), url, reserveBytes };
+    // The shared cache of compiled code is loaded by nodes too, so a confined job gets its own.
+    const confined = confinement.type === "bubblewrap" && {
+      compileCache: cache,
+      sandbox: {
+        ...{ command: confinement.command, hasNetwork: job.network === true, hidden: dataDirectory },
+        ...{ writable: [programDirectory, side, cache], readable: [dirname(tokenFile), taskSocket] },
+        runsDirectory: runStorage.directory,
+      },
+    };
+    const common = { program, directory: own, runStorage, tokenFile, heapMb: job.memoryMb, isNice: true, onLine };
+    unpublish = grants.publish(job.id, tokenFile);
+    pool = new ExecutorPool({ ...common, ...confined, access: { urls: [url], s3 } });
+  } catch (error) {
+    await removeTree(own);
+    throw error;
+  }
+  return {
+    use: (listener) => pool.use(listener),
+    send: (executor, command) => pool.send(executor, command),
+    stop: (executor) => pool.stop(executor),
+    resize: (count) => pool.resize(count),
+    close: () => {
+      unpublish();
+      pool.close();
+      const removal = pool.exited().then(() => removeTree(own)); // executor/dead-before-cleanup
+      removals.add(removal);
+      void removal.then(() => removals.delete(removal));
+    },
+  };
+}
+
+/** Fails with NOT_FOUND, or with DATA_CORRUPT if it is too large for the worker's memory. */
+async function programOf(storage: JobStorage, { staging }: JobHeader): Promise<string> {
+  const [file] = await storage.list(programPath(staging));
+  if (file === undefined) throw new AlthingError("NOT_FOUND", "Cannot run the job: its program was removed");
+  // JSON and base64 add to the size of the files.
+  if (file.size > 2 * PROGRAM_BYTES_MAX)
+    throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program is too large");
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of storage.read(file, 0)) chunks.push(Buffer.from(chunk));
+  return Buffer.concat(chunks).toString();
+}
+
+/** Sends requests to `JobHost`. */
+function grantRequests(): (header: JobHeader) => Promise<Grant | undefined> {
+  const pending = new Map<number, (grant: Grant | undefined) => void>();
+  let count = 0;
+  process.on("message", ({ id, grant }: GrantResponse) => {
+    pending.get(id)?.(grant);
+    pending.delete(id);
+  });
+  process.on("disconnect", () => {
+    for (const resolve of pending.values()) resolve(undefined);
+  });
+  return (header) =>
+    new Promise((resolve) => {
+      if (!process.connected) return resolve(undefined);
+      const request: GrantRequest = { id: count++, header };
+      pending.set(request.id, resolve);
+      process.send?.(request, undefined, undefined, () => undefined); // a failure closes the channel
+    });
 }
 
 if (process.send !== undefined) process.once("message", (start: WorkerStart) => void work(start));

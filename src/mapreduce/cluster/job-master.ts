@@ -26,7 +26,7 @@ import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "..
 import { namedLocationOf, type StageLog, type StagePlan, StageRun } from "../master/stage-run.ts";
 import type { ExecutorListener, Executors, TaskCommand } from "../master/task-messages.ts";
 import { storeRows, withdrawRows } from "../row-output.ts";
-import type { JobSummary } from "./job-rows.ts";
+import type { JobHeader, JobSummary } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
 import { breaksJob } from "./row-schemas.ts";
 import {
@@ -41,7 +41,7 @@ import {
 export interface MasterPorts {
   readonly workStore: WorkStore;
   readonly clock: Clock;
-  /** `job`: each job has its own access to `s3://`. */
+  /** `job`: each job has its own permissions, and its own access to `s3://`. */
   readonly storages: { at(type: StorageLocation["type"], job?: string): Promise<JobStorage> };
   readonly timings: JobTimings;
   /** The number of concurrent tasks across all nodes. */
@@ -90,6 +90,10 @@ export class JobMaster implements Executors {
     this.#ports = { ...ports, storages };
     this.#claimed = claimed;
     this.#hold = new InputHold(storages);
+  }
+
+  get header(): JobHeader {
+    return this.#claimed.header;
   }
 
   /** Resolves when the job has ended or has another master. Fails if it cannot continue, as after an invalid row. */

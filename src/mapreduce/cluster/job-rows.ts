@@ -59,7 +59,16 @@ export interface JobHeader {
   /** Its weight when jobs share slots, from 1. */
   readonly priority: number;
   readonly compress: boolean;
+  /** The resource on which permissions for the job are granted. Absent: `default`. */
+  readonly queue?: string;
+  /** Its tasks can use the network of their nodes. */
+  readonly network?: boolean;
+  /** The node that accepts the job sets these: the user's name, and the principal that the job runs as, in base64. */
+  readonly submitter?: string;
+  readonly delegation?: string;
 }
+
+export const queueOf = ({ queue = "default" }: Pick<JobHeader, "queue">): string => queue;
 
 export type JobStatus = "running" | "done" | "failed" | "cancelled";
 

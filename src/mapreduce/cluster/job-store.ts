@@ -65,6 +65,11 @@ export class JobStore {
     await retryIdempotent(() => this.#db.put(key("upload", id), pack(upload)));
   }
 
+  /** Undefined: there is no such upload. */
+  async stagingOf(id: string): Promise<string | undefined> {
+    return validRow<Upload>("upload", await this.#db.get(key("upload", id)))?.staging;
+  }
+
   /** job-submit/abandoned-upload. Retains the folder as if the upload started now. False: it is too late. */
   async renewUpload(id: string, nowMs: number): Promise<boolean> {
     return await this.#transact(async (tx) => {
@@ -118,8 +123,12 @@ export class JobStore {
     const state: JobState = { status: "running", owner: "", epoch: 0, reason: null, counters: {}, endedMs: null };
     await this.#transact(async (tx) => {
       const [known, upload] = await tx.getMany([key("job", header.id), key("upload", header.id)]);
-      if (known !== undefined) return;
-      if (validRow<Upload>("upload", upload)?.isAbandoned !== false)
+      if (known !== undefined) {
+        if (validRow<JobHeader>("job", known)?.staging === header.staging) return;
+        throw new AlthingError("ALREADY_EXISTS", `Cannot submit the job: another one has the id ${header.id}`);
+      }
+      const uploaded = validRow<Upload>("upload", upload);
+      if (uploaded?.isAbandoned !== false || uploaded.staging !== header.staging)
         throw new AlthingError(
           "CONFLICT",
           "Cannot submit the job: its upload took too long, and was removed; submit it again",
@@ -239,7 +248,7 @@ export class JobStore {
       old = restOf(row, 2);
     if (old === undefined) return false;
     const [endedMs = 0, id = ""] = old;
-    // Clients can write these rows. One that contradicts its job's state must not delete that job.
+    // A row that contradicts its job's state must not delete that job.
     const isValid = isValidKey("ended", old);
     const state = isValid ? validRow<JobState>("state", await this.#db.get(key("state", id))) : undefined;
     if (!isValid || (state !== undefined && state.endedMs !== endedMs)) {

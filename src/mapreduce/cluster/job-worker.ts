@@ -45,6 +45,11 @@ export interface WorkerPorts {
   readonly runs: NodeRuns;
   /** Writes a line to the node's log. */
   readonly warn: (text: string) => void;
+  /**
+   * Called at each poll with all jobs that this worker may handle. Resolves with the reason for each one that must
+   * fail, by id. `storages` may be used only for the others. Absent: all jobs may run.
+   */
+  readonly authorize?: (jobs: readonly JobHeader[]) => Promise<ReadonlyMap<string, string>>;
   /** Fetches the functions of the job, and prepares processes that run them. */
   readonly openProcesses: (job: JobHeader, print: (line: string) => void) => Promise<JobProcesses>;
 }
@@ -172,7 +177,7 @@ export class JobWorker {
     this.#session = session;
   }
 
-  async #poll({ workers, open, broken, stray }: PollResult): Promise<void> {
+  async #poll({ workers, open: found, broken, stray }: PollResult): Promise<void> {
     const { workStore } = this.#ports;
     if (this.#stop.signal.aborted) return;
     if (!workers.some(({ id }) => id === this.#id)) {
@@ -181,6 +186,7 @@ export class JobWorker {
     }
     for (const [job, detail] of broken) await this.#abort(job, detail);
     for (const row of stray) await this.#ports.jobStore.removeInvalid(row);
+    const open = this.#ports.authorize === undefined ? found : await this.#authorized(found);
     if (open.length > 0) this.#busyMs = this.#ports.clock.monotonicMs();
     this.#expiry.retain(workers);
     const overdue = workers.filter((worker) => this.#expiry.isOverdue(worker, this.#settings.timings.leaseMs));
@@ -197,6 +203,20 @@ export class JobWorker {
     await Promise.all([...this.#tasks.values()].map((tasks) => this.#forJob(tasks.header, () => tasks.poll())));
     await this.#print();
     await this.#purge();
+  }
+
+  /** Fails the jobs whose submitters have lost a permission, and returns the other open ones. */
+  async #authorized(open: readonly JobView[]): Promise<readonly JobView[]> {
+    const known = [...open, ...this.#tasks.values(), ...this.#masters.values()];
+    const headers = new Map(known.map(({ header }) => [header.id, header]));
+    const denials = await this.#ports.authorize?.([...headers.values()]);
+    for (const header of headers.values()) {
+      const denial = denials?.get(header.id);
+      if (denial === undefined) continue;
+      await this.#abort(header.id, denial);
+      this.#uncleaned.set(header.id, header);
+    }
+    return open.filter(({ header }) => denials?.has(header.id) !== true);
   }
 
   /** job-worker/failure-isolation */

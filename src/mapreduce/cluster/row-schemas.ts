@@ -1,5 +1,5 @@
 /**
- * The schemas of the rows of jobs (`job-rows.ts`). Any client can write them, so they are validated as input.
+ * The schemas of the rows of jobs (`job-rows.ts`). Submitters and tasks supply their contents, so they are input.
  *
  * job-rows/invalid-row. An invalid row fails at most its own job. A row that belongs to no job is removed.
  * job-rows/safe-paths. A job's id is part of paths on each node, and its staging directory is removed at its end. So
@@ -119,6 +119,10 @@ const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
     taskTimeoutMs: within(settingRanges.taskTimeoutMs),
     priority: within(settingRanges.priority),
     compress: flag,
+    queue: v.optional(id),
+    network: v.optional(flag),
+    submitter: v.optional(text),
+    delegation: v.optional(text),
   }),
   state: v.object({
     status: v.picklist(["running", "done", "failed", "cancelled"]),

@@ -18,7 +18,7 @@ import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, isCoreError, messageOf } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Semaphore } from "../../base/semaphore.ts";
-import { NODE_UNREACHABLE, RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
+import { NODE_UNREACHABLE, RUN_NAME, RUN_RANGES_MAX } from "../../database/remote/api-path.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -170,12 +170,12 @@ function* chunksOf(ranges: readonly RunRange[]): Generator<readonly RunRange[], 
   if (chunk.length > 0) yield chunk;
 }
 
-/** Names become paths. A part that begins with a letter or a digit is never `..`. */
+/** Names become paths. */
 function checkRanges(ranges: readonly RunRange[]): void {
   if (ranges.length > RUN_RANGES_MAX || ranges.some(({ from, to }) => to <= from))
     throw new AlthingError("REQUEST_INVALID", "Cannot read a run: there is no such part, or too many are named");
   for (const part of ranges.flatMap(({ job, attempt, file }) => [job, attempt, file])) {
-    if (!/^[a-z0-9][a-z0-9.-]{0,99}$/.test(part)) {
+    if (!RUN_NAME.test(part)) {
       throw new AlthingError("REQUEST_INVALID", `Cannot read a run: "${part.slice(0, 100)}" is no name of a run`);
     }
   }

@@ -8,12 +8,11 @@
  */
 
 import type { Authorizer } from "../../access/authorizer.ts";
-import { type ActionOn, ANY, CLUSTER, type Principal } from "../../access/principal.ts";
+import type { ActionOn, Principal } from "../../access/principal.ts";
 import type { TransactionCall } from "../../database/remote/call-wire.ts";
 import type { TransactionOwner } from "../../database/remote/open-transactions.ts";
-import { SERVICE_ROWS, SQL_ROWS } from "../../database/reserved-rows.ts";
+import { NO_KEYS, SERVICE_ROWS, SQL_ROWS } from "../../database/reserved-rows.ts";
 import { containsKey, containsRange, type KeyRange, rangesOverlap, singleKeyRange } from "../../keyspace/key-range.ts";
-import { tupleRange } from "../../keyspace/tuple.ts";
 import type {
   PlainTransaction,
   PlainTransactionOptions,
@@ -21,16 +20,21 @@ import type {
   TransactionStep,
   WriteStatement,
 } from "../../txn/transaction-service.ts";
+import { requireSystemRows } from "./system-rows.ts";
 
 type KeyAction = ActionOn<"keyspace">;
 
-const SAGA_ROWS = tupleRange(["althing saga"]);
 const OPERATION = "execute the transaction";
 
-/** Each method throws ACCESS_DENIED or UNAUTHENTICATED. `checkRows` rejects the rows of files and SQL in addition. */
+/**
+ * Each method throws ACCESS_DENIED or UNAUTHENTICATED. `checkRows` rejects the rows of files and SQL in addition,
+ * except for scans that `table-access.ts` allows.
+ */
 export class KeyspaceAccess implements TransactionOwner {
   readonly #access: Authorizer;
   readonly #principal: Principal;
+  /** The saga namespace that the current check has last allowed. A worker's batch has thousands of keys in it. */
+  #granted: { readonly action: KeyAction; readonly range: KeyRange } | undefined;
 
   constructor(access: Authorizer, principal: Principal) {
     this.#access = access;
@@ -84,6 +88,7 @@ export class KeyspaceAccess implements TransactionOwner {
   }
 
   #checkOptions({ readBefore }: PlainTransactionOptions): void {
+    this.#granted = undefined;
     for (const key of readBefore?.keys ?? []) this.#checkKey("read", key);
   }
 
@@ -119,6 +124,7 @@ export class KeyspaceAccess implements TransactionOwner {
   }
 
   #checkWrites(writes: readonly WriteStatement[]): void {
+    this.#granted = undefined;
     for (const { key, ifAbsent } of writes) {
       this.#checkKey("write", key);
       if (ifAbsent === true) this.#checkKey("read", key);
@@ -126,31 +132,24 @@ export class KeyspaceAccess implements TransactionOwner {
   }
 
   #checkKey(action: KeyAction, key: Uint8Array): void {
-    if (containsKey(SERVICE_ROWS, key)) this.#checkServiceRows(action, singleKeyRange(key));
-    else this.#access.require(this.#principal, action, { type: "keyspace", key }, OPERATION);
+    if (key.length === 1 && containsKey(NO_KEYS, key) && action === "read") return;
+    if (!containsKey(SERVICE_ROWS, key))
+      this.#access.require(this.#principal, action, { type: "keyspace", key }, OPERATION);
+    else if (this.#granted?.action !== action || !containsKey(this.#granted.range, key)) {
+      const range = requireSystemRows(this.#access, this.#principal, action, {
+        range: singleKeyRange(key),
+        isKey: true,
+      });
+      this.#granted = range && { action, range };
+    }
   }
 
   /** keyspace-access/application-rows */
   #checkRange(action: KeyAction, range: KeyRange): void {
-    if (rangesOverlap(SERVICE_ROWS, range)) this.#checkServiceRows(action, range);
-    if (containsRange(SQL_ROWS, range)) this.#checkTables(range);
-    else if (!containsRange(SERVICE_ROWS, range))
-      this.#access.require(this.#principal, action, { type: "keyspace", ...range }, OPERATION);
-  }
-
-  #checkServiceRows(action: KeyAction, range: KeyRange): void {
     const [access, principal] = [this.#access, this.#principal];
-    if (containsRange(SAGA_ROWS, range))
-      access.require(principal, action === "read" ? "read" : "work", { type: "saga", name: ANY }, OPERATION);
-    else if (!access.isAdministrator(principal))
-      throw access.denial(principal, OPERATION, "only an administrator may use the rows of jobs and held snapshots");
-  }
-
-  /** The range does not reveal the database. A node may issue a token for the range of one table. */
-  #checkTables(range: KeyRange): void {
-    const [access, principal] = [this.#access, this.#principal];
-    if (principal.credential.type === "node" && access.allow(principal, "read", { type: "keyspace", ...range })) return;
-    if (access.allow(principal, "backup", CLUSTER)) return;
-    access.require(principal, "read", { type: "database", name: ANY }, "read tables without SQL");
+    if (containsRange(NO_KEYS, range) || containsRange(SQL_ROWS, range)) return;
+    if (rangesOverlap(SERVICE_ROWS, range)) requireSystemRows(access, principal, action, { range, isKey: false });
+    if (!containsRange(SERVICE_ROWS, range))
+      access.require(principal, action, { type: "keyspace", ...range }, OPERATION);
   }
 }

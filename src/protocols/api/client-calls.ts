@@ -4,6 +4,7 @@
  * Source  RFC 9110, section 9.3.3 (POST).
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Principal } from "../../access/principal.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import { BytesError } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -19,6 +20,7 @@ import { longPolls, respondBytes } from "../http/respond.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { apiFailure, respondFailure } from "./api-error.ts";
 import { KeyspaceAccess } from "./authorized-service.ts";
+import type { TableAccess } from "./table-access.ts";
 
 export interface ClientCallsOptions {
   readonly service: TransactionService;
@@ -27,6 +29,7 @@ export interface ClientCallsOptions {
   readonly budget: ByteBudget;
   readonly observer: Observer;
   readonly http: HttpAccess;
+  readonly tables: TableAccess;
 }
 
 /** Allowance for the parts of a call that are not written data: lengths and read-only statements. */
@@ -52,8 +55,7 @@ export class ClientCalls {
     const bytesMax = limits.transactionBytesMax + CALL_BYTES;
     http.authorize(request, "handler", "execute the call").then(
       (principal) => {
-        const caller = new KeyspaceAccess(http.access, principal);
-        const respond = (bytes: () => Uint8Array): void => void this.#respond(caller, bytes, response);
+        const respond = (bytes: () => Uint8Array): void => void this.#respond(principal, bytes, response);
         receiveApiBody(response, { bytesMax, budget, what: "call" }, respond);
       },
       (error: unknown) => {
@@ -64,13 +66,18 @@ export class ClientCalls {
     return true;
   }
 
-  async #respond(caller: KeyspaceAccess, bytes: () => Uint8Array, response: ServerResponse): Promise<void> {
+  async #respond(principal: Principal, bytes: () => Uint8Array, response: ServerResponse): Promise<void> {
+    const caller = new KeyspaceAccess(this.#options.http.access, principal);
     try {
       const call = callOf(bytes());
       const isWatch = call.action.type === "watch";
-      caller.checkCall(call); // also decides whether the caller may scan tables
+      caller.checkCall(call);
       if (isWatch) longPolls.add(response);
-      const result = await this.#sessions.respond(call, () => Promise.resolve(), caller);
+      const result = await this.#sessions.respond(
+        call,
+        ({ range, at }) => this.#options.tables.require(principal, range, at),
+        caller,
+      );
       if (isWatch) caller.checkCall(call); // the permission may have been revoked during the wait
       respondBytes(response, encodeCallResponse(result));
     } catch (error) {

@@ -53,7 +53,12 @@ export function permissionJson({ actions, resource }: Permission): PermissionJso
 function parseActions(names: readonly string[], resource: Resource): readonly Action[] {
   const valid = actionsOf(resource);
   const unknown = names.find((name) => name !== "all" && !valid.some((action) => action === name));
-  if (unknown === undefined) return valid.filter((action) => names.includes(action) || names.includes("all"));
+  // saga-access/own-namespace
+  const isOneSaga = resource.type === "saga" && resource.name !== "*" && !resource.name.endsWith("/*");
+  if (isOneSaga && names.includes("work"))
+    throw new BytesError("work applies to all sagas of a namespace: use saga:NAMESPACE/* or saga:*");
+  const all = isOneSaga ? valid.filter((action) => action !== "work") : valid;
+  if (unknown === undefined) return all.filter((action) => names.includes(action) || names.includes("all"));
   throw new BytesError(`the actions on ${resource.type} are ${valid.join(", ")} and all, not ${unknown.slice(0, 64)}`);
 }
 

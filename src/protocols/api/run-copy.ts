@@ -6,7 +6,7 @@
  *
  * run-copy/abort-on-failure. If a response fails partway, the connection is aborted, so that the task cannot mistake it
  *     for complete.
- * run-copy/admins-only. Reading the output of any job needs the permission `backup`.
+ * run-copy/own-job. A task reads only the map output of its own job.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { AlthingError } from "../../base/errors.ts";
@@ -14,12 +14,14 @@ import { nodeId } from "../../base/ids.ts";
 import { RUNS_PATH } from "../../database/remote/api-path.ts";
 import type { JobRuns } from "../../node/jobs/job-runs.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { BACKUP, type HttpAccess } from "../http/http-access.ts";
+import type { HttpAccess } from "../http/http-access.ts";
 import { BINARY_HEADERS, failDownload, sendDownload } from "./api-body.ts";
+import type { JobAccess } from "./job-access.ts";
 
 export interface RunCopySource {
   readonly runs: Pick<JobRuns, "read">;
   readonly http: HttpAccess;
+  readonly jobs: Pick<JobAccess, "requireMapOutput">;
   readonly observer: Observer;
 }
 
@@ -36,12 +38,12 @@ export function serveRunCopy(source: RunCopySource, request: IncomingMessage, re
 }
 
 async function send(
-  { runs, http }: RunCopySource,
+  { runs, http, jobs }: RunCopySource,
   request: IncomingMessage,
   response: ServerResponse,
   [, node = "", job = "", named = ""]: readonly string[],
 ): Promise<void> {
-  await http.authorize(request, BACKUP, "read a run"); // run-copy/admins-only
+  await jobs.requireMapOutput(await http.authorize(request, "handler", "read a run"), job); // run-copy/own-job
   if (Number(node) === 0) throw new AlthingError("REQUEST_INVALID", "Cannot read a run: there is no node 0");
   const ranges = named.split(",").map((range) => {
     const [, attempt = "", file = "", from = 0, to = 0] =

@@ -10,19 +10,16 @@ import type { Store } from "../../coordination/store/store.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { ObjectVersion } from "../../fs/objects/object-store.ts";
 import type { SqlServer } from "../../sql/contract/sql-session.ts";
-import type { TransactionService } from "../../txn/transaction-service.ts";
 import { fields, integer, oneOf, parseRequest, text } from "../api/fields.ts";
 import type { FileGuard } from "../api/file-guard.ts";
 import type { ApiRoute } from "../api/route.ts";
 import { OPERATE } from "../http/http-access.ts";
 import { type DevControl, devActions } from "./dev-control.ts";
 import { keyRoutes } from "./key-routes.ts";
-import { runRoutes } from "./run-routes.ts";
 import { sqlRoutes } from "./sql-routes.ts";
 
 export interface ConsoleRoutesOptions {
   readonly store?: Store | undefined;
-  readonly service: TransactionService;
   readonly access: Authorizer;
   readonly guard?: FileGuard | undefined;
   readonly dev?: DevControl | undefined;
@@ -39,10 +36,9 @@ const VERSIONS_MAX = 200;
 const pathFields = fields({ path: text });
 const devFields = fields({ action: oneOf(devActions), node: integer(1) });
 
-export function consoleRoutes({ store, service, access, guard, dev, sql }: ConsoleRoutesOptions): readonly ApiRoute[] {
+export function consoleRoutes({ store, access, guard, dev, sql }: ConsoleRoutesOptions): readonly ApiRoute[] {
   return [
     ...(store === undefined ? [] : keyRoutes(store, access)),
-    ...runRoutes(service),
     ...(guard === undefined ? [] : [versionsRoute(guard)]),
     ...(dev === undefined ? [] : [devRoute(dev)]),
     ...(sql === undefined ? [] : sqlRoutes({ sql, access })),

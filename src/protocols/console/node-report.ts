@@ -9,6 +9,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Member, StatusResponse } from "../../coordination/messages.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
+import type { Confinement } from "../../host/job-sandbox.ts";
 import type { CertificateReport } from "../../host/tls/node-certificates.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { apiFailure, respondFailure } from "../api/api-error.ts";
@@ -38,6 +39,8 @@ export interface NodeReportOptions {
   readonly fileBytes: () => Promise<number>;
   readonly tls?: () => CertificateReport & { readonly insecure: boolean };
   readonly dev?: DevControl | undefined;
+  /** Absent if the node runs no jobs. */
+  readonly jobConfinement?: (() => Promise<Confinement>) | undefined;
 }
 
 export class NodeReport {
@@ -80,6 +83,7 @@ export class NodeReport {
   async #report(second: number, event: number): Promise<object> {
     const { id, name, cluster, version, invocation, traffic, events, dev } = this.#options;
     const [status, members] = await Promise.all([this.#options.status(), this.#options.members()]);
+    const confinement = await this.#options.jobConfinement?.();
     return {
       id,
       name,
@@ -93,6 +97,10 @@ export class NodeReport {
       rowBytes: this.#options.rowBytes(),
       fileBytes: await this.#options.fileBytes(),
       tls: this.#options.tls?.(),
+      jobConfinement: confinement && {
+        type: confinement.type,
+        reason: confinement.type === "none" ? confinement.reason : null,
+      },
       memoryBytes: process.memoryUsage.rss(),
       cpu: this.#cpuNow(),
       upMs: Math.round(process.uptime() * 1_000),

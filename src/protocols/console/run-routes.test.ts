@@ -3,6 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import { expect, test } from "vitest";
 import { NODE } from "../../access/principal.ts";
+import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { AssertionError } from "../../base/assert.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
@@ -15,7 +16,8 @@ import { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { saga } from "../../saga/saga.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import { runRoutes } from "./run-routes.ts";
+import { SagaAccess } from "../api/saga-access.ts";
+import { sagaPageRoutes } from "./run-routes.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 /** The number of corrupt values tried per row. Long runs try all of them. */
@@ -49,6 +51,7 @@ test("garbage in a row of a saga fails at most the request that reads it", async
     request: {} as IncomingMessage,
     signal: new AbortController().signal,
   };
+  const { access } = memoryAccess();
   const prng = new Prng(1);
   let answered = 0;
   for (const [key, value] of valid) {
@@ -63,7 +66,7 @@ test("garbage in a row of a saga fails at most the request that reads it", async
           for (const row of [...valid, garbage]) tx.put(row[0], row[1]);
         }),
       );
-      const routes = runRoutes(damaged.gateway, { ...ports, clock: damaged.link.clock });
+      const routes = sagaPageRoutes(new SagaAccess(damaged.db, access), { ...ports, clock: damaged.link.clock });
       for (const route of routes.filter(({ path }) => path.startsWith("console/sagas"))) {
         const answer = route.handle({
           ...call,

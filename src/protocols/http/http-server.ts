@@ -73,6 +73,7 @@ export class HttpServer {
   readonly #options: HttpServerOptions;
   /** The number of requests in progress on each connection. */
   readonly #requests = new WeakMap<Socket, number>();
+  readonly #apiSockets = new WeakSet<Socket>();
 
   constructor(options: HttpServerOptions) {
     this.#options = options;
@@ -115,6 +116,12 @@ export class HttpServer {
     this.#server.emit("connection", socket);
   }
 
+  /** Like `take`, for a connection that may reach only the JSON API, and not S3, etcd or the console. */
+  takeForApi(socket: Socket): void {
+    this.#apiSockets.add(socket);
+    this.take(socket);
+  }
+
   /** Closes a connection of this server if it has no request in progress. */
   closeIfIdle(socket: Socket): boolean {
     if (this.#requests.get(socket) !== 0) return false;
@@ -136,6 +143,8 @@ export class HttpServer {
     const url = request.url ?? "/";
     const query = url.indexOf("?");
     const path = query === -1 ? url : url.slice(0, query);
+    if (this.#apiSockets.has(socket) && !path.startsWith(API_PREFIX))
+      return respondText(response, 404, `Only ${API_PREFIX} is served on this socket\n`, { connection: "close" });
     if (this.#options.files?.(request, response) === true) return;
     const isUpload = request.method === "PUT" && this.#isUpload(path);
     if (!isUpload) {

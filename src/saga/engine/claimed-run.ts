@@ -25,10 +25,10 @@ export function deliverAll(run: LiveRun, messages: readonly InboxMessage[]): voi
   }
 }
 
-function deliver(run: LiveRun, { id, type, name, data, sentMs }: InboxMessage): void {
+function deliver(run: LiveRun, { id, type, name, data, sentMs, user }: InboxMessage): void {
   switch (type) {
     case "signal":
-      run.dispatch({ type: "message", message: { id, name, data, sentMs } });
+      run.dispatch({ type: "message", message: { id, name, data, sentMs, user } });
       return;
     case "cancel":
       run.dispatch({ type: "cancel", failure: { type: "abort", message: name } });

@@ -56,9 +56,8 @@ export const withSlot =
   };
 
 /** An operator resumes a run. If it has lost its slot, it moves to the front: it arrived before all waiting runs. */
-export const byOperator =
-  (run: string, value: string): Resumption =>
-  async (rows, status) => {
+export const byOperator = (run: string, value: string): Resumption =>
+  withReason("operator", async (rows, status) => {
     const queue = await queueOf(rows, run);
     if (queue === undefined) return begun;
     if ((await rows.get(slotsOf(queue) + run)) !== undefined) {
@@ -68,10 +67,10 @@ export const byOperator =
     if (status === "queued") throw notParkedError(run, status);
     await enqueueFirst(rows, waitQueueOf(queue), run);
     return queuedIn(queue);
-  };
+  });
 
 /** Resumes a suspended run that was cancelled, unless it has already been resumed. */
-export async function resumeToUndo(journal: Journal, run: string): Promise<void> {
+export async function resumeToUndo(journal: Pick<Journal, "resume">, run: string): Promise<void> {
   try {
     await journal.resume(run, toBeUndone(run));
   } catch (error) {
@@ -80,12 +79,13 @@ export async function resumeToUndo(journal: Journal, run: string): Promise<void>
 }
 
 /** A cancelled run resumes without a slot: it starts nothing new, and its compensation should not have to wait. */
-const toBeUndone =
-  (run: string): Resumption =>
-  async (rows) => {
+export const toBeUndone = (run: string): Resumption =>
+  withReason("cancel", async (rows) => {
     const queue = await queueOf(rows, run);
     if (queue === undefined) return begun;
     await dequeue(rows, waitQueueOf(queue), run);
     rows.delete(`queued/${run}`);
     return begun;
-  };
+  });
+
+const withReason = (reason: "operator" | "cancel", decide: Resumption): Resumption => Object.assign(decide, { reason });

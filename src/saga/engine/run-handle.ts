@@ -6,7 +6,7 @@ import type { Clock } from "../../ports/clock.ts";
 import { type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
 import { decodeEntries, type JsonValue, type RecordedEntry } from "../entry.ts";
 import { cut, type Failure, UsageError } from "../failure.ts";
-import type { InboxMessage, Journal, RunView } from "../journal.ts";
+import type { InboxMessage, RunStore, RunView } from "../journal.ts";
 import { isSuspended, unknownRunError } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
 import { beginningOf } from "../run/beginning.ts";
@@ -19,7 +19,7 @@ import type { RunEnd } from "./results.ts";
 import { isFree, withEffectiveStatus } from "./unserved.ts";
 
 export interface RunAccess {
-  readonly journal: Journal;
+  readonly journal: RunStore;
   readonly clock: Clock;
   /** The run whose step is executing the calling code. */
   currentRun(): string | undefined;

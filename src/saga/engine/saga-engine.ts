@@ -243,6 +243,8 @@ export class SagaEngine implements api.SagaEngine {
   /** Resolves with false if another run has the id. */
   async #begin(saga: AnySaga, header: RunHeader, isNewId: boolean): Promise<boolean> {
     const { queue } = header;
+    const { start } = this.#ports.journal;
+    if (start !== undefined) return await start(header).finally(() => this.#queues.changed());
     if (queue !== undefined)
       return await this.#queues.enter(queue, header.id, () => this.#ports.journal.create(header));
     const worker = this.#worker;

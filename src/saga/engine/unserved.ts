@@ -34,7 +34,10 @@ export function unservedReason(required: Served, deployed: readonly Served[]): s
 }
 
 /** saga-unserved/computed: returns the runs with the status that users see. */
-export async function withEffectiveStatus(journal: Journal, runs: readonly RunView[]): Promise<readonly RunView[]> {
+export async function withEffectiveStatus(
+  journal: Pick<Journal, "deployed">,
+  runs: readonly RunView[],
+): Promise<readonly RunView[]> {
   if (!runs.some(isFree)) return runs;
   const deployed = await journal.deployed();
   return runs.map((run) => {

@@ -2,7 +2,7 @@
  * The journal in Althing's keyspace, accessed through a node in this process or through a client.
  * Source  the contract in `journal.ts`. It relies on serializable transactions: reads are still valid at commit.
  *
- * Rows, all under one key prefix:
+ * Rows, all under the key prefix of their namespace:
  *     run, id                      the header
  *     state, id                    status, result, owner (`run-rows.ts`)
  *     history, id, entry, number   entries that were written together; the number is that of the first
@@ -45,6 +45,7 @@ import type {
   Waiting,
   WorkerView,
 } from "../journal.ts";
+import { DEFAULT_NAMESPACE } from "../namespace.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { isCount, isId, objectOf, optional, parseStored } from "../stored-data.ts";
 import type { Home } from "./home.ts";
@@ -53,6 +54,7 @@ import {
   homePart,
   type JournalRow,
   joinChunks,
+  journalRows,
   key,
   keyAfter,
   lastOf,
@@ -64,7 +66,6 @@ import {
   putText,
   rowsIn,
   rowsOf,
-  rowValues,
   type Stored,
   scanned,
   type Tx,
@@ -142,10 +143,10 @@ export class DatabaseJournal implements Journal {
   #free: ReadonlyMap<string, Served> = new Map();
   #report: (what: string) => void = () => undefined;
 
-  /** The journal closes the home. */
-  constructor(db: Pick<Database, "withValues">, home?: Home) {
+  /** The journal closes the home. Only the default namespace has homes. */
+  constructor(db: Pick<Database, "withValues">, home?: Home, namespace: string = DEFAULT_NAMESPACE) {
     this.#home = home;
-    this.#db = db.withValues(rowValues, "reserved");
+    this.#db = journalRows(db, namespace);
     this.#notifier = new WorkNotifier(this.#db);
   }
 
@@ -446,7 +447,7 @@ export class DatabaseJournal implements Journal {
       const [{ state } = {}] = await readRuns(tx, [run]);
       if (state === undefined) throw unknownRunError(run);
       if (hasEnded(state.status)) throw runEndedError(run, state.status);
-      const stored: Stored<InboxMessage> = { ...message, data: message.data ?? null };
+      const stored: Stored<Omit<InboxMessage, "user">> = { ...message, data: message.data ?? null };
       putText(tx, key("history", run, "inbox", message.id), JSON.stringify(stored));
       tx.put(key("history", run, "signaled", 0), "");
       if (state.owner !== "") tx.put(key("dispatch", "inbox", state.owner, run), "");

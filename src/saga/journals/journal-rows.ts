@@ -12,14 +12,15 @@
  * Headers and states are read often, and most readers do not need the payload. So a long one is stored in a row of the
  * run's history, with `OUT_OF_LINE` as its placeholder.
  */
+import type { Database } from "../../database/database.ts";
 import type { Key } from "../../database/database-key.ts";
 import type { DatabaseTransaction, Reader, ScanOptions } from "../../database/database-transaction.ts";
 import { textValues, type ValueCodec } from "../../database/value-codec.ts";
 import type { InboxMessage } from "../journal.ts";
+import { DEFAULT_NAMESPACE, SAGA_SPACE, spaceOf } from "../namespace.ts";
 import { isId, isString } from "../stored-data.ts";
 import { messageOf } from "./journal-rules.ts";
 
-const SPACE = "althing saga";
 /** Neither JSON nor an entry begins with this character. */
 const MARK = "\u0001";
 /** In UTF-8 a character has at most three bytes. */
@@ -49,7 +50,11 @@ export const rowValues: ValueCodec<string> = {
   },
 };
 
-export const key = (...parts: Parts): Parts => [SPACE, ...parts];
+export const key = (...parts: Parts): Parts => [SAGA_SPACE, ...parts];
+
+/** The view of the database in which `key` names the rows of this namespace. */
+export const journalRows = (db: Pick<Database, "withValues">, namespace: string): Database<string> =>
+  db.withValues(rowValues, namespace === DEFAULT_NAMESPACE ? "reserved" : { from: SAGA_SPACE, to: spaceOf(namespace) });
 
 /** Replaces `history` in the keys of entries stored in a node's home (`home.ts`). Homes sort by node. */
 export const homePart = (node: number): string => `at ${String(node).padStart(10, "0")}`;
@@ -159,7 +164,7 @@ export async function rowsOf(
 export function rowsIn(rows: readonly JournalRow[], below: Parts): readonly (readonly [string, string])[] {
   const prefix = key(...below);
   return rows
-    .filter(([row]) => Array.isArray(row) && prefix.every((part, index) => row[index] === part))
+    .filter(([row]) => Array.isArray(row) && below.every((part, index) => row[index + 1] === part))
     .filter(([row]) => Array.isArray(row) && row.length === prefix.length + 1 && isId(row.at(-1)))
     .map(([row, value]) => [lastOf(row), value]);
 }

@@ -83,14 +83,16 @@ const isMessage = objectOf({
   name: isString,
   data: nullable((data) => isString(data) && !data.includes("\n")), // it becomes a line of an entry
   sentMs: nullable(isNumber),
+  user: nullable(isString),
 });
 
 /** `sentMs`: if the journal does not store it with the other properties. */
 export function messageOf(id: string, text: string, sentMs = 0): InboxMessage {
   const stored = parseStored<Pick<InboxMessage, "type" | "name"> & Partial<InboxMessage>>(text, isMessage);
   if (stored !== undefined) {
-    const { type, name, data } = stored;
-    return { id, type, name, data: data ?? undefined, sentMs: stored.sentMs ?? sentMs };
+    const { type, name, data, user } = stored;
+    const message = { id, type, name, data: data ?? undefined, sentMs: stored.sentMs ?? sentMs };
+    return typeof user === "string" ? { ...message, user } : message;
   }
   const name = `the message ${id} in its inbox was corrupt and has been deleted; send it again`;
   return { id, type: "corrupt", name, data: undefined, sentMs };

@@ -42,10 +42,11 @@ type Counters = Pick<RunState, "crashes" | "isolation">;
 type StoredState = Stored<Omit<RunState, keyof Counters>> & Counters & { readonly last?: string };
 
 export function putHeader(tx: Tx, header: RunHeader, location: RunLocation = {}): void {
-  const { id, saga, version, seed, createdMs, queue } = header;
+  const { id, saga, version, seed, createdMs, queue, startedBy } = header;
   const { owner, homes } = location;
   const input = shortened(tx, id, "input", header.input);
-  tx.put(key("run", id), JSON.stringify({ id, saga, version, input, seed, createdMs, queue, owner, homes }));
+  const stored = { id, saga, version, input, seed, createdMs, queue, startedBy, owner, homes };
+  tx.put(key("run", id), JSON.stringify(stored));
 }
 
 export function putState(tx: Tx, id: string, state: RunState, last = ""): void {
@@ -95,6 +96,7 @@ const isHeader = objectOf({
   seed: isId,
   createdMs: isNumber,
   queue: nullable(isId),
+  startedBy: optional(isString),
   owner: optional(isOwner),
   homes: optional((homes) => isHomes(homes) && (homes as readonly number[]).length <= HOMES_MAX),
 });
@@ -119,7 +121,8 @@ export function runOf(id: string, headerText: string | undefined, stateText?: st
     return { header: unknown, state: corruptState, homes: [], last: "" };
   }
   const { saga, version, input, seed, createdMs, queue, owner = "", homes = [] } = found;
-  const header = { id, saga, version, input: input ?? undefined, seed, createdMs, queue: queue ?? undefined };
+  const fixed = { id, saga, version, input: input ?? undefined, seed, createdMs, queue: queue ?? undefined };
+  const header = typeof found.startedBy === "string" ? { ...fixed, startedBy: found.startedBy } : fixed;
   if (stateText === undefined) return { header, state: { ...begun, owner }, homes, last: "" };
   const stored = parseStored<StoredState>(stateText, isState);
   if (stored === undefined) return { header, state: corruptState, homes, last: "" };

@@ -2,7 +2,7 @@
 import type { Approval } from "../context.ts";
 
 /** Undefined: no decision arrived in time. Also accepts `true`, which a user may pass to `althing saga signal`. */
-export function approvalOf(decision: unknown): Approval {
+export function approvalOf(decision: unknown): Omit<Approval, "user"> {
   if (decision === undefined) return { ok: false, timedOut: true, by: undefined, note: undefined };
   const given: object = typeof decision === "object" && decision !== null ? decision : { ok: decision };
   const textOf = (name: string): string | undefined => {

@@ -338,6 +338,10 @@ export class LiveRun implements ProgramHost {
     return this.#machine.record.chosen(path);
   }
 
+  senderOf(path: string): string | undefined {
+    return this.#machine.record.senders.get(path);
+  }
+
   unreplayed(path: string): ReadonlySet<string> {
     return this.#machine.unreplayed(path);
   }

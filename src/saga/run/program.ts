@@ -71,6 +71,8 @@ export interface ProgramHost extends TxHost {
   /** Returns the result of a child saga, and starts it if necessary. */
   child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
   chosen(path: string): string | undefined;
+  /** The authenticated user whose signal this operation has received. */
+  senderOf(path: string): string | undefined;
   /** Names of branches with recorded operations that the replay has not requested yet. */
   unreplayed(path: string): ReadonlySet<string>;
   patched(path: string): boolean;
@@ -228,7 +230,8 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       checkKnownOptions(doing, options, ["timeoutMs", "question"]);
       const timeoutMs = timeoutOf(doing, options);
       const { question = "" } = options;
-      return approvalOf(decodePayload(await this.#host.call(path, { type: "signal", name, timeoutMs, question })));
+      const decision = await this.#host.call(path, { type: "signal", name, timeoutMs, question });
+      return { ...approvalOf(decodePayload(decision)), user: this.#host.senderOf(path) };
     });
   }
 

@@ -46,6 +46,7 @@ export interface Message {
   readonly data: JsonValue;
   /** The sender's wall time. */
   readonly sentMs: number;
+  readonly user?: string | undefined;
 }
 
 export type RunEvent =

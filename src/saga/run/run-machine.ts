@@ -103,7 +103,7 @@ export class RunMachine {
     return this.#ledger.outcomes;
   }
 
-  get record(): Pick<RunRecord, "chosen"> {
+  get record(): Pick<RunRecord, "chosen" | "senders"> {
     return this.#record;
   }
 
@@ -361,8 +361,9 @@ export class RunMachine {
   #match(): void {
     const match = this.#signals.take();
     if (match === undefined) return;
-    const [operation, { id, data }] = match;
-    this.#ledger.write({ type: "done", path: operation.path, message: id, data }, id);
+    const [operation, { id, data, user }] = match;
+    const sender = user === undefined ? {} : { user };
+    this.#ledger.write({ type: "done", path: operation.path, message: id, ...sender, data }, id);
     operation.work = { type: "none" };
     this.#ledger.settle(operation, { type: "done", data });
   }

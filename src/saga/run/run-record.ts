@@ -50,6 +50,8 @@ export class RunRecord {
   /** Choices whose other branches are compensated. */
   readonly #undoing = new Set<string>();
   readonly received: Set<string>;
+  /** The authenticated sender of each received signal that has one, by path. */
+  readonly senders: Map<string, string> = new Map();
   hasPivoted = false;
   unwinding: Failure | undefined;
   hasEnded = false;
@@ -85,6 +87,7 @@ export class RunRecord {
         this.hasEnded = true;
         return;
       default:
+        if (entry.type === "done" && entry.user !== undefined) this.senders.set(entry.path, entry.user);
         this.#change(entry);
     }
   }

@@ -96,6 +96,8 @@ export interface NodeConfigFile {
   readonly adminTokenFile?: string;
   /** Concurrent job tasks on this node. Default: 1 if only this machine can reach the node, else 0. */
   readonly jobSlots?: number;
+  /** `off`: tasks run without a sandbox, and only administrators may submit jobs. Default `auto`. */
+  readonly jobConfinement?: "auto" | "off";
   readonly autoCompaction?: AutoCompaction;
   readonly snapshotBytesPerSecond?: number;
   readonly walSegmentBytes?: number;
@@ -119,6 +121,7 @@ export interface NodeSettings {
   readonly guestAccess?: GuestAccess | undefined;
   readonly adminTokenFile?: string | undefined;
   readonly jobSlots: number;
+  readonly jobConfinement: "auto" | "off";
   readonly certificates: CertificateFiles;
   readonly joinToken: string | undefined;
   readonly administrator: FirstAdministrator | undefined;
@@ -230,6 +233,7 @@ const variables: Readonly<
   ALTHING_GUEST_ACCESS: { key: "guestAccess", read: String },
   ALTHING_ADMIN_TOKEN_FILE: { key: "adminTokenFile", read: String },
   ALTHING_JOB_SLOTS: { key: "jobSlots", read: readNumber },
+  ALTHING_JOB_CONFINEMENT: { key: "jobConfinement", read: String },
 };
 
 /**
@@ -313,14 +317,6 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   const initialMembers = members.map((member) =>
     initialMember(member.id === id ? { name, client: advertise, ...member } : member, insecure),
   );
-  const exposure = exposureOf(listen);
-  if (exposure === "one address" && merged.jobSlots !== undefined && merged.jobSlots > 0) {
-    const host = "0.0.0.0";
-    throw invalid(
-      `a node that runs jobs must also be reachable on loopback, and ${listen} is not`,
-      `listen on ${host}`,
-    );
-  }
   const node: NodeConfig = {
     ...nodeDefaults,
     ...present({
@@ -354,19 +350,16 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     guestAccess: merged.guestAccess,
     adminTokenFile: merged.adminTokenFile,
     // Submitting a job runs code on the nodes. Remote users may do that only if the operator opts in.
-    jobSlots: merged.jobSlots ?? (exposure === "loopback" ? 1 : 0),
+    jobSlots: merged.jobSlots ?? (isOnLoopback(listen) ? 1 : 0),
+    jobConfinement: merged.jobConfinement ?? "auto",
     certificates: { certsDir, publicCertFile, publicKeyFile, clientCaFile },
     joinToken,
     administrator: merged.administrator,
   };
 }
 
-/** Whether the address is reachable on loopback, and whether from other machines. */
-function exposureOf(listen: string): "loopback" | "everywhere" | "one address" {
-  const host = (splitAddress(listen)?.host ?? "").replace(/^\[|\]$/g, "");
-  if (isLoopback(host)) return "loopback";
-  return host === "0.0.0.0" || host === "::" ? "everywhere" : "one address";
-}
+const isOnLoopback = (listen: string): boolean =>
+  isLoopback((splitAddress(listen)?.host ?? "").replace(/^\[|\]$/g, ""));
 
 function initialMember({ id, name, peer, client, acceptor }: InitialMemberConfig, insecure: boolean): InitialMember {
   return {

@@ -41,7 +41,7 @@ export class SecuredNode {
   readonly root: Account;
   readonly #clients: pg.Client[] = [];
 
-  static async open(options: Partial<ServerOptions> = {}): Promise<SecuredNode> {
+  static async open(options: Partial<ServerOptions> = {}, limits = defaultLimits): Promise<SecuredNode> {
     const directory = await mkdtemp(join(tmpdir(), "althing-secured-"));
     try {
       const adminTokenFile = join(directory, "admin.token");
@@ -49,7 +49,7 @@ export class SecuredNode {
       const member = { id: 1, name: "node-1", clientUrls: [] };
       const server = await openServer({
         node: {
-          ...{ ...nodeDefaults, ...member, limits: defaultLimits, timings: defaultTimings },
+          ...{ ...nodeDefaults, ...member, limits, timings: defaultTimings },
           peerListen: "127.0.0.1:0",
           initialMembers: [{ ...member, address: "127.0.0.1:0" }],
         },

@@ -47,7 +47,7 @@ const PUBLIC_SCHEMA = 2_200;
 const HEADER = 0;
 const FIRST_HEADER: CatalogHeader = { version: 1, nextOid: FIRST_OID };
 /** Databases are listed as the objects of database 0. */
-const CLUSTER = 0;
+export const CLUSTER = 0;
 const STORAGE_COUNTER = 1;
 /** Where the statistics of tables are stored, by database. */
 export const statisticsDatabase = 0xffff_fff1;
@@ -253,7 +253,7 @@ export async function catalogIn(scan: (range: KeyRange) => Pages, name: string):
   return database && new CatalogVersion(0, await objectsIn(scan(databaseRange(database.oid))));
 }
 
-async function objectsIn(pages: Pages): Promise<ReadonlyMap<Oid, CatalogObject>> {
+export async function objectsIn(pages: Pages): Promise<ReadonlyMap<Oid, CatalogObject>> {
   const objects = new Map<Oid, CatalogObject>();
   for await (const page of pages) {
     for (const [key, value] of page) {
@@ -266,7 +266,7 @@ async function objectsIn(pages: Pages): Promise<ReadonlyMap<Oid, CatalogObject>>
 const listDatabases = (transaction: SqlTransaction): Promise<readonly SqlDatabase[]> =>
   databasesIn(transaction.statement().scan(databaseRange(CLUSTER)));
 
-async function databasesIn(pages: Pages): Promise<readonly SqlDatabase[]> {
+export async function databasesIn(pages: Pages): Promise<readonly SqlDatabase[]> {
   const found: SqlDatabase[] = [];
   for await (const page of pages) {
     for (const [key, value] of page) if (oidOfKey(key) >= FIRST_OID) found.push(decodeCatalogValue<SqlDatabase>(value));

@@ -366,6 +366,14 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       expect(await engine.run("order-2").status()).toMatchObject({ status: "aborted" });
     });
 
+    test("the audit log lists the commands for saga runs, and is verified", async () => {
+      const page = await at("audit");
+      await page.getByLabel("Category").selectOption("admin");
+      await page.getByRole("row", { name: "order-2" }).getByText("success").first().waitFor();
+      await page.getByRole("button", { name: "Verify" }).click();
+      await page.getByText("All chains are intact").waitFor();
+    });
+
     test("a run is paused, resumed and rejected; a failing compensation is retried and skipped", async () => {
       const page = await at("sagas/order-3");
       const statusOf = async (id: string): Promise<string> => (await engine.run(id).status()).status;

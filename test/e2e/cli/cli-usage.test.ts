@@ -162,6 +162,7 @@ describe("doctor", () => {
         "open files",
         "memory",
         "clock",
+        "job sandbox",
       ]);
       const held = checks.find((check) => check.name === "port");
       expect(held).toMatchObject({ result: "warn", text: expect.stringContaining(`(pid ${process.pid})`) });

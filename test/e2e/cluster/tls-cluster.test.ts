@@ -10,6 +10,7 @@ import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type CliResult, jsonLines, type RunningCli, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
 import { connect } from "../../../src/client.ts";
+import { TestAuthority } from "../../../src/host/tls/testing/test-certificates.ts";
 import { describeWithNeeds } from "../lib/faults/needs.ts";
 import { freePorts } from "../lib/free-ports.ts";
 import { until } from "../lib/until.ts";
@@ -88,6 +89,37 @@ test("the client uses every service over TLS, with the profile", async () => {
   await client.files.write("files/large", bytes);
   await using other = await connect(`${hosts[2]}:${port}`, { profile });
   expect(bytes.equals(await other.files.bytes("files/large"))).toBe(true);
+});
+
+test("a job is submitted with the client certificate of the profile", async () => {
+  await using client = await connect(undefined, { profile });
+  await client.files.write("files/lines", "one\n");
+  const job = [
+    "job",
+    "run",
+    "--mapper",
+    "cat",
+    "--input",
+    "files/lines",
+    "--output",
+    "files/copy",
+    "--partitions",
+    "1",
+  ];
+  expect(await runCli([...job, "--profile", profile], { cwd })).toMatchObject({ code: 0 });
+  expect(await client.files.text("files/copy/part-00000")).toContain("one");
+  expect((await succeeds("audit", "list", "--category", "admin")).stdout).toMatch(/admin +127\.\S+ +job\.submit/);
+});
+
+test("the audit log of all nodes has a rejected client certificate, and is also verified on disk", async () => {
+  const identity = new TestAuthority().user("mallory");
+  const socket = tls.connect({ host: hosts[1], port, ca: text("ca.crt"), ...identity });
+  await new Promise((resolve) => socket.on("error", resolve).on("close", resolve).resume());
+  await expect
+    .poll(async () => jsonLines((await succeeds("audit", "list", "--outcome", "failure", "--json")).stdout))
+    .toContainEqual(expect.objectContaining({ node: 2, action: "tls.login" }));
+  await succeeds("audit", "verify");
+  expect((await succeeds("audit", "verify", "--dir", file("node-2/data"))).stdout).toMatch(/failures +1 +intact/);
 });
 
 test.each(["postgres", "direct"] as const)(

@@ -11,9 +11,11 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { jsonLines, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
 import { openHttpFiles } from "../../../src/client/http-files.ts";
+import { connect } from "../../../src/client.ts";
+import { internalDatabase } from "../../../src/database/database.ts";
 import type { Files } from "../../../src/fs/files/files.ts";
-import { withJobStore } from "../../../src/jobs/cluster/submitted-job.ts";
 import { runJobFile } from "../../../src/jobs/run-job.ts";
+import { JobStore } from "../../../src/mapreduce/cluster/job-store.ts";
 import { althingSpec } from "../lib/althing-spec.ts";
 import { Cluster } from "../lib/cluster.ts";
 import { freePorts } from "../lib/free-ports.ts";
@@ -149,7 +151,8 @@ it("runs programs with their files on the nodes, over an S3 whose key was sent",
   const { job = "" } = await runJobFile(commands, { ...options, sendKey: true });
   expect(await files.text("books/streamed/part-00000")).toMatch(/^ *1 a\t\n *2 b\t\n$/);
   expect([...new Set(keys)]).toEqual(["mine"]);
-  expect(await withJobStore(cluster.endpoints, (jobStore) => jobStore.s3Of(job)), "the key is deleted").toBeUndefined();
+  await using client = await connect(cluster.endpoints);
+  expect(await new JobStore(internalDatabase(client.db)).s3Of(job), "the key is deleted").toBeUndefined();
 });
 
 it("runs a job that no caller waits for, and cancels it", async () => {

@@ -124,7 +124,8 @@ function processesOf(nodes: readonly ClusterNode[], program: string): readonly n
       try {
         const folder = readlinkSync(`/proc/${pid}/cwd`);
         const isOurs = nodes.some(({ plan }) => folder.startsWith(`${plan.folder}/`));
-        return isOurs && readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(program);
+        const command = readFileSync(`/proc/${pid}/cmdline`, "utf8");
+        return isOurs && command.includes(program) && !command.includes("bwrap\0");
       } catch {
         return false; // it has ended
       }

@@ -1,0 +1,118 @@
+/**
+ * The journal of a remote cluster, for a client with limited permissions (ADR 109). Starts, signals and operator
+ * commands are calls of a node, which checks the saga's name and records the user. A worker writes the runs of its
+ * namespace in its own transactions.
+ * Leaves  the node's side to `protocols/api/saga-routes.ts`.
+ */
+import * as v from "valibot";
+import type { Database } from "../../database/database.ts";
+import type { InboxMessage, Resumption, RunHeader, RunView, Served } from "../../saga/journal.ts";
+import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
+import type { Credentials } from "../credentials.ts";
+import { ApiClient } from "../http/api-client.ts";
+
+export interface NodeJournalOptions {
+  readonly urls: readonly string[];
+  readonly credentials: Credentials | undefined;
+  readonly namespace: string;
+  /** The engine executes sagas, so it must have the permission `work`. */
+  readonly isWorker: boolean;
+}
+
+/** The node has validated these rows. */
+const trusted = <T>(): v.GenericSchema<unknown, T> => v.custom<T>((value) => typeof value === "object");
+const nothing = v.object({});
+/** JSON omits undefined fields. */
+const runView = v.pipe(
+  trusted<RunView>(),
+  v.transform((run): RunView => ({ ...run, input: run.input, data: run.data, note: run.note })),
+);
+const READS = { reads: true };
+/** Longer than an election and the retries of a transaction. */
+const TIMEOUT_MS = 40_000;
+const VIEWS_MAX = 100;
+
+export class NodeJournal extends DatabaseJournal {
+  /** Absent for a worker, which starts runs in the batches of its other writes. */
+  readonly start?: (header: RunHeader) => Promise<boolean>;
+  readonly #options: NodeJournalOptions;
+  readonly #api: ApiClient;
+  /** Whether the client may read the whole namespace. It then reads rows, which costs the node less. */
+  #readsRows: boolean | undefined;
+
+  constructor(db: Pick<Database, "withValues">, options: NodeJournalOptions) {
+    super(db, undefined, options.namespace);
+    this.#options = options;
+    const { urls, credentials } = options;
+    this.#api = new ApiClient(urls, { credentials, timeoutMs: TIMEOUT_MS, signal: new AbortController().signal });
+    if (options.isWorker) this.#readsRows = true;
+    else this.start = (header) => this.#start(header);
+  }
+
+  /** A retry has the same seed, and so finds its own run. */
+  async #start(header: RunHeader): Promise<boolean> {
+    return (await this.#call("start", header, v.object({ isNew: v.boolean() }), { idempotent: true })).isNew;
+  }
+
+  override async send(run: string, { id, type, name, data, sentMs }: InboxMessage): Promise<void> {
+    await this.#call("send", { run, id, type, name, data, sentMs }, nothing, { idempotent: true });
+  }
+
+  override async resume(run: string, decide?: Resumption): Promise<void> {
+    if (this.#options.isWorker || decide?.reason === undefined) await super.resume(run, decide);
+    else await this.#call("resume", { run, reason: decide.reason }, nothing, {});
+  }
+
+  override async views(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
+    if (await this.#mayReadRows()) return await super.views(runs, isBrief);
+    const views: (RunView | undefined)[] = [];
+    const count = isBrief ? VIEWS_MAX : 1;
+    for (let at = 0; at < runs.length; at += count) {
+      const request = { runs: runs.slice(at, at + count), isBrief };
+      const page = await this.#call("views", request, v.object({ runs: v.array(v.nullable(runView)) }), READS);
+      views.push(...page.runs.map((run) => run ?? undefined));
+    }
+    return views;
+  }
+
+  override async entries(run: string): Promise<readonly string[]> {
+    if (await this.#mayReadRows()) return await super.entries(run);
+    return (await this.#call("entries", { run }, v.object({ entries: v.array(v.string()) }), READS)).entries;
+  }
+
+  override async list(options: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {
+    if (await this.#mayReadRows()) return await super.list(options);
+    const response = v.object({ runs: v.array(runView), next: v.nullable(v.string()) });
+    const runs: RunView[] = [];
+    for (let from: string | null | undefined = options.from; from !== null && runs.length < options.limit; ) {
+      const page: v.InferOutput<typeof response> = await this.#call("list", { from }, response, READS);
+      runs.push(...page.runs);
+      from = page.next;
+    }
+    return runs.slice(0, options.limit);
+  }
+
+  override async deployed(): Promise<readonly Served[]> {
+    if (await this.#mayReadRows()) return await super.deployed();
+    return (await this.#call("deployed", {}, v.object({ served: v.array(trusted<Served>()) }), READS)).served;
+  }
+
+  override async await(runs: readonly string[]): Promise<boolean> {
+    return (await this.#mayReadRows()) && (await super.await(runs));
+  }
+
+  async #mayReadRows(): Promise<boolean> {
+    this.#readsRows ??= (await this.#call("access", {}, v.object({ readsAll: v.boolean() }), READS)).readsAll;
+    return this.#readsRows;
+  }
+
+  #call<T>(
+    name: string,
+    request: object,
+    response: v.GenericSchema<unknown, T>,
+    options: Parameters<ApiClient["post"]>[3],
+  ): Promise<T> {
+    const { namespace } = this.#options;
+    return this.#api.post(`sagas/${name}`, { ...request, namespace }, response, options);
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * Confines a process with bubblewrap: new user, mount, process, network, IPC and UTS namespaces (ADR 110).
+ * Source  bwrap(1); user_namespaces(7); pid_namespaces(7), "The namespace init process".
+ *
+ * sandbox/own-files. The process sees the system's programs, libraries and Althing's code read-only, and otherwise only
+ *     the directories that the caller names. The data directory is hidden even if it is below a visible one.
+ * sandbox/no-network. It has only its own loopback interface, unless the caller shares the host's network.
+ * sandbox/own-processes. It can neither see nor signal a process outside. All processes inside end with the first one.
+ */
+import { execFile } from "node:child_process";
+import { accessSync, constants, existsSync, lstatSync, readlinkSync, realpathSync } from "node:fs";
+import { delimiter, dirname, isAbsolute, join, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+
+/** Whether this machine can confine jobs. Plain data, for other processes. */
+export type Confinement =
+  /** `command`: the path of bubblewrap, and the flags that depend on its version. */
+  | { readonly type: "bubblewrap"; readonly command: readonly string[] }
+  | { readonly type: "none"; readonly reason: string };
+
+export interface SandboxOptions {
+  readonly command: readonly string[];
+  readonly hasNetwork: boolean;
+  /** The node's data directory. */
+  readonly hidden?: string | undefined;
+  /** Becomes `/tmp` and `/dev/shm`. A tmpfs would be memory without a limit. */
+  readonly temporary?: string | undefined;
+  /** Existing absolute paths, which are the same inside. */
+  readonly writable?: readonly string[];
+  readonly readable?: readonly string[];
+}
+
+/** Not all of `/usr`: `/usr/src`, `/usr/local/etc` and `/usr/local/var` hold applications and their secrets. */
+const SYSTEM_PATHS = [
+  ...["", "/usr", "/usr/local"].flatMap((base) =>
+    ["bin", "sbin", "lib", "lib32", "lib64", "libexec", "share"].map((name) => `${base}/${name}`),
+  ),
+  ...["alternatives", "ld.so.cache", "localtime"].map((name) => `/etc/${name}`),
+];
+const NETWORK_PATHS = [
+  ...["resolv.conf", "hosts", "nsswitch.conf"],
+  ...["ssl/certs", "pki/tls/certs", "pki/ca-trust"],
+].map((name) => `/etc/${name}`);
+
+const PROBE_MS = 30_000;
+
+/** The program and the arguments that precede `--` and the confined command. */
+export function sandboxCommand(options: SandboxOptions): readonly string[] {
+  const { command, hasNetwork, hidden, temporary, writable = [], readable = [] } = options;
+  const visible = [...SYSTEM_PATHS, ...(hasNetwork ? NETWORK_PATHS : []), ...codePaths()].filter(existsSync);
+  const masks = hidden === undefined ? [] : aliasesOf(hidden, visible); // sandbox/own-files
+  return [
+    ...command,
+    ...["--unshare-user", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try"],
+    ...(hasNetwork ? [] : ["--unshare-net"]), // sandbox/no-network
+    ...["--die-with-parent", "--cap-drop", "ALL", "--proc", "/proc", "--dev", "/dev"],
+    ...(temporary === undefined ? [] : ["--bind", temporary, "/tmp", "--bind", temporary, "/dev/shm"]),
+    ...visible.flatMap((path) =>
+      isRootLink(path) ? ["--symlink", readlinkSync(path), path] : ["--ro-bind", path, path],
+    ),
+    ...masks.flatMap((path) => ["--tmpfs", path]),
+    ...writable.flatMap((path) => ["--bind", path, path]),
+    ...readable.flatMap((path) => ["--ro-bind", path, path]),
+    ...["/", "/dev", ...masks].flatMap((path) => ["--remount-ro", path]),
+  ];
+}
+
+/** Starts Node.js in a sandbox, because kernels, containers and security modules can each forbid one. Never fails. */
+export async function probeConfinement(path: string = process.env["PATH"] ?? ""): Promise<Confinement> {
+  if (process.platform !== "linux") return { type: "none", reason: "only Linux can confine jobs" };
+  const directories = path.split(delimiter).filter(isAbsolute);
+  const program = directories.map((directory) => join(directory, "bwrap")).find(isExecutable);
+  if (program === undefined) return { type: "none", reason: "bubblewrap is not installed" };
+  let failure: string | undefined;
+  // Nested user namespaces expose more of the kernel. The flag needs bubblewrap 0.8, and a writable /proc/sys.
+  for (const command of [[program, "--disable-userns"], [program]]) {
+    failure = await failureOf([...sandboxCommand({ command, hasNetwork: false }), "--", process.execPath, "--version"]);
+    if (failure === undefined) return { type: "bubblewrap", command };
+  }
+  return { type: "none", reason: `bubblewrap fails here (${failure})` };
+}
+
+function failureOf([program = "", ...args]: readonly string[]): Promise<string | undefined> {
+  return new Promise((done) => {
+    execFile(program, args, { timeout: PROBE_MS, env: {} }, (error, _, stderr) => {
+      if (error === null) done(undefined);
+      else done(stderr.trim() === "" ? `exit status ${error.signal ?? error.code}` : stderr.trim().split("\n")[0]);
+    });
+  });
+}
+
+/** Node.js, this package's code, and the directories in which its dependencies are resolved. */
+function codePaths(): readonly string[] {
+  // The sources, the built modules and the bundle are all one directory below it.
+  const code = resolve(fileURLToPath(new URL("..", import.meta.url)));
+  const paths = [code, join(dirname(code), "package.json")];
+  for (let at = dirname(code); at !== dirname(at); at = dirname(at)) paths.push(join(at, "node_modules"));
+  return [...paths, "/node_modules", process.execPath];
+}
+
+/** The paths at which the visible directories would expose `hidden`. */
+function aliasesOf(hidden: string, visible: readonly string[]): readonly string[] {
+  const real = realpathSync(hidden);
+  const aliases = visible.flatMap((path) => {
+    const base = realpathSync(path);
+    return !isRootLink(path) && real.startsWith(`${base}/`) ? [path + real.slice(base.length)] : [];
+  });
+  return [...new Set(aliases)];
+}
+
+/** Such as `/bin`, which points to `usr/bin` on most systems. */
+const isRootLink = (path: string): boolean =>
+  SYSTEM_PATHS.includes(path) && !path.startsWith("/etc/") && lstatSync(path).isSymbolicLink();
+
+function isExecutable(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * An executor in a sandbox (`host/job-sandbox.ts`), as its worker sees it. The worker is not confined, so it treats the
+ * executor's messages and files as hostile.
+ *
+ * executor/solicited-reports. An executor gets one final report for each command, so it cannot flood the database.
+ * executor/dead-before-cleanup. `ended` resolves only when no process of the sandbox is left. Until then one of them
+ *     could replace a directory by a symbolic link while the worker removes it, and so delete the node's files.
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { mkdirSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { Duplex, Readable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { setTimeout as pause } from "node:timers/promises";
+import { messageOf } from "../base/errors.ts";
+import { type SandboxOptions, sandboxCommand } from "../host/job-sandbox.ts";
+import { CHANNEL_FD, CONFINED_FLAG, onReports, sendCommand } from "./confined-channel.ts";
+import type { ExecutorCommand, ExecutorReport } from "./executor-messages.ts";
+import { adoptRuns } from "./stored-runs.ts";
+
+export interface ExecutorSandbox extends Omit<SandboxOptions, "temporary"> {
+  /** The job's directory of map output on this node. The executor can only read it. */
+  readonly runsDirectory: string;
+}
+
+export interface ConfinedOptions {
+  readonly sandbox: ExecutorSandbox;
+  /** The executor's working directory. Its parent is private to the worker. */
+  readonly directory: string;
+  /** The arguments of Node.js. */
+  readonly args: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+  readonly onReport: (report: ExecutorReport) => void;
+  /** The caller must kill the executor. */
+  readonly onViolation: (reason: string) => void;
+}
+
+const INFO_FD = 4;
+const POLL_MS = 10;
+
+export class ConfinedChild {
+  readonly process: ChildProcess;
+  readonly #options: ConfinedOptions;
+  readonly #channel: Duplex | undefined;
+  /** The id of the sandbox's init process on the host. Undefined: bubblewrap failed before it started one. */
+  readonly #init: Promise<number | undefined>;
+  #pendingCommands = 0;
+
+  constructor(options: ConfinedOptions) {
+    const { sandbox, directory, args, env } = options;
+    const { writable = [], readable = [], runsDirectory } = sandbox;
+    this.#options = options;
+    const temporary = join(directory, "tmp");
+    for (const path of [temporary, runsDirectory]) mkdirSync(path, { recursive: true });
+    const paths = { temporary, writable: [...writable, directory], readable: [...readable, runsDirectory] };
+    const [program = "", ...flags] = sandboxCommand({ ...sandbox, ...paths });
+    const command = [...flags, "--chdir", directory, "--info-fd", String(INFO_FD), "--", process.execPath];
+    this.process = spawn(program, [...command, ...args, CONFINED_FLAG], {
+      env,
+      stdio: ["ignore", "pipe", "pipe", "pipe", "pipe"],
+      detached: true, // also removes the controlling terminal, into which a job could otherwise inject input
+    });
+    // Both are sockets, unless the process could not be started.
+    const pipes = (this.process.stdio as readonly (Duplex | null | undefined)[] | undefined) ?? [];
+    this.#channel = pipes[CHANNEL_FD] ?? undefined;
+    this.#init = initIn(pipes[INFO_FD] ?? undefined);
+    this.#channel?.on("error", () => undefined); // its exit is reported
+    if (this.#channel !== undefined) onReports(this.#channel, (report) => this.#receive(report));
+  }
+
+  send(command: ExecutorCommand): void {
+    this.#pendingCommands++;
+    if (this.#channel?.writable === true) sendCommand(this.#channel, command);
+  }
+
+  /** The file with the executor's memory usage. It is process 2 of the sandbox. */
+  async statmPath(): Promise<string> {
+    return join("/proc", String(await this.#init), "root", "proc/2/statm");
+  }
+
+  /** executor/dead-before-cleanup. Call it after bubblewrap has exited. Init exits after all other processes. */
+  async ended(): Promise<void> {
+    const init = await this.#init;
+    while (init !== undefined && killIfRunning(init)) await pause(POLL_MS);
+  }
+
+  #receive(report: ExecutorReport | undefined): void {
+    const { sandbox, directory, onReport, onViolation } = this.#options;
+    const reject = (reason: string): void => {
+      this.#channel?.destroy();
+      onViolation(reason);
+    };
+    if (report === undefined) return reject("It sent an invalid report");
+    // executor/solicited-reports
+    if (report.type !== "progress" && --this.#pendingCommands < 0) return reject("It sent a report without a task");
+    if (report.type === "done") {
+      const places = { from: directory, via: dirname(directory), to: sandbox.runsDirectory };
+      try {
+        adoptRuns(places, report.attempt, report.output.stored);
+      } catch (error) {
+        return reject(`Its map output cannot be stored: ${messageOf(error)}`);
+      }
+    }
+    onReport(report);
+  }
+}
+
+/** Bubblewrap writes this descriptor before it starts the command, which does not inherit it. */
+async function initIn(info: Readable | undefined): Promise<number | undefined> {
+  const json = info === undefined ? "" : await text(info).catch(() => "");
+  const [, pid] = /"child-pid": *(\d+)/.exec(json) ?? [];
+  return pid === undefined ? undefined : Number(pid);
+}
+
+function killIfRunning(pid: number): boolean {
+  try {
+    if (/^State:\s+[ZX]/m.test(readFileSync(`/proc/${pid}/status`, "utf8"))) return false;
+    return process.kill(pid, "SIGKILL");
+  } catch {
+    return false; // it has been reaped
+  }
+}

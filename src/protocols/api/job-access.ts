@@ -1,0 +1,141 @@
+/**
+ * The jobs of a cluster, as one principal may use them (ADR 109).
+ * Leaves  what a job needs to `job-permissions.ts`, and its rows to `mapreduce/cluster/job-store.ts`.
+ *
+ * job-access/recorded-submitter. The node, and not the client, supplies the submitter that a job runs as.
+ * job-access/by-queue. Reading and canceling a job need that permission on its queue. A user who may submit to the
+ *     queue can read and cancel their own jobs.
+ */
+import type { Authorizer } from "../../access/authorizer.ts";
+import { CLUSTER, type Principal } from "../../access/principal.ts";
+import { toBase64 } from "../../base/base64.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { Confinement } from "../../host/job-sandbox.ts";
+import { type JobHeader, type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
+import { type JobStore, unknownJob } from "../../mapreduce/cluster/job-store.ts";
+import { isStagingOf } from "../../mapreduce/cluster/row-schemas.ts";
+import { denialOf, missingOf, needsNetwork, stagingPermission, taskPermissions } from "./job-permissions.ts";
+
+export interface JobAccessOptions {
+  readonly store: JobStore;
+  readonly access: Authorizer;
+  /** Absent if this node runs no jobs. */
+  readonly confinement?: (() => Promise<Confinement>) | undefined;
+}
+
+/** The headers of a request have at most 16 KiB. */
+const TOKEN_CHARS_MAX = 12_000;
+const SUBMIT = "submit the job";
+
+/** Methods fail as those of `JobStore` do, and with ACCESS_DENIED. */
+export class JobAccess {
+  readonly store: JobStore;
+  readonly #access: Authorizer;
+  readonly #confinement: JobAccessOptions["confinement"];
+
+  constructor({ store, access, confinement }: JobAccessOptions) {
+    this.store = store;
+    this.#access = access;
+    this.#confinement = confinement;
+  }
+
+  /** The nodes remove the directory of an abandoned upload, so the principal must be allowed to do that too. */
+  async beginUpload(principal: Principal, { id, staging }: Pick<JobHeader, "id" | "staging">): Promise<void> {
+    checkStaging(id, staging);
+    await this.#requireStaging(principal, staging);
+    await this.requireUpload(principal, id);
+    await this.store.beginUpload({ id, staging, createdMs: Date.now() });
+  }
+
+  /** Succeeds if there is no such upload. */
+  async requireUpload(principal: Principal, id: string): Promise<void> {
+    const staging = await this.store.stagingOf(id);
+    if (staging !== undefined) await this.#requireStaging(principal, staging);
+  }
+
+  /** `given` has the schema of a job row. Safe to retry. */
+  async submit(principal: Principal, given: JobHeader, s3: string | undefined): Promise<void> {
+    const access = this.#access;
+    checkStaging(given.id, given.staging);
+    const confinement = await this.#confinement?.();
+    const denial = await denialOf(access, principal, given, { confinement, operation: SUBMIT });
+    if (denial !== undefined) throw denial;
+    if (access.issueToken(principal, { ttlMs: 0, permissions: taskPermissions(given) }).length > TOKEN_CHARS_MAX) {
+      const reason = "it reads too many buckets or key ranges; name fewer inputs";
+      throw new AlthingError("REQUEST_TOO_LARGE", `Cannot ${SUBMIT}: ${reason}`);
+    }
+    const network = needsNetwork(given);
+    // job-access/recorded-submitter
+    const submitter = { submitter: principal.user, delegation: toBase64(access.delegate(principal)) };
+    const header = { ...given, ...submitter, network, createdMs: Date.now() };
+    const details = { queue: queueOf(header), network, output: outputOf(header), program: header.programHash };
+    const event = { category: "admin", action: "job.submit", target: header.id, details } as const;
+    await access.audited(principal, event, () => this.store.submit(header, s3));
+  }
+
+  /** Fails with NOT_FOUND. */
+  async view(principal: Principal, id: string): Promise<JobView> {
+    return withoutDelegation(await this.#require(principal, "read", id));
+  }
+
+  /** The readable ones among the newest `limit` jobs. */
+  async list(principal: Principal, limit: number): Promise<readonly JobView[]> {
+    const access = this.#access;
+    await access.whenCurrent(principal, access.allowPart(principal, "queue", {}));
+    if (!access.allowPart(principal, "queue", {}))
+      throw access.denial(principal, "list the jobs", ["read", { type: "queue", name: queueOf({}) }]);
+    const jobs = await this.store.list(limit);
+    return jobs.filter(({ header }) => this.#allows(principal, "read", header)).map(withoutDelegation);
+  }
+
+  async cancel(principal: Principal, id: string): Promise<void> {
+    await this.#require(principal, "cancel", id);
+    const event = { category: "admin", action: "job.cancel", target: id } as const;
+    await this.#access.audited(principal, event, () => this.store.cancel(id));
+  }
+
+  /** Map output is derived from the inputs, so it is only for the job's own tasks, its submitter, and backups. */
+  async requireMapOutput(principal: Principal, id: string): Promise<void> {
+    const access = this.#access;
+    if (access.allow(principal, "backup", CLUSTER)) return;
+    const header = (await this.store.view(id))?.header;
+    const isOwn = header?.submitter === principal.user;
+    if (isOwn && missingOf(access, principal, [stagingPermission(header.staging)]) === undefined) return;
+    throw access.denial(principal, "read a run", "only the tasks of a job may read its map output");
+  }
+
+  async #require(principal: Principal, action: "read" | "cancel", id: string): Promise<JobView> {
+    const view = await this.store.view(id);
+    if (view === undefined) throw unknownJob(id);
+    await this.#access.whenCurrent(principal, this.#allows(principal, action, view.header));
+    if (this.#allows(principal, action, view.header)) return view;
+    const queue = { type: "queue", name: queueOf(view.header) } as const;
+    throw this.#access.denial(principal, `${action} the job ${id}`, [action, queue]);
+  }
+
+  /** job-access/by-queue */
+  #allows(principal: Principal, action: "read" | "cancel", header: JobHeader): boolean {
+    const queue = { type: "queue", name: queueOf(header) } as const;
+    if (this.#access.allow(principal, action, queue)) return true;
+    return header.submitter === principal.user && this.#access.allow(principal, "submit", queue);
+  }
+
+  async #requireStaging(principal: Principal, staging: string): Promise<void> {
+    const missing = () => missingOf(this.#access, principal, [stagingPermission(staging)]);
+    await this.#access.whenCurrent(principal, missing() === undefined);
+    const found = missing();
+    if (found !== undefined) throw this.#access.denial(principal, `use ${staging} for the job's files`, found);
+  }
+}
+
+/** job-rows/safe-paths */
+function checkStaging(id: string, staging: string): void {
+  if (/^[a-z0-9]{1,64}$/.test(id) && isStagingOf(id, staging)) return;
+  const reason =
+    "its id must have 1 to 64 lowercase letters and digits, and its staging directory must be named after it";
+  throw new AlthingError("REQUEST_INVALID", `Cannot ${SUBMIT}: ${reason}`);
+}
+
+function withoutDelegation({ header: { delegation: _, ...header }, ...view }: JobView): JobView {
+  return { ...view, header };
+}

@@ -1,0 +1,147 @@
+/**
+ * What a job needs, derived from its header (ADR 109). Nodes check it when the job is submitted, and while it runs.
+ *
+ * job-access/within-submitter. A job runs only while its submitter may submit to its queue, read its inputs and write
+ *     its output. The token of its tasks is the submitter's, narrowed to these inputs and this output.
+ * job-access/cluster-paths. A job names no path on a node's own disk. Its master is not confined.
+ * job-access/confined-or-admin. A node that cannot confine jobs runs only those of administrators.
+ */
+import type { Authorizer } from "../../access/authorizer.ts";
+import { type Action, ANY, type Permission, type Principal, type Resource } from "../../access/principal.ts";
+import { AlthingError } from "../../base/errors.ts";
+import { defaultLimits } from "../../config/limits.ts";
+import { encodeKey, encodeSpan } from "../../database/database-key.ts";
+import type { Confinement } from "../../host/job-sandbox.ts";
+import { type JobHeader, queueOf } from "../../mapreduce/cluster/job-rows.ts";
+import { fixedPart, type StorageLocation, TABLE } from "../../mapreduce/job-storage.ts";
+import { keyPrefix } from "../../mapreduce/row-output.ts";
+
+/** The permissions of a token are in an HTTP header. Longer lists of prefixes are replaced by their common part. */
+const PREFIX_CHARS_MAX = 2_000;
+
+/** Returns the error with which the principal is denied the job, or undefined. Throws for invalid paths. */
+export async function denialOf(
+  access: Authorizer,
+  principal: Principal,
+  header: JobHeader,
+  { confinement, operation }: { readonly confinement: Confinement | undefined; readonly operation: string },
+): Promise<AlthingError | undefined> {
+  const required = [queuePermission(header), ...dataPermissions(header), ...rowPermissions(header)];
+  const isUnconfined = (): boolean => confinement?.type === "none" && !access.isAdministrator(principal);
+  await access.whenCurrent(principal, missingOf(access, principal, required) === undefined && !isUnconfined());
+  const missing = missingOf(access, principal, required);
+  if (missing !== undefined) return access.denial(principal, operation, missing); // job-access/within-submitter
+  if (confinement?.type !== "none" || !isUnconfined()) return undefined;
+  const cause = `a node cannot confine jobs (${confinement.reason}), so only administrators may submit them`;
+  // job-access/confined-or-admin
+  return access.denial(principal, operation, `${cause}; \`althing status\` names the node`);
+}
+
+export function missingOf(
+  access: Authorizer,
+  principal: Principal,
+  required: readonly Permission[],
+): readonly [Action, Resource] | undefined {
+  for (const { actions, resource } of required) {
+    const action = actions.find((one) => !access.allow(principal, one, resource));
+    if (action !== undefined) return [action, resource];
+  }
+  return undefined;
+}
+
+/** job-access/within-submitter: the restriction of the job's tokens. */
+export function taskPermissions(header: JobHeader): readonly Permission[] {
+  const all = [...new Map(dataPermissions(header).map((one) => [JSON.stringify(one), one])).values()];
+  const prefixOf = ({ resource }: Permission): string => ("prefix" in resource ? resource.prefix : "");
+  if (all.reduce((sum, one) => sum + prefixOf(one).length + 32, 0) <= PREFIX_CHARS_MAX) return all;
+  const groups = Map.groupBy(all, ({ actions, resource }) =>
+    JSON.stringify([actions, resource.type === "bucket" ? [resource.name] : resource]),
+  );
+  return [...groups.values()].flatMap(([first, ...others]): readonly Permission[] => {
+    if (first?.resource.type !== "bucket") return first === undefined ? [] : [first];
+    const prefix = others.map(prefixOf).reduce(commonPrefix, first.resource.prefix);
+    return [{ actions: first.actions, resource: { ...first.resource, prefix } }];
+  });
+}
+
+/** The submitter creates the directory, and the nodes remove it. */
+export const stagingPermission = (staging: string): Permission =>
+  onFiles(["read", "write", "delete", "list"], `${staging}/`);
+
+/** `path`: a key prefix as JSON, or `table:NAME`. */
+export function rowInput(path: string): Resource {
+  if (path.startsWith(TABLE))
+    return { type: "database", name: path.slice(TABLE.length).split(".").at(-3) ?? "althing" };
+  const prefix = keyPrefix(path);
+  return { type: "keyspace", ...encodeSpan("scan", prefix.length === 0 ? {} : { prefix }, defaultLimits.keyBytesMax) };
+}
+
+const locationsOf = ({ inputs, stages }: JobHeader): readonly StorageLocation[] => [
+  ...inputs.flat(2).filter((location) => location !== null),
+  ...stages.flatMap(({ sideFiles }) => Object.values(sideFiles).map(({ type, file }) => ({ type, path: file.path }))),
+];
+
+/** The master lists `s3://` input, so that needs the permission even if the header denies it. */
+export const needsNetwork = (header: JobHeader): boolean =>
+  header.network === true || locationsOf(header).some(({ type }) => type === "s3");
+
+const queuePermission = (header: JobHeader): Permission => ({
+  actions: needsNetwork(header) ? ["submit", "network"] : ["submit"],
+  resource: { type: "queue", name: queueOf(header) },
+});
+
+function dataPermissions(header: JobHeader): readonly Permission[] {
+  const { output, staging } = header;
+  if (output.type !== "cluster") throw notInCluster(output);
+  return [
+    stagingPermission(staging),
+    onFiles(["write", "list"], `${output.path}/`),
+    ...locationsOf(header).flatMap(inputPermissions),
+  ];
+}
+
+function inputPermissions(location: StorageLocation): readonly Permission[] {
+  const { type, path } = location;
+  switch (type) {
+    case "cluster":
+      if (path.includes("*")) return [onFiles(["read", "list"], fixedPart(path))];
+      return [onFiles(path.endsWith("/") || !path.includes("/") ? ["read", "list"] : ["read"], path)];
+    case "keyspace":
+      return [{ actions: ["read"], resource: rowInput(path) }];
+    case "s3":
+      return [];
+    case "local":
+      throw notInCluster(location); // job-access/cluster-paths
+  }
+}
+
+/** The master writes output rows together with its own, so they are not in the token. */
+function rowPermissions({ rows, pointer }: JobHeader): readonly Permission[] {
+  if (rows === null) return [];
+  const { keyBytesMax } = defaultLimits;
+  const range = encodeSpan("write", { prefix: keyPrefix(rows) }, keyBytesMax);
+  const output: Permission = { actions: ["read", "write"], resource: { type: "keyspace", ...range } };
+  if (pointer === undefined) return [output];
+  const key = encodeKey("use the pointer", keyPrefix(pointer), keyBytesMax);
+  return [output, { actions: ["write"], resource: { type: "keyspace", key } }];
+}
+
+function onFiles(actions: readonly Action[], path: string): Permission {
+  const [name = "", ...parts] = path.split("/");
+  // A client that normalizes `..` in a URL would reach another path than the one that was checked.
+  if (name === "" || name === ANY || [name, ...parts].some((part) => part === "." || part === ".."))
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot use ${path.slice(0, 256)} in a job: it is not a path in a bucket`,
+    );
+  return { actions, resource: { type: "bucket", name, prefix: parts.join("/") } };
+}
+
+function commonPrefix(a: string, b: string): string {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return a.slice(0, length).replace(/[\ud800-\udbff]$/, "");
+}
+
+const notInCluster = ({ path }: StorageLocation): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot run the job on the nodes: ${path.slice(0, 256)} is not in the cluster`);

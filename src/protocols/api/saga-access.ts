@@ -1,0 +1,191 @@
+/**
+ * The runs of one namespace, as one principal may use them (ADR 109).
+ *
+ * A permission names `NAMESPACE/SAGA`, `NAMESPACE/*` or `*`. In the default namespace the saga's name alone suffices.
+ * `work` applies to whole namespaces, and includes the other actions there.
+ *
+ * saga-access/by-name. Starting, signaling and reading need the permission on the run's saga. A run that the principal
+ *     may not read is absent from all results.
+ * saga-access/recorded-user. The node, and not the client, supplies the user who has started a run or sent a message.
+ * saga-access/own-namespace. A client writes journal rows only with `work` on their namespace.
+ */
+import type { Authorizer } from "../../access/authorizer.ts";
+import type { ActionOn, Principal } from "../../access/principal.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { Database } from "../../database/database.ts";
+import { enterQueue } from "../../saga/engine/queue-slots.ts";
+import type { InboxMessage, Resumption, RunHeader, RunStore, RunView, Served } from "../../saga/journal.ts";
+import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
+import { journalRows } from "../../saga/journals/journal-rows.ts";
+import { PAYLOAD_CHARS_MAX, unknownRunError } from "../../saga/journals/journal-rules.ts";
+import { readNewestEntries } from "../../saga/journals/run-histories.ts";
+import { checkNamespace, DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
+
+type SagaAction = ActionOn<"saga">;
+
+/** Limits how much of a journal one request reads. A journal can exceed the node's memory. */
+const READ_LIMITS = { rows: 2_000, chars: 8_000_000 };
+const JOURNALS_MAX = 100;
+
+/** Whether the principal may do this with every saga of the namespace. */
+export function allowsNamespace(
+  access: Authorizer,
+  principal: Principal,
+  action: SagaAction,
+  namespace: string,
+): boolean {
+  const all = { type: "saga", name: `${namespace}/*` } as const;
+  return access.allow(principal, "work", all) || access.allow(principal, action, all);
+}
+
+export class SagaAccess {
+  readonly #db: Database;
+  readonly #access: Authorizer;
+  /** Concurrent starts share the notifications of their journal. */
+  readonly #journals = new Map<string, DatabaseJournal>();
+
+  constructor(db: Database, access: Authorizer) {
+    this.#db = db;
+    this.#access = access;
+  }
+
+  /** Fails with REQUEST_INVALID. */
+  runsOf(principal: Principal, namespace: string = DEFAULT_NAMESPACE): PermittedRuns {
+    checkNamespace(namespace);
+    if (this.#journals.size >= JOURNALS_MAX) this.#journals.clear();
+    const journal = this.#journals.get(namespace) ?? new DatabaseJournal(this.#db, undefined, namespace);
+    this.#journals.set(namespace, journal);
+    return new PermittedRuns({ db: this.#db, access: this.#access, journal, principal, namespace });
+  }
+}
+
+interface RunsOptions {
+  readonly db: Database;
+  readonly access: Authorizer;
+  readonly journal: DatabaseJournal;
+  readonly principal: Principal;
+  readonly namespace: string;
+}
+
+/** Methods fail as those of `Journal` do, and with ACCESS_DENIED. */
+export class PermittedRuns implements RunStore {
+  readonly payloadMax: number = PAYLOAD_CHARS_MAX;
+  readonly #options: RunsOptions;
+  readonly #journal: DatabaseJournal;
+
+  constructor(options: RunsOptions) {
+    this.#options = options;
+    this.#journal = options.journal;
+  }
+
+  get readsAll(): boolean {
+    const { access, principal, namespace } = this.#options;
+    return allowsNamespace(access, principal, "read", namespace);
+  }
+
+  /** Resolves with false if another run has the id. */
+  async start(header: RunHeader): Promise<boolean> {
+    const { id, saga, seed, queue } = header;
+    await this.#require("start", saga, `start the saga ${saga}`);
+    if (queue !== undefined) {
+      // As `Queues.enter`. The queued run of another saga must not be added to a second queue.
+      const [known] = await this.#journal.views([id], true);
+      if (known !== undefined) return known.seed === seed;
+      await this.#journal.share((rows) => enterQueue(rows, queue, id));
+    }
+    // saga-access/recorded-user
+    return await this.#journal.create({ ...header, startedBy: this.#options.principal.user });
+  }
+
+  async send(run: string, message: InboxMessage): Promise<void> {
+    await this.#requireSignal(run);
+    await this.#journal.send(run, { ...message, user: this.#options.principal.user }); // saga-access/recorded-user
+    // Signals are application traffic. The journal records their senders.
+    if (message.type !== "signal") this.#record(message.type, run);
+  }
+
+  async resume(run: string, decide?: Resumption): Promise<void> {
+    await this.#requireSignal(run);
+    await this.#journal.resume(run, decide);
+    this.#record("resume", run);
+  }
+
+  async views(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
+    await this.#catchUp();
+    return (await this.#journal.views(runs, isBrief)).map((run) => (this.#isReadable(run) ? run : undefined));
+  }
+
+  /** Scans `limit` runs. `next`: the id of the last one, or null at the end. */
+  async page(
+    from: string | undefined,
+    limit: number,
+  ): Promise<{ readonly runs: readonly RunView[]; readonly next: string | null }> {
+    await this.#catchUp();
+    const { access, principal } = this.#options;
+    const readsSome = (action: SagaAction): boolean => access.allowPart(principal, "saga", { action });
+    if (!readsSome("read") && !readsSome("work")) throw this.#denial("read", "*", "list the runs");
+    const runs = await this.#journal.list({ limit, ...(from === undefined ? {} : { from }) });
+    const next = runs.length < limit ? null : (runs.at(-1)?.id ?? null);
+    return { runs: runs.filter((run) => this.#isReadable(run)), next };
+  }
+
+  async newestEntries(run: string): Promise<{ readonly entries: readonly string[]; readonly isTruncated: boolean }> {
+    const [view] = await this.views([run], true);
+    if (view === undefined) return { entries: [], isTruncated: false };
+    const { db, namespace } = this.#options;
+    return await journalRows(db, namespace).snapshot((snapshot) => readNewestEntries(snapshot, run, READ_LIMITS));
+  }
+
+  /** Fails with REQUEST_TOO_LARGE for a long history. */
+  async entries(run: string): Promise<readonly string[]> {
+    const { entries, isTruncated } = await this.newestEntries(run);
+    if (!isTruncated) return entries;
+    const next = `a client with the permission read on the sagas ${this.#options.namespace}/* can read it`;
+    throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the run ${run}: its history is too long; ${next}`);
+  }
+
+  async deployed(): Promise<readonly Served[]> {
+    return (await this.#journal.deployed()).filter((served) => this.#isReadable(served));
+  }
+
+  #isReadable(run: Served | undefined): boolean {
+    return run !== undefined && this.#allows("read", run.saga); // saga-access/by-name
+  }
+
+  #allows(action: SagaAction, saga: string): boolean {
+    const { access, principal, namespace } = this.#options;
+    const names = namespace === DEFAULT_NAMESPACE ? [saga, `${namespace}/${saga}`] : [`${namespace}/${saga}`];
+    if (names.some((name) => access.allow(principal, action, { type: "saga", name }))) return true;
+    return allowsNamespace(access, principal, action, namespace);
+  }
+
+  async #requireSignal(run: string): Promise<void> {
+    const [view] = await this.#journal.views([run], true);
+    if (view === undefined) throw unknownRunError(run);
+    await this.#require("signal", view.saga, `change the run ${run}`);
+  }
+
+  async #require(action: SagaAction, saga: string, operation: string): Promise<void> {
+    const { access, principal } = this.#options;
+    await access.whenCurrent(principal, this.#allows(action, saga));
+    if (!this.#allows(action, saga)) throw this.#denial(action, saga, operation); // saga-access/by-name
+  }
+
+  /** A permission that another node has just granted must not make a run appear to be missing. */
+  async #catchUp(): Promise<void> {
+    const { access, principal } = this.#options;
+    await access.whenCurrent(principal, this.readsAll);
+  }
+
+  #denial(action: SagaAction, saga: string, operation: string): AlthingError {
+    const { access, principal, namespace } = this.#options;
+    const name = namespace === DEFAULT_NAMESPACE ? saga : `${namespace}/${saga}`;
+    return access.denial(principal, operation, [action, { type: "saga", name }]);
+  }
+
+  #record(verb: string, target: string): void {
+    const { access, principal, namespace } = this.#options;
+    const event = { category: "admin", action: `saga.${verb}`, outcome: "success" } as const;
+    access.record(principal, { ...event, target, details: { namespace } });
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * The saga calls of the JSON API, for `client/sagas/node-journal.ts`. All are POST, because run ids contain slashes.
+ * Leaves  permissions to `saga-access.ts`.
+ */
+import * as v from "valibot";
+import { hexOf } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { Random } from "../../ports/random.ts";
+import { byOperator, toBeUndone } from "../../saga/engine/queue-slots.ts";
+import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
+import { checkName } from "../../saga/saga.ts";
+import { isId } from "../../saga/stored-data.ts";
+import { fields, flag, integer, oneOf, parseRequest, type Schema, text } from "./fields.ts";
+import type { ApiRoute } from "./route.ts";
+import type { PermittedRuns, SagaAccess } from "./saga-access.ts";
+
+const PAGE_RUNS = 100;
+
+const namespace = v.exactOptional(text);
+const id = v.pipe(
+  text,
+  v.check((value) => isId(value), "is not a valid id"),
+);
+const time = v.pipe(v.number("must be a number"), v.finite("must be finite"));
+/** It becomes one line of a journal entry. */
+const payload = v.exactOptional(
+  v.pipe(
+    text,
+    v.maxLength(PAYLOAD_CHARS_MAX, `must have at most ${PAYLOAD_CHARS_MAX} characters`),
+    v.check((json) => !json.includes("\n") && json.isWellFormed() && isJson(json), "must be one line of JSON"),
+  ),
+);
+
+const startFields = fields({
+  ...{ namespace, id: text, saga: text, version: integer(0), input: payload, createdMs: time },
+  seed: v.pipe(text, v.regex(/^[0-9a-f]{1,64}$/, "must be hexadecimal")),
+  queue: v.exactOptional(text),
+});
+const sendFields = fields({
+  ...{ namespace, run: id, id, data: payload, sentMs: time },
+  type: oneOf(["signal", "cancel", "skip", "pause", "retry"]),
+  name: v.pipe(text, v.maxLength(100_000, "is too long")),
+});
+const resumeFields = fields({ namespace, run: id, reason: oneOf(["operator", "cancel"]) });
+const viewsFields = fields({
+  ...{ namespace, isBrief: flag },
+  runs: v.pipe(v.array(text, "must be a list"), v.maxLength(PAGE_RUNS, `must have at most ${PAGE_RUNS} ids`)),
+});
+const runFields = fields({ namespace, run: text });
+const listFields = fields({ namespace, from: v.exactOptional(text) });
+const plainFields = fields({ namespace });
+
+export function sagaRoutes(sagas: SagaAccess, random: Pick<Random, "bytes">): readonly ApiRoute[] {
+  const route = <T extends { readonly namespace?: string }>(
+    name: string,
+    schema: Schema<T>,
+    handle: (runs: PermittedRuns, request: T) => Promise<object>,
+  ): ApiRoute => ({
+    method: "POST",
+    path: `sagas/${name}`,
+    rule: "handler",
+    carriesData: name === "start" || name === "send",
+    handle: async ({ principal, input }) => {
+      const request = parseRequest(schema, input, `use sagas/${name}`);
+      return await handle(sagas.runsOf(principal, request.namespace), request);
+    },
+  });
+  return [
+    route("start", startFields, async (runs, { namespace: _, input, ...header }) => {
+      // The id of a child run contains a slash, so a client cannot create one in advance.
+      checkName("start a run", header.id, "its id");
+      checkName("start a run", header.saga, "the name of its saga");
+      if (header.queue !== undefined) checkName("start a run", header.queue, "the name of its queue");
+      return { isNew: await runs.start({ ...header, input }) };
+    }),
+    route("send", sendFields, async (runs, { namespace: _, run, data, ...message }) => {
+      await runs.send(run, { ...message, data });
+      return {};
+    }),
+    route("resume", resumeFields, async (runs, { run, reason }) => {
+      await runs.resume(run, reason === "cancel" ? toBeUndone(run) : byOperator(run, hexOf(random.bytes(12))));
+      return {};
+    }),
+    route("views", viewsFields, async (runs, { runs: ids, isBrief }) => {
+      if (!isBrief && ids.length > 1)
+        throw new AlthingError("REQUEST_TOO_LARGE", "Cannot read the runs: request one complete run at a time");
+      return { runs: (await runs.views(ids, isBrief)).map((run) => run ?? null) };
+    }),
+    route("entries", runFields, async (runs, { run }) => ({ entries: await runs.entries(run) })),
+    route("list", listFields, (runs, { from }) => runs.page(from, PAGE_RUNS)),
+    route("deployed", plainFields, async (runs) => ({ served: await runs.deployed() })),
+    route("access", plainFields, (runs) => Promise.resolve({ readsAll: runs.readsAll })),
+  ];
+}
+
+function isJson(json: string): boolean {
+  try {
+    JSON.parse(json);
+    return true;
+  } catch {
+    return false;
+  }
+}

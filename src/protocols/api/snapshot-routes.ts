@@ -1,0 +1,110 @@
+/**
+ * The calls with which jobs read rows: held snapshots (`database/held-snapshot.ts`), and the tablets of an input.
+ *
+ * held-snapshot/owned. A hold delays garbage collection in the whole cluster. So it needs the permission to read the
+ *     input that it is for, it records its user, and only that user or an administrator can renew or end it.
+ */
+import * as v from "valibot";
+import type { Authorizer } from "../../access/authorizer.ts";
+import type { Principal } from "../../access/principal.ts";
+import { toBase64 } from "../../base/base64.ts";
+import { AlthingError } from "../../base/errors.ts";
+import { timestamp } from "../../base/timestamp.ts";
+import type { Database } from "../../database/database.ts";
+import { holdRows, newSnapshot } from "../../database/held-snapshot.ts";
+import { partsIn, SQL_ROWS } from "../../database/reserved-rows.ts";
+import { containsRange, intersectRanges } from "../../keyspace/key-range.ts";
+import type { KeyspaceSource } from "./api.ts";
+import { boundary, fields, integer, parseRequest, text } from "./fields.ts";
+import { rowInput } from "./job-permissions.ts";
+import type { ApiRoute } from "./route.ts";
+import type { TableAccess } from "./table-access.ts";
+
+export interface SnapshotSource {
+  readonly keyspace: KeyspaceSource;
+  readonly db: Database;
+  readonly access: Authorizer;
+  readonly tables: TableAccess;
+  /** The holds of one user. Garbage collection reads all holds before each round. */
+  readonly holdsMax?: number;
+}
+
+const HOLDS_MAX = 200;
+
+const id = v.pipe(text, v.regex(/^[\w-]{1,64}$/, "is not a valid id"));
+const holdFields = fields({ id, input: text, at: v.exactOptional(integer(0)) });
+const heartbeatFields = fields({ id, beat: integer(0) });
+const releaseFields = fields({ id });
+const partsFields = fields({ from: boundary, to: boundary, at: integer(0) });
+
+export function snapshotRoutes({
+  keyspace,
+  db,
+  access,
+  tables,
+  holdsMax = HOLDS_MAX,
+}: SnapshotSource): readonly ApiRoute[] {
+  const rows = holdRows(db);
+  /** held-snapshot/owned. Returns the timestamp, or undefined if there is no such hold. */
+  const requireOwn = async (principal: Principal, hold: string): Promise<number | undefined> => {
+    const data = (await rows.get(hold))?.data;
+    if (data === undefined || data.user === principal.user || access.isAdministrator(principal)) return data?.at;
+    throw access.denial(principal, "use the held snapshot", "it belongs to another user");
+  };
+  const route = (name: string, handle: ApiRoute["handle"]): ApiRoute => ({
+    ...{ method: "POST", path: `snapshots/${name}`, rule: "handler", handle },
+  });
+  return [
+    route("hold", async ({ principal, input: request }) => {
+      const operation = "hold a snapshot";
+      const { id: hold, input, at: given } = parseRequest(holdFields, request, operation);
+      const resource = rowInput(input);
+      await access.whenCurrent(principal, access.allow(principal, "read", resource));
+      access.require(principal, "read", resource, operation);
+      const known = await requireOwn(principal, hold);
+      if (known !== undefined) return { at: known }; // a retry
+      const { user } = principal;
+      if ((await rows.scan()).sessions.filter(({ data }) => data.user === user).length >= holdsMax) {
+        const reason = `${user} already has ${holdsMax} of them; retry when other jobs have ended`;
+        throw new AlthingError("GROUP_OVERLOADED", `Cannot ${operation}: ${reason}`);
+      }
+      const at = given === undefined ? await newSnapshot(keyspace.service) : timestamp(given);
+      await rows.create(hold, { at, user });
+      access.record(principal, {
+        category: "admin",
+        action: "snapshot.hold",
+        outcome: "success",
+        target: hold,
+        details: { at },
+      });
+      return { at };
+    }),
+    route("heartbeat", async ({ principal, input }) => {
+      const { id: hold, beat } = parseRequest(heartbeatFields, input, "renew the held snapshot");
+      await requireOwn(principal, hold);
+      await rows.heartbeat(hold, beat);
+      return {};
+    }),
+    route("release", async ({ principal, input }) => {
+      const { id: hold } = parseRequest(releaseFields, input, "release the held snapshot");
+      if ((await requireOwn(principal, hold)) !== undefined) await rows.end(hold);
+      return {};
+    }),
+    // Tablet boundaries are keys, so the response has only those within rows that the principal may read.
+    route("parts", async ({ principal, input }) => {
+      const operation = "split the input";
+      const { at, ...range } = parseRequest(partsFields, input, operation);
+      const isTable = containsRange(SQL_ROWS, range);
+      if (isTable) await tables.require(principal, range, timestamp(at));
+      else access.require(principal, "read", { type: "keyspace", ...range }, operation);
+      const readable = isTable ? [range] : partsIn("application", range);
+      const parts = (await keyspace.admin.tablets()).flatMap((tablet) => {
+        const inside = readable.flatMap((part) => intersectRanges(part, tablet.range) ?? []);
+        const [from, to] = [inside[0]?.from, inside.at(-1)?.to];
+        if (from === undefined || to === undefined) return [];
+        return { from: toBase64(from), to: toBase64(to), bytes: tablet.leading?.sizeBytes ?? 0 };
+      });
+      return { parts };
+    }),
+  ];
+}

@@ -1,0 +1,293 @@
+/**
+ * No permission can be widened through a job, a saga or a held snapshot, and the audit log records the attempts.
+ * `test/e2e/jobs/job-confinement.test.ts` runs hostile jobs.
+ */
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { fromUtf8 } from "../base/bytes.ts";
+import { runInProcess } from "../cli/testing/run-in-process.ts";
+import { connect } from "../client.ts";
+import { internalDatabase } from "../database/database.ts";
+import type { Key } from "../database/database-key.ts";
+import { textValues } from "../database/value-codec.ts";
+import type { Confinement } from "../host/job-sandbox.ts";
+import { JobClient } from "../jobs/cluster/job-client.ts";
+import { KeyspaceStorage } from "../jobs/keyspace-storage.ts";
+import type { JobHeader } from "../mapreduce/cluster/job-rows.ts";
+import type { StorageLocation, StoredFile } from "../mapreduce/job-storage.ts";
+import { taskPermissions } from "../protocols/api/job-permissions.ts";
+import { type EngineOptions, openEngine, saga } from "../saga.ts";
+import { type Account, PASSWORD, SecuredNode } from "./testing/secured-node.ts";
+
+const DENIED = { code: "ACCESS_DENIED" };
+const CONFINED: Confinement = { type: "bubblewrap", command: [] };
+let confinement: Confinement = CONFINED;
+let node: SecuredNode;
+let anna: Account;
+
+beforeAll(async () => {
+  node = await SecuredNode.open({ jobConfinement: () => Promise.resolve(confinement) });
+  const data = ["all bucket:aaa", 'all keyspace:["a"]*', "read database:shop"];
+  anna = await node.addUser("anna", "submit queue:default", ...data);
+});
+afterAll(() => node.close());
+
+async function clientOf({ token }: Account) {
+  const client = await connect(node.endpoint, { token });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+const rowsOf = async (account: Account) =>
+  internalDatabase((await clientOf(account)).db).withValues(textValues, "reserved");
+const jobsOf = ({ token }: Account): JobClient => new JobClient({ urls: [node.endpoint], credentials: { token } });
+
+describe("jobs", () => {
+  let count = 0;
+  const stage = {
+    ...{ name: "job", inputs: [], hasReduce: false, isSorted: false, partitions: undefined, output: undefined },
+    ...{ suffix: "", outputs: {}, badRecordsMax: 0, sideFiles: {} },
+  };
+  const reading = (type: StorageLocation["type"], ...paths: readonly string[]): Partial<JobHeader> => ({
+    inputs: [[paths.map((path) => ({ type, path }))]],
+  });
+  const headerOf = (more: Partial<JobHeader>, id = `job${count++}`): JobHeader => ({
+    ...{ id, name: "job", createdMs: 0, stages: [stage], inputs: [], rows: null, programHash: "", params: {} },
+    ...{ output: { type: "cluster", path: "aaa/out" }, staging: `aaa/.althing-job-${id}`, partitions: null },
+    ...{ memoryMb: 64, maxAttempts: 1, taskTimeoutMs: 1_000, priority: 1, compress: false, ...more },
+  });
+  const submit = async (account: Account, more: Partial<JobHeader> = {}): Promise<string> => {
+    const header = headerOf(more);
+    await jobsOf(account).beginUpload(header);
+    await jobsOf(account).submit(header, undefined);
+    return header.id;
+  };
+  const side = (type: StorageLocation["type"], path: string): Partial<JobHeader> => ({
+    stages: [{ ...stage, sideFiles: { one: { type, file: { path, size: 1, version: "" } } } }],
+  });
+
+  test.each<readonly [string, Partial<JobHeader>]>([
+    ["another bucket", reading("cluster", "aaa/in/", "bbb/in/")],
+    ["a pattern there", reading("cluster", "bbb/*.txt")],
+    ["a side file there", side("cluster", "bbb/secret")],
+    ["other rows", reading("keyspace", '["b"]')],
+    ["all rows", reading("keyspace", "")],
+    ["a table of another database", reading("keyspace", "table:secrets")],
+    ["output in another bucket", { output: { type: "cluster", path: "bbb/out" } }],
+    ["output in other rows", { rows: '["b"]' }],
+    ["a pointer in other rows", { rows: '["a","out"]', pointer: '["b"]' }],
+    ["another queue", { queue: "nightly" }],
+    ["the network", { network: true }],
+    ["s3:// without declaring the network", { ...reading("s3", "s3://x/y"), network: false }],
+  ])("job-access/within-submitter rejects %s", async (_, more) => {
+    await expect(submit(anna, more)).rejects.toMatchObject(DENIED);
+  });
+
+  test.each<readonly [string, Partial<JobHeader>]>([
+    ["a local input", reading("local", "/etc/passwd")],
+    ["a local side file", side("local", "/etc/passwd")],
+    ["a local output", { output: { type: "local", path: "/tmp/out" } }],
+    ["a path that leaves its bucket", reading("cluster", "aaa/../bbb/in")],
+    ["a staging directory of another name", { staging: "aaa/data" }],
+  ])("job-access/cluster-paths rejects %s, also for an administrator", async (_, more) => {
+    await expect(submit(node.root, more)).rejects.toMatchObject({ code: "REQUEST_INVALID" });
+  });
+
+  test("job-access/recorded-submitter and job-access/by-queue a job belongs to the user whom the node has seen", async () => {
+    const { access } = node.server.node;
+    const forged = { submitter: "(node)", delegation: "AAAA", ...reading("keyspace", "table:shop.public.orders") };
+    const id = await submit(anna, forged);
+    const { header } = await jobsOf(anna).view(id);
+    expect([header.submitter, header.delegation]).toEqual(["anna", undefined]);
+    const stored = JSON.parse((await (await rowsOf(node.root)).get(["althing job", "job", id])) ?? "") as JobHeader;
+    expect(access.resume(Buffer.from(stored.delegation ?? "", "base64")).user).toBe("anna");
+    const bert = await node.addUser("bert", "submit queue:default", "all bucket:aaa");
+    for (const call of ["view", "lines", "cancel"] as const)
+      await expect(jobsOf(bert)[call](id)).rejects.toMatchObject(DENIED);
+    expect([await jobsOf(bert).list(100), (await jobsOf(anna).list(100)).length]).toEqual([[], 1]);
+    const mapOutput = (account: Account) => node.fetch(account, `runs/1/${id}?ranges=a/b/0/1`);
+    expect([(await mapOutput(bert)).status, (await mapOutput(anna)).status], "run-copy/own-job").toEqual([403, 404]);
+    await expect(jobsOf(bert).beginUpload({ id: "x", staging: "bbb/.althing-job-x" })).rejects.toMatchObject(DENIED);
+    await jobsOf(await node.addUser("operator", "cancel queue:default")).cancel(id);
+  });
+
+  test("a token for thousands of inputs is short, and covers only their common prefix", () => {
+    const paths = Array.from({ length: 3_000 }, (_, i) => `aaa/logs/${i}-é.gz`);
+    const permissions = taskPermissions(headerOf(reading("cluster", ...paths)));
+    expect(permissions.slice(2)).toEqual([
+      { actions: ["read"], resource: { type: "bucket", name: "aaa", prefix: "logs/" } },
+    ]);
+  });
+
+  test("job-access/confined-or-admin without confinement only administrators submit", async () => {
+    confinement = { type: "none", reason: "bubblewrap is not installed" };
+    onTestFinished(() => void (confinement = CONFINED));
+    await expect(submit(anna)).rejects.toThrow("(bubblewrap is not installed), so only administrators");
+    await submit(node.root);
+  });
+
+  test.each<readonly [Key]>([
+    [["althing job", "open", "x"]],
+    [["althing history", "x"]],
+    [["althing saga", "run", "x"]],
+    [["althing saga shop", "run", "x"]],
+    [["althing receipt", "b", "x"]],
+    [["althing other"]],
+  ])("system-rows/nodes-only a client cannot use %j", async (key) => {
+    const rows = await rowsOf(anna);
+    await rows.put(["althing receipt", "a", "x"], "writing");
+    await expect(rows.put(key, "{}")).rejects.toMatchObject(DENIED);
+    await expect(rows.get(key)).rejects.toMatchObject(DENIED);
+  });
+});
+
+describe("rows as input", () => {
+  const storageOf = ({ token }: Account): KeyspaceStorage => {
+    const storage = new KeyspaceStorage([node.endpoint], { token });
+    onTestFinished(() => storage.close());
+    return storage;
+  };
+  const read = async (storage: KeyspaceStorage, files: readonly StoredFile[]): Promise<string> => {
+    let text = "";
+    for (const file of files) for await (const page of storage.read(file, 0)) text += fromUtf8(page);
+    return text;
+  };
+
+  test("table-access/by-database only tables of the user's databases can be scanned", async () => {
+    await node.addUser("owner", "admin");
+    const first = await node.connectSql("owner");
+    await first.query("create database shop");
+    await first.query("create table secrets as select 'secret' as s");
+    await (await node.connectSql("owner", "shop")).query("create table orders as select 'é' as s");
+    const [own, all] = [storageOf(anna), storageOf(node.root)];
+    const orders = await own.list("table:shop.public.orders");
+    expect(await read(own, orders)).toBe('{"s":"é"}\n');
+    await expect(own.list("table:secrets")).rejects.toMatchObject(DENIED);
+    const secrets = await all.list("table:secrets");
+    await expect(read(own, secrets), "its catalog").rejects.toMatchObject(DENIED);
+    const disguised = secrets.map((file) => ({ ...file, path: "table:shop.public.orders" }));
+    await expect(read(own, disguised), "its rows").rejects.toMatchObject(DENIED);
+  });
+
+  test("held-snapshot/owned a hold needs the permission to read, and belongs to its user", async () => {
+    await (await clientOf(anna)).db.put(["a", 1], "x");
+    const own = storageOf(anna);
+    expect(await read(own, await own.list('["a"]'))).toBe('{"key":["a",1],"value":"x"}\n');
+    await expect(own.list('["b"]')).rejects.toMatchObject(DENIED);
+    const carl = await node.addUser("carl", 'read keyspace:["a"]*');
+    const hold = { id: "one", input: '["a"]' };
+    const statusOf = async (account: Account, name: string, body: object) =>
+      (await node.post(account, `snapshots/${name}`, body)).status;
+    expect(await statusOf(anna, "hold", hold)).toBe(200);
+    const calls = [
+      ["hold", hold],
+      ["heartbeat", { id: "one", beat: 1 }],
+      ["release", { id: "one" }],
+    ] as const;
+    for (const [name, body] of calls)
+      expect([await statusOf(carl, name, body), await statusOf(anna, name, body)]).toEqual([403, 200]);
+  });
+});
+
+describe("sagas", () => {
+  const refund = saga("refund", async (ctx, amount: number) => ({ amount, ...(await ctx.approve("check")) }));
+  const audit = saga("audit", async (ctx) => await ctx.signal("never"));
+  const engineOf = async (account: Account, options: EngineOptions) => {
+    const engine = await openEngine(await clientOf(account), { shutdownTimeoutMs: 0, ...options });
+    onTestFinished(() => engine.close());
+    return engine;
+  };
+
+  test("saga-access/by-name and saga-access/recorded-user the node checks and records starts and approvals", async () => {
+    const namespace = "shop";
+    const worker = await engineOf(await node.addUser("worker", "work saga:shop/*"), {
+      ...{ namespace, sagas: [refund, audit] },
+      queues: { refunds: { concurrency: 1 } },
+    });
+    const hidden = await worker.start(audit, undefined, { id: "hidden" });
+    const clerk = await engineOf(await node.addUser("clerk", "start,read saga:shop/refund"), { namespace });
+    const boss = await engineOf(await node.addUser("boss", "signal,read saga:shop/refund"), { namespace });
+    const run = await clerk.start(refund, 5, { id: "é", queue: "refunds" });
+    await expect(clerk.start(audit, undefined)).rejects.toMatchObject(DENIED);
+    await expect(boss.start(refund, 1)).rejects.toMatchObject(DENIED);
+    await expect(run.approve("check")).rejects.toMatchObject(DENIED);
+    await expect(boss.run(hidden.id).cancel()).rejects.toMatchObject(DENIED);
+    await expect(boss.run(hidden.id).status()).rejects.toMatchObject({ code: "NOT_FOUND" });
+    expect([await boss.run(hidden.id).entries(), await boss.list()]).toMatchObject([
+      [],
+      [{ id: "é", startedBy: "clerk" }],
+    ]);
+    await expect.poll(async () => (await run.status()).status, { timeout: 30_000 }).toBe("running");
+    await boss.run("é").pause();
+    await expect.poll(async () => (await run.status()).status, { timeout: 30_000 }).toBe("paused");
+    await boss.run("é").resume();
+    await boss.run("é").approve("check", { by: "the director" });
+    expect(await run.result()).toMatchObject({ amount: 5, ok: true, user: "boss", by: "the director" });
+    expect(await run.timeline()).toMatchObject([{ path: "check", user: "boss" }]);
+  }, 90_000);
+
+  test("saga-access/own-namespace a worker reaches only its namespace, where ids are its own", async () => {
+    const account = await node.addUser("tenant", "work saga:other/*");
+    for (const namespace of ["shop", "default", "othe", "other2"])
+      await expect(engineOf(account, { namespace, sagas: [refund] })).rejects.toMatchObject(DENIED);
+    const echo = saga("refund", async (ctx, text: string) => await ctx.step("echo", () => text));
+    const engine = await engineOf(account, { namespace: "other", sagas: [echo] });
+    expect(await (await engine.start(echo, "ü", { id: "é" })).result()).toBe("ü");
+    expect((await engine.list()).map(({ id }) => id)).toEqual(["é"]);
+    const rows = await rowsOf(account);
+    const escape = rows.transaction((tx) => {
+      tx.put(["althing saga other", "x"], "");
+      tx.put(["althing saga shop", "x"], "");
+    });
+    await expect(escape).rejects.toMatchObject(DENIED);
+    const scan = rows.scan({ from: ["althing saga other"], to: ["althing saga z"] });
+    await expect(scan[Symbol.asyncIterator]().next()).rejects.toMatchObject(DENIED);
+    await expect(node.addUser("one", "work saga:refund")).rejects.toThrow("all sagas of a namespace");
+  });
+});
+
+describe("the audit log", () => {
+  const cli = ({ token }: Account, ...args: readonly string[]) => {
+    vi.stubEnv("ALTHING_TOKEN", token);
+    return runInProcess([...args, "--endpoints", node.endpoint]).finally(() => vi.unstubAllEnvs());
+  };
+
+  test("failed logins of all protocols share one limit, and are listed without secrets", async () => {
+    const dora = await node.addUser("dora", "connect database:althing", "audit cluster");
+    const anonymous = { name: "", token: "" };
+    const attempts = [
+      (password: string) => node.connectSql("dora", "althing", password).then(() => "ok", String),
+      async (password: string) =>
+        JSON.stringify(await node.post(anonymous, "/v3/auth/authenticate", { name: "dora", password })),
+      async (password: string) => JSON.stringify(await node.post(anonymous, "login", { name: "dora", password })),
+    ];
+    let failures = 0;
+    while (!(await attempts[failures % 3]?.("canary"))?.includes("too many logins"))
+      expect(++failures).toBeLessThan(30);
+    expect(failures).toBeGreaterThanOrEqual(10);
+    const { stdout, code } = await cli(dora, "audit", "list", "--limit", "1000", "--json");
+    expect(code, "a token is not affected").toBe(0);
+    for (const secret of ["canary", PASSWORD, dora.token]) expect(stdout).not.toContain(secret);
+    const records = stdout
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line) as unknown);
+    for (const record of [
+      ...["postgresql", "etcd", "http"].map((name) => ({
+        action: `${name}.login`,
+        target: "dora",
+        outcome: "failure",
+      })),
+      { category: "login", target: "dora", outcome: "denied", address: "127.0.0.1", node: 1 },
+      { action: "user.create", user: "(node)", target: "dora", chain: "changes" },
+    ])
+      expect(records).toContainEqual(expect.objectContaining(record));
+    expect((await cli(dora, "audit", "list", "--user", "dora", "--since", "1h")).stdout).toMatch(
+      /postgresql\.login +dora +failure/,
+    );
+    expect(await cli(dora, "audit", "verify")).toMatchObject({ code: 0 });
+    expect(await cli(dora, "audit", "verify", "--expect", "a".repeat(64))).toMatchObject({ code: 3 });
+    expect(await cli(anna, "audit", "list")).toMatchObject({ code: 6 });
+    const metrics = await (await node.fetch(node.root, "/metrics")).text();
+    expect(metrics).toMatch(/^althing_logins_throttled_total [1-9]/m);
+  });
+});
