@@ -75,7 +75,19 @@ export function undocumentedMetrics(text: string, catalogue: ReadonlyMap<string,
 }
 
 /** Flags of every command, which the head of the page explains. */
-const common: ReadonlySet<string> = new Set(["--json", "--quiet", "--endpoints", "--timeout", "--help", "--version"]);
+const common: ReadonlySet<string> = new Set([
+  "--json",
+  "--quiet",
+  "--endpoints",
+  "--profile",
+  "--ca-file",
+  "--cert-file",
+  "--key-file",
+  "--token-file",
+  "--timeout",
+  "--help",
+  "--version",
+]);
 
 /**
  * The page of commands against the program. A command has a section of its own, or stands in the table of its group; its
