@@ -77,17 +77,17 @@ export interface Client extends AsyncDisposable {
 /** `signal` and `timeoutMs` apply to the `connect` call only. */
 export interface ConnectOptions extends WaitOptions {
   /**
-   * The path of a profile with endpoints, a CA and credentials, as `althing init` writes it. Default: `ALTHING_PROFILE`,
-   * else the directory of the nearest `althing dev`, for that cluster's endpoints.
+   * The path of a profile with endpoints, a CA and credentials, as `althing init` writes it. Default:
+   * `ALTHING_PROFILE`, else the directory of the nearest `althing dev`, for that cluster's endpoints.
    */
   readonly profile?: string;
-  /** The CA certificates that verify the nodes, in PEM. Default: `ALTHING_CA_FILE`, the profile, or those of Node.js. */
+  /** The CAs that verify the nodes, in PEM. Default: `ALTHING_CA_FILE`, the profile, or those of Node.js. */
   readonly ca?: string;
   /** A client certificate in PEM, whose common name is the user. Default: `ALTHING_CERT_FILE`, or the profile. */
   readonly cert?: string;
   /** The private key of `cert`, in PEM. Default: `ALTHING_KEY_FILE`, or the profile. */
   readonly key?: string;
-  /** A token, also for `sql` unless that has a login. Default: `ALTHING_TOKEN`, `ALTHING_TOKEN_FILE`, or the profile. */
+  /** Also for `sql`, unless that has a login. Default: `ALTHING_TOKEN`, `ALTHING_TOKEN_FILE`, or the profile. */
   readonly token?: string;
   /** Signs the requests of `db` and `files`. `althing key create` creates one. */
   readonly accessKey?: AccessKey;

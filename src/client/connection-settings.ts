@@ -5,8 +5,8 @@
  *
  * credentials/only-to-their-cluster. The files of an `althing dev` that was found by searching are used only for that
  *     cluster's own endpoints.
- * credentials/tls-unless-declined. An endpoint without a scheme gets TLS if a CA or a certificate is configured, or if a
- *     token would otherwise cross a network in plaintext. Only an explicit `http://` declines it.
+ * credentials/tls-unless-declined. An endpoint without a scheme gets TLS if a CA or a certificate is configured, or if
+ *     a token would otherwise cross a network in plaintext. Only an explicit `http://` declines it.
  */
 import { AlthingError } from "../base/errors.ts";
 import { fileError, readPrivateFile, readPublicFile } from "../host/private-file.ts";

@@ -39,8 +39,8 @@ export interface ReplicateOptions<Result, Query, QueryResult> {
   /** Connections from nodes with a different cluster name are rejected. Default `althing`. */
   readonly cluster?: string;
   /**
-   * A directory with `ca.crt`, `tls.crt` and `tls.key`, as `althing init` writes it. An address beyond loopback requires
-   * it. Default: nodes authenticate each other with the local CA of this user.
+   * A directory with `ca.crt`, `tls.crt` and `tls.key`, as `althing init` writes it. An address beyond loopback
+   * requires it. Default: nodes authenticate each other with the local CA of this user.
    */
   readonly certsDir?: string;
   readonly limits?: Partial<Limits>;

@@ -47,7 +47,7 @@ export interface Listener {
 }
 
 export interface ListenOptions {
-  /** This end authenticates as that node, and the connections are encrypted. Default: it is anonymous, and they are not. */
+  /** This end authenticates as that node, and connections are encrypted. Default: anonymous and unencrypted. */
   readonly as?: NodeIdentity;
   /** Called when a connection is rejected because of a certificate. */
   readonly onRejected?: (why: string) => void;

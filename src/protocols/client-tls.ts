@@ -28,8 +28,8 @@ const byAlpn: Readonly<Record<string, ClientProtocol>> = {
 };
 
 /**
- * Runs the handshake on a socket whose first bytes were pushed back, and closes it if that fails. `afterSslRequest`: the
- * client has asked for TLS in PostgreSQL's protocol.
+ * Runs the handshake on a socket whose first bytes were pushed back, and closes it if that fails. `afterSslRequest`:
+ * the client has asked for TLS in PostgreSQL's protocol.
  */
 export function acceptTls(
   socket: Socket,

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
-import { type CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
+import { type CertificateFiles, type CertificateReport, NodeCertificates } from "../host/tls/node-certificates.ts";
 import type { NodeIdentity } from "../ports/network.ts";
 import type { Observer } from "../ports/observer.ts";
 import { isLoopback, parseAddress } from "../protocols/address.ts";
@@ -40,8 +40,7 @@ export function openCertificates(
   return new NodeCertificates(node, { certsDir, publicCertFile, publicKeyFile, clientCaFile, observer });
 }
 
-export function certificateMetrics(certificates: NodeCertificates): readonly SampledMetric[] {
-  const { certificates: inUse, reloadError } = certificates.report();
+export function certificateMetrics({ certificates: inUse, reloadError }: CertificateReport): readonly SampledMetric[] {
   return [
     {
       name: "althing_certificate_expiry_timestamp_seconds",

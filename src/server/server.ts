@@ -239,7 +239,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   );
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
-  metrics.addSource(() => certificateMetrics(certificates));
+  metrics.addSource(() => certificateMetrics(certificates.report()));
   metrics.addSource(() => taskMetrics(node.tasks.list()));
   metrics.addSource(() => auditMetrics(node.audit.counts));
   if (data !== undefined) {

@@ -1,4 +1,5 @@
 /** What `docs/` says of limits, metrics, commands and invariants is what the code has. Each check is seen to fail. */
+
 import { Command } from "commander";
 import { describe, expect, it } from "vitest";
 import {
@@ -12,6 +13,7 @@ import { createProgram } from "../../src/cli/program.ts";
 import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
+import { certificateMetrics } from "../../src/server/certificates.ts";
 import {
   auditMetrics,
   catalogLeaseMetrics,
@@ -71,6 +73,7 @@ describe("undocumentedMetrics()", () => {
       proofs: { lease: 0, call: 0, round: 0 },
     }),
     ...taskMetrics([]),
+    ...certificateMetrics({ certificates: [], reloadError: undefined }),
     ...auditMetrics({ events: new Map(), dropped: 0, throttledLogins: 0 }),
     ...sqlMetrics(MemoryPool.unlimited(), { synchronous: 0, suspended: 0, fromTemplate: 0 }),
     ...catalogLeaseMetrics({ acquired: 0, returned: 0, lost: 0, expired: 0 }),

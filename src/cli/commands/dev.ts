@@ -122,7 +122,7 @@ export async function runDev(
   }
 }
 
-/** Copies the certificate of the local CA into the directory, for clients. This also creates the CA before the nodes do. */
+/** Copies the local CA's certificate into the directory, for clients. Creates the CA if there is none. */
 function publishAuthority(directory: string): void {
   const file = path.join(directory, CA_FILE);
   const pem = readLocalAuthority().certificate.toString();

@@ -1,4 +1,4 @@
-/** The problems with a node's certificates. `althing status` and the console use it, so it must not depend on Node.js. */
+/** The problems with a node's certificates. The console uses it too, so it must not depend on Node.js. */
 import type { Advice } from "./diagnose-cluster.ts";
 
 /** The field `tls` of a node's report. */

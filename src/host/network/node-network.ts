@@ -1,4 +1,4 @@
-/** The Network port over TCP, with TLS between nodes (`peer-tls.ts`). Writes are batched, so Nagle's algorithm is off. */
+/** The Network port over TCP, with TLS between nodes. Writes are batched, so Nagle's algorithm is off. */
 
 import { connect, createServer, type Server, type Socket } from "node:net";
 import type { SecureContext } from "node:tls";

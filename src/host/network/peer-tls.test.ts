@@ -1,4 +1,4 @@
-/** Hostile peers on real sockets. `group/peers/handshake.test.ts` has the node with a valid certificate for another id. */
+/** Hostile peers on real sockets. `group/peers/handshake.test.ts` has the valid certificate with another id. */
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import tls, { type ConnectionOptions } from "node:tls";

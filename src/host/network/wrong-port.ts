@@ -1,5 +1,5 @@
 /**
- * The response to an HTTP or gRPC client that connects to the peer port by mistake, or without TLS where it is required.
+ * The response to an HTTP or gRPC client that connects to the peer port by mistake, or without the required TLS.
  * `althing`, `curl` and the newer Go clients show the message.
  * Source  RFC 9113, sections 3.4 (preface), 6.5 (SETTINGS), 6.8 (GOAWAY with debug data).
  */

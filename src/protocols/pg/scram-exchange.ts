@@ -8,8 +8,8 @@
  *     client   c=biws,r=abcXYZ,p=<proof>
  *     server   v=<signature>                          proves that it knows the password too
  *
- * scram/channel-bound. With SCRAM-SHA-256-PLUS the proof covers the hash of the certificate that the client has seen, so
- *     it is useless to an attacker who terminates TLS with another one. A client that supports binding and was not
+ * scram/channel-bound. With SCRAM-SHA-256-PLUS the proof covers the hash of the certificate that the client has seen,
+ *     so it is useless to an attacker who terminates TLS with another one. A client that supports binding and was not
  *     offered it says so (`y`), which reveals an attacker who has removed the offer.
  */
 
