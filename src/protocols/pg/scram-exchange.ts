@@ -94,7 +94,8 @@ export class ScramExchange {
     if (match === null) throw malformed();
     const [, withoutProof = "", binding = "", nonce = "", proof = ""] = match;
     if (nonce !== this.#nonce) throw malformed();
-    if (binding !== this.#binding) throw new SqlError("08P01", "SCRAM channel binding check failed"); // scram/channel-bound
+    // scram/channel-bound
+    if (binding !== this.#binding) throw new SqlError("08P01", "SCRAM channel binding check failed");
     const message = utf8(`${this.#clientFirst},${this.#serverFirst},${withoutProof}`);
     const verifier = this.#verifier;
     const { storedKey } = verifier;
