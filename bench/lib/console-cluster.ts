@@ -44,7 +44,8 @@ export class ConsoleCluster {
     if (!existsSync(program))
       throw new Error("Run `npm run build` first: the benchmark measures the published program");
     const args = [program, "dev", "--json", "--port", String(port), "--dir", folder];
-    const child = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "ignore"] });
+    const env = { ...process.env, ALTHING_GUEST_ACCESS: "all" }; // the benchmark splits tablets
+    const child = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "ignore"], env });
     atExit(() => child.kill("SIGKILL")); // its nodes end with it
     const cluster = new ConsoleCluster(child);
     await new Promise<void>((resolve, reject) => {

@@ -28,7 +28,8 @@ export async function startAlthing(nodes: number, parent: string, attemptsLeft =
   if (!existsSync(program)) throw new Error("Run `npm run build` first: the benchmark measures the published program");
   const directory = mkdtempSync(join(parent, "nodes-"));
   const args = ["dev", "--nodes", String(nodes), "--port", String(port), "--dir", directory, "--json"];
-  const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "ignore"] });
+  const env = { ...process.env, ALTHING_GUEST_ACCESS: "all" }; // the benchmarks split tablets
+  const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "ignore"], env });
   const exited = once(child, "exit");
   if (!(await isReady(child.stdout))) {
     if (attemptsLeft > 1) return await startAlthing(nodes, parent, attemptsLeft - 1);

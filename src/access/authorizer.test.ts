@@ -47,6 +47,22 @@ describe("Grants.covers()", () => {
     );
   });
 
+  test("finds the range of a key among many with common prefixes", () => {
+    const bytes = fc
+      .array(fc.constantFrom(0, 1, 255), { minLength: 1, maxLength: 5 })
+      .map((one) => Uint8Array.from(one));
+    fc.assert(
+      fc.property(fc.array(bytes, { minLength: 10, maxLength: 40 }), bytes, (granted, key) => {
+        const grants = new Grants(granted.map((one) => ({ actions: ["read"], resource: { type: "etcd", key: one } })));
+        for (const one of [key, ...granted]) {
+          const expected = granted.some((other) => compareBytes(other, one) === 0);
+          expect(grants.covers("read", { type: "etcd", key: one })).toBe(expected);
+        }
+      }),
+      { seed: 1, numRuns: process.env["ALTHING_LONG"] === "1" ? 100_000 : 100 },
+    );
+  });
+
   test("compares the name and the prefix, and a name does not cover all names", () => {
     const bucket = (name: string, prefix: string): Resource => ({ type: "bucket", name, prefix });
     const grants = new Grants([{ actions: ["read"], resource: bucket("photos", "ä/") }, readShop]);

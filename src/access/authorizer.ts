@@ -3,6 +3,8 @@
  * Owns    the compiled permissions of each user, and the subscriptions of sessions and streams.
  * Leaves  turning credentials into a principal to `authenticator.ts`.
  *
+ * access/current-before-deciding. A node that has just started decides about a request that needs a leader only after
+ *     it has caught up. Before it denies a user's request, a node catches up too, if it can.
  * access/revocation-notifies. When this node applies a change that takes a permission from a principal, it notifies the
  *     principal's sessions and streams before it applies the next one.
  */
@@ -113,7 +115,6 @@ export class Authorizer implements AccessControl {
 
   /** Records a denial in the audit log, and returns its error. `missing`: the permission, or another cause. */
   denial(principal: Principal, operation: string, missing: readonly [Action, Resource] | string = ""): AlthingError {
-    const lacked = typeof missing === "string" ? undefined : `${missing[0]} on ${describe(missing[1])}`;
     this.record(principal, {
       category: "access",
       action: typeof missing === "string" ? "request" : `${missing[1].type}.${missing[0]}`,
@@ -124,7 +125,10 @@ export class Authorizer implements AccessControl {
     const who = principal.credential.type === "guest" ? "a client without credentials" : principal.user;
     const subject = isUser(principal) && principal.restrictions.length > 0 ? `${who}, with this token,` : who;
     const next = isUser(principal) ? `\`althing user show ${who}\` lists the permissions` : CREDENTIALS_HINT;
-    const cause = lacked === undefined ? String(missing) : `${subject} lacks the permission ${lacked}; ${next}`;
+    const cause =
+      typeof missing === "string"
+        ? missing
+        : `${subject} lacks the permission ${missing[0]} on ${describe(missing[1])}; ${next}`;
     return new AlthingError("ACCESS_DENIED", `Cannot ${operation}: ${cause}`);
   }
 
@@ -153,9 +157,8 @@ export class Authorizer implements AccessControl {
   }
 
   /**
-   * Resolves when a decision about the principal may be final. A node that has just started catches up first. If the
-   * request is not allowed so far, the node catches up too, because another node may have just granted the permission.
-   * Undefined: there is nothing to wait for. Fails as `Users.refresh` does.
+   * access/current-before-deciding. `isAllowed`: the decision on the state that this node has now. Undefined: there is
+   * nothing to wait for. Fails as `Users.refresh` does.
    */
   whenCurrent(principal: Principal, isAllowed: boolean): Promise<void> | undefined {
     const users = this.#users;

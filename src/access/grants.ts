@@ -100,15 +100,27 @@ function merge(ranges: KeyRange[]): readonly KeyRange[] {
   return merged;
 }
 
-/** The range that contains the key. */
+/** The range that contains the key. Keys often share long prefixes, so bytes that are known to be equal are skipped. */
 function rangeAt(ranges: readonly KeyRange[], key: Uint8Array): KeyRange | undefined {
   let low = 0;
   let high = ranges.length;
+  // The lengths of the key's common prefixes with the ranges just below `low` and at `high`
+  let lowCommon = 0;
+  let highCommon = 0;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (compareBytes((ranges[middle] as KeyRange).from, key) <= 0)
-      low = middle + 1; // in range by the loop bound
-    else high = middle;
+    const { from } = ranges[middle] as KeyRange; // in range by the loop bound
+    const length = Math.min(from.length, key.length);
+    let common = Math.min(lowCommon, highCommon);
+    while (common < length && from[common] === key[common]) common++;
+    const isAtOrBelow = common === length ? from.length <= key.length : (from[common] ?? 0) < (key[common] ?? 0);
+    if (isAtOrBelow) {
+      low = middle + 1;
+      lowCommon = common;
+    } else {
+      high = middle;
+      highCommon = common;
+    }
   }
   const range = low === 0 ? undefined : ranges[low - 1];
   return range !== undefined && (range.to === undefined || compareBytes(key, range.to) < 0) ? range : undefined;

@@ -44,7 +44,8 @@ const permissionOn = (permissions: readonly Permission[], resource: Resource): P
 function compareResources(a: Resource, b: Resource): number {
   if (a.type !== b.type) return types.indexOf(a.type) - types.indexOf(b.type);
   const encoded = (resource: Resource): Uint8Array => writeResource(new ByteWriter(), resource).finish();
-  return compareBytes(startOf(a), startOf(b)) || compareBytes(encoded(a), encoded(b));
+  const byStart = compareBytes(startOf(a), startOf(b));
+  return byStart === 0 ? compareBytes(encoded(a), encoded(b)) : byStart;
 }
 
 function startOf(resource: Resource): Uint8Array {
@@ -105,6 +106,10 @@ export function readList<Item>(input: ByteReader, read: () => Item): readonly It
   for (let left = input.varint(); left > 0; left--) items.push(read());
   return items;
 }
+
+/** Optional fields are stored as an empty string or as 0. */
+export const unlessEmpty = <T extends string | number>(value: T): T | undefined =>
+  value === "" || value === 0 ? undefined : value;
 
 function writeResource(out: ByteWriter, resource: Resource): ByteWriter {
   out.u8(types.indexOf(resource.type));

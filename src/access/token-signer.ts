@@ -12,7 +12,7 @@ import { ByteReader, BytesError, ByteWriter, concatBytes, utf8 } from "../base/b
 import { AlthingError } from "../base/errors.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { equalSecrets } from "./equal-secrets.ts";
-import { readList, readPermissions, writePermissions } from "./permissions.ts";
+import { readList, readPermissions, unlessEmpty, writePermissions } from "./permissions.ts";
 import type { Credential, Principal } from "./principal.ts";
 
 /** Lets secret scanners and people recognize a token. */
@@ -100,7 +100,7 @@ export function encodePrincipal({ user, credential, address, expiresAtMs = 0, re
 export function decodePrincipal(bytes: Uint8Array): Principal {
   const input = new ByteReader(bytes);
   if (input.u8() !== VERSION) throw new BytesError("a principal of another version");
-  const [user, address, expiresAtMs] = [input.text(), input.text(), input.u53() || undefined];
+  const [user, address, expiresAtMs] = [input.text(), input.text(), unlessEmpty(input.u53())];
   const credential = readCredential(input);
   const restrictions = readList(input, () => readPermissions(input));
   input.end();

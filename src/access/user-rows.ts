@@ -6,7 +6,7 @@
  */
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
-import { readList, readPermissions, writePermissions } from "./permissions.ts";
+import { readList, readPermissions, unlessEmpty, writePermissions } from "./permissions.ts";
 import type { Role, TokenInfo, User } from "./users.ts";
 
 export const USER_PREFIX = "user/";
@@ -87,7 +87,7 @@ export function decodeUser(name: string, bytes: Uint8Array): UserRecord {
     isAdmin: (input.u8() & IS_ADMIN) !== 0,
     serial: input.u53(),
     passwordSerial: input.u53(),
-    verifier: input.text() || undefined,
+    verifier: unlessEmpty(input.text()),
     permissions: readPermissions(input),
     roles: readList(input, () => ({ name: input.text(), serial: input.u53() })),
     keys: readList(input, () => input.text()),
@@ -95,7 +95,7 @@ export function decodeUser(name: string, bytes: Uint8Array): UserRecord {
       id: input.text(),
       description: input.text(),
       signer: input.u32(),
-      expiresAtMs: input.u53() || undefined,
+      expiresAtMs: unlessEmpty(input.u53()),
       permissions: input.u8() === 0 ? undefined : readPermissions(input),
     })),
   };

@@ -293,7 +293,11 @@ async function isAllowed(account: Account, route: string, row: Row): Promise<boo
 async function isStatementAllowed(user: string, text: string): Promise<boolean> {
   try {
     const client = await node.connectSql(user);
-    await client.query(text).finally(() => client.end());
+    try {
+      await client.query(text);
+    } finally {
+      await client.end();
+    }
     return true;
   } catch (error) {
     return !["42501", "28P01"].includes(String((error as { readonly code?: unknown }).code));

@@ -182,6 +182,14 @@ export const accessMutants: readonly Mutant[] = [
     why: "a user revokes the lease of another, and so takes the lock",
   },
   {
+    name: "guests-before-the-log-was-read",
+    engine: "unit",
+    invariant: "access/current-before-deciding",
+    test: "src/protocols/etcd/guarded-rpc.test.ts",
+    edits: [{ file: "src/access/authorizer.ts", find: "if (!users.isCurrent) return users.refresh();", replace: "" }],
+    why: "a node that starts with an empty disk serves guests although authentication is enabled",
+  },
+  {
     name: "folders-of-a-restore-differ",
     engine: "unit",
     invariant: "restore/same-state",

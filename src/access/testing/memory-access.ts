@@ -18,7 +18,10 @@ export interface MemoryAccess {
   readonly access: Authorizer;
   readonly authenticator: Authenticator;
   /** Creates a user with a token, and returns both the token and its principal. */
-  addUser(name: string, ...permissions: readonly Permission[]): Promise<{ token: string; principal: Principal }>;
+  readonly addUser: (
+    name: string,
+    ...permissions: readonly Permission[]
+  ) => Promise<{ token: string; principal: Principal }>;
 }
 
 /** By default, clients without credentials have all permissions. */

@@ -150,7 +150,7 @@ function formatKeyspace(keys: Keys): string {
   if ("from" in keys && equalRanges(keys, EVERY_KEY)) return "*";
   const json = keyToJson("key" in keys ? keys.key : keys.from);
   const body = "tuple" in json ? JSON.stringify(json.tuple) : "text" in json ? escaped(utf8(json.text)) : undefined;
-  const short = "key" in keys ? body : body && `${body}*`;
+  const short = "key" in keys || body === undefined ? body : `${body}*`;
   return short !== undefined && denotes(short, keys) ? short : STORED + formatBytes(keys);
 }
 

@@ -9,7 +9,7 @@
 import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { userError } from "../../access/entry-updates.ts";
-import { withoutPermission, withPermission } from "../../access/permissions.ts";
+import { unlessEmpty, withoutPermission, withPermission } from "../../access/permissions.ts";
 import { CLUSTER, type Permission, type Principal } from "../../access/principal.ts";
 import { changeRole, ROOT_ROLE, type User, type Users } from "../../access/users.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -231,7 +231,7 @@ export function grantDetails(
   namedRoles: readonly string[],
 ): Readonly<Record<string, string | boolean | undefined>> {
   const listed = named.map(({ actions, resource }) => `${actions.join(",")} ${formatResource(resource)}`).join("; ");
-  return { admin: admin || undefined, permissions: listed || undefined, roles: namedRoles.join(",") || undefined };
+  return { admin: admin || undefined, permissions: unlessEmpty(listed), roles: unlessEmpty(namedRoles.join(",")) };
 }
 
 function userJson(users: Users, { name, isAdmin, permissions: own, roles: granted }: User): JsonObject {

@@ -34,6 +34,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     let open: WatchedPage | undefined;
     let ports: readonly number[] = [];
     let leader = 0;
+    let token = "";
 
     const hosts = (): readonly string[] => ports.map((port) => `127.0.0.1:${port}`);
     /** Retries, because a busy machine may briefly have no leader. */
@@ -46,7 +47,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     };
     const at = async (place: string, options: Parameters<typeof openPage>[2] = {}): Promise<Page> => {
       open = await openPage(browser, hosts(), options);
-      await open.page.goto(`http://${hosts()[0]}/_althing/#/${place}`);
+      await open.page.goto(`http://${hosts()[0]}/_althing/#/${place}${place.includes("?") ? "&" : "?"}token=${token}`);
       return open.page;
     };
 
@@ -58,8 +59,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const ready = jsonLines(cluster.stdout())[0] as { readonly leader: number; readonly nodes: { port: number }[] };
       ports = ready.nodes.map((node) => node.port);
       leader = ready.leader;
+      token = (await readFile(join(folder, "admin.token"), "utf8")).trim();
       browser = await openBrowser();
-      client = await connect(hosts().join(","));
+      client = await connect(hosts().join(","), { token });
       const order = saga("order", async (ctx, item: string) => {
         await ctx.step("reserve", () => undefined, { compensate: () => undefined });
         const { ok } = await ctx.approve("manager", { question: `May we ship ${item}?` });
@@ -422,6 +424,35 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       },
     );
 
+    test("an administrator creates a user, who logs in with a password and sees only what is permitted", async () => {
+      const page = await at("users");
+      await page.getByRole("rowheader", { name: "dev" }).waitFor();
+      expect(page.url()).not.toContain(token); // console/token-in-fragment
+      await page.getByLabel("Name of the new user").fill("anna");
+      await page.getByLabel("Password of the new user").fill("pässword");
+      await page.getByRole("button", { name: "Create user" }).click();
+      for (const grant of ["monitor cluster", "read etcd:<b>*"]) {
+        await page.getByLabel("Grant to anna").fill(grant);
+        await page.getByLabel("Grant to anna").press("Enter");
+        await page.getByRole("button", { name: `Revoke ${grant} from anna` }).waitFor();
+      }
+      await page.getByRole("link", { name: "Overview" }).click();
+      await page.getByRole("button", { name: "Log out" }).click();
+      await page.getByRole("link", { name: "Log in" }).click();
+      await page.getByLabel("User", { exact: true }).fill("anna");
+      await page.getByLabel("Password or token").fill("pässword");
+      await page.getByRole("button", { name: "Log in" }).click();
+      await page.getByText("All 3 nodes are healthy").waitFor();
+      expect([open?.complaints, await page.context().cookies()]).toEqual([[], []]); // console/token-in-header
+      await page.getByRole("link", { name: "Users" }).click();
+      await page.getByText("anna lacks the permission users").waitFor();
+      const init = { method: "POST", headers: { authorization: `Bearer ${token}` } };
+      await fetch(`http://${hosts()[0]}/_althing/v1/users/anna/remove`, init);
+      await page.getByRole("heading", { name: "Log in" }).waitFor();
+      await open?.close(); // the browser has reported the statuses 403 and 401
+      open = undefined;
+    });
+
     test("an unknown route shows an error, and the console works without localStorage", async () => {
       const page = await at("nowhere/%E0%A4%A?x=%");
       await page.getByText("Page “nowhere” not found.").waitFor();
@@ -489,7 +520,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       open = await openPage(browser, hosts());
       const { page } = open;
       const alive = await firstReachable(hosts());
-      await page.goto(`http://${alive}/_althing/`);
+      await page.goto(`http://${alive}/_althing/#/?token=${token}`);
       await page.getByRole("table").waitFor();
       for (const name of states) {
         const button = page.getByRole("button", { name });

@@ -5,7 +5,7 @@
  */
 import { spawnSync } from "node:child_process";
 import { lookup } from "node:dns";
-import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { Agent } from "node:http";
 import os from "node:os";
 import path from "node:path";
@@ -14,7 +14,15 @@ import { S3 } from "@aws-sdk/client-s3";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { freePorts } from "../../../src/cli/dev/port-check.ts";
 import { hasEtcd } from "../../../src/cli/testing/real-etcd.ts";
-import { CLI, INVOCATION, jsonLines, type RunningCli, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
+import {
+  CLI,
+  type CliOptions,
+  INVOCATION,
+  jsonLines,
+  type RunningCli,
+  runCli,
+  startCli,
+} from "../../../src/cli/testing/run-cli.ts";
 import { isLong } from "../lib/faults/needs.ts";
 
 const hasSetpriv = spawnSync("setpriv", ["--version"]).status === 0;
@@ -38,6 +46,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     running.push(started);
     return started;
   };
+  const asAdmin = (): CliOptions => ({ env: { ALTHING_TOKEN_FILE: path.join(folder, "admin.token") } });
   const say = (to: RunningCli, line: string): void => void to.child.stdin?.write(`${line}\n`);
   const events = (of: RunningCli): readonly Readonly<Record<string, unknown>>[] => jsonLines(of.stdout());
   const pids = (of: RunningCli): readonly number[] => {
@@ -140,7 +149,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     const cluster = dev();
     await cluster.waitFor('"event":"ready"');
     const all = [0, 10, 20].map((more) => `127.0.0.1:${port + more}`);
-    expect((await runCli(["member", "remove", "3", "--endpoints", all[0] ?? ""])).code).toBe(0);
+    expect((await runCli(["member", "remove", "3", "--endpoints", all[0] ?? ""], asAdmin())).code).toBe(0);
     for (const endpoints of [all, all.toReversed(), [all[2]]]) {
       const asked = endpoints.join(",");
       const show = (): ReturnType<typeof runCli> => runCli(["status", "--endpoints", asked]);
@@ -192,11 +201,43 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     expect(stdout + stderr).not.toMatch(/Bug in althing|\bat .*\.ts/);
   });
 
+  onAlthing?.("a guest uses data, the token administers, and `auth enable` requires credentials", async () => {
+    const cluster = dev("--nodes", "1");
+    await cluster.waitFor('"event":"ready"');
+    const tokenFile = path.join(folder, "admin.token");
+    expect(events(cluster)[0]).toMatchObject({ tokenFile, s3: {} });
+    expect((await stat(tokenFile)).mode & 0o777).toBe(0o600);
+    const run = (line: string, options: CliOptions = {}): ReturnType<typeof runCli> =>
+      runCli([...line.split(" "), "--endpoints", `127.0.0.1:${port}`], options);
+    expect((await run("kv put shop/a 1")).code).toBe(0);
+    expect(await run("role create shop")).toMatchObject({ code: 6, stderr: expect.stringContaining("admin.token") });
+    for (const line of ["role create shop", "role grant shop read etcd:shop/*", "user create anna --password"])
+      expect(await run(line, { ...asAdmin(), input: "secret" }), line).toMatchObject({ code: 0 });
+    for (const line of ["user grant anna role shop", "auth enable"])
+      expect(await run(line, asAdmin()), line).toMatchObject({ code: 0 });
+    expect((await run("kv get shop/a")).code).toBe(6);
+    const asOwnerOf = ({ stdout }: { readonly stdout: string }): CliOptions => ({
+      env: { ALTHING_TOKEN: stdout.replace("ALTHING_TOKEN=", "").trim() },
+    });
+    const anna = asOwnerOf(
+      await run("token create anna --expires-in 1h", asOwnerOf(await run("token login anna", { input: "secret" }))),
+    );
+    expect((await run("kv get shop/a", anna)).stdout).toBe("1\n");
+    expect(await run("kv put shop/a 2", anna)).toMatchObject({
+      code: 6,
+      stderr: expect.stringContaining("lacks the permission write"),
+    });
+    expect((await run("token list anna", anna)).stdout).toContain("anna");
+  });
+
   onAlthing?.("the command that member add prints starts the member without a change", async () => {
     const cluster = dev();
     await cluster.waitFor('"event":"ready"');
     const endpoints = ["--endpoints", `127.0.0.1:${port}`];
-    const added = await runCli(["member", "add", "fourth", "--peer", `127.0.0.1:${port + 31}`, ...endpoints]);
+    const added = await runCli(
+      ["member", "add", "fourth", "--peer", `127.0.0.1:${port + 31}`, ...endpoints],
+      asAdmin(),
+    );
     expect(added.code).toBe(0);
     const printed = /^Start it now: .*althing(?: --)? (node .*)$/m.exec(added.stderr)?.[1] ?? "";
     expect(printed).toContain(`--listen 127.0.0.1:${port + 30} `);

@@ -22,9 +22,7 @@ export function accessEnvironment(host: string): Readonly<Record<string, string>
   return { ALTHING_ADMIN_TOKEN_FILE: file };
 }
 
-/** The token for a request to `endpoint`. Undefined: it needs none. */
-export const tokenFor = (endpoint: string): string | undefined => (isLoopback(endpoint) ? undefined : token);
-
+/** The headers of a request to `endpoint`. */
 export function authorizationFor(endpoint: string): Readonly<Record<string, string>> {
   return isLoopback(endpoint) ? {} : { authorization: `Bearer ${token}` };
 }

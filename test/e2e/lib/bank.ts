@@ -4,7 +4,9 @@
  * rejected one may have one, and no transaction may be undecided. A transfer is one transaction: it checks that both
  * accounts have not changed since it read them, and writes both accounts and the receipt.
  */
+
 import { Prng } from "../../../src/base/prng.ts";
+import { authorizationFor } from "./admin-token.ts";
 import { sleep, until } from "./until.ts";
 
 export interface BankOptions {
@@ -205,7 +207,10 @@ export class Bank {
     for (const endpoint of this.#endpoints) {
       try {
         const signal = AbortSignal.timeout(CALL_MS);
-        const response = await fetch(`http://${endpoint}/_althing/v1/${path}`, { signal });
+        const response = await fetch(`http://${endpoint}/_althing/v1/${path}`, {
+          signal,
+          headers: authorizationFor(endpoint),
+        });
         if (response.ok) return (await response.json()) as object; // of the documented shape
       } catch {
         continue; // the next node
@@ -221,6 +226,7 @@ export class Bank {
     try {
       response = await fetch(`http://${endpoint}/_althing/v1/${path}`, {
         method: "POST",
+        headers: authorizationFor(endpoint),
         body: JSON.stringify(body),
         signal: AbortSignal.timeout(CALL_MS),
       });
