@@ -152,7 +152,7 @@ async function users(shell: Shell): Promise<void> {
     await run(line);
   await run("auth enable"); // etcdctl creates and grants the role root
   await run(`get ${key}`, 1);
-  for (const user of ["anna:wrong", "nobody:wrong"]) await run(`get ${key} --user=${user}`, 1);
+  for (const user of ["anna:wrong", "nobody:wrong"]) await run(`get ${key} --user=${user}`, 2);
   for (const line of [`put ${key} 1`, `get ${key}`, `del ${key}`, "user get anna", "role get app"])
     await run(`${line} --user=anna:pässword`);
   for (const line of [`put ${shell.prefix}a 1`, `get ${shell.prefix} --prefix`, "user list", "auth disable"])
