@@ -1,6 +1,9 @@
 /** Rights over the file API: who signs with an access key may do what its user may, and strangers nothing. */
+
 import { PutBucketPolicyCommand } from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { UNRESTRICTED_GUEST } from "../access/principal.ts";
+import { memoryAccess } from "../access/testing/memory-access.ts";
 import type { AccessKey } from "../access/users.ts";
 import type { Files } from "../fs/files/files.ts";
 import { callApi } from "../protocols/testing/json-client.ts";
@@ -115,6 +118,15 @@ test("a key that this node has not heard of yet is accepted when it has caught u
   late.mockImplementationOnce(async () => void (await rig.users.createKey(key.user, key)));
   expect(await filesOf(key).text("open/a/1 ü.txt")).toBe("one");
   late.mockRestore();
+});
+
+test("s3-access/narrowed-tokens: a token that was narrowed from a guest has only its own files", async () => {
+  const permissions = [{ actions: ["read"], resource: { type: "bucket", name: "open", prefix: "a/" } }] as const;
+  const { access } = memoryAccess(); // with the rig's cluster secret
+  const headers = { authorization: `Bearer ${access.issueToken(UNRESTRICTED_GUEST, { ttlMs: 600_000, permissions })}` };
+  const statusOf = async (path: string): Promise<number> =>
+    (await callApi(rig.server.address, "POST", "files/stat", JSON.stringify({ path }), { headers })).status;
+  expect([await statusOf("open/a/1 ü.txt"), await statusOf("ruled/only/a")]).toEqual([200, 403]);
 });
 
 test("unsigned requests are served only while the node admits guests, and never through a proxy", async () => {

@@ -7,7 +7,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
-import type { Principal } from "../../access/principal.ts";
+import { GUEST, type Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
@@ -115,7 +115,8 @@ export class FileGuard {
     const { objects } = this;
     const { proxies, access: authorizer } = this.#http;
     const caller = s3CallerOf(authorizer, principal);
-    const hasAllFiles = caller.type === "guest" || authorizer.isAdministrator(principal);
+    // Not every guest: the token of a task that a guest has submitted is narrowed.
+    const hasAllFiles = principal.restrictions === GUEST.restrictions || authorizer.isAdministrator(principal);
     if (hasAllFiles && authorizer.isAuthenticated(principal)) return;
     const { remoteAddress = "", isEncrypted } = securityOf(request.socket);
     const { referer, "user-agent": agent } = request.headers;
