@@ -150,8 +150,8 @@ export class Authenticator {
   }
 
   /**
-   * The user of an access key. `verify` gets the key's secret, and throws if the signature is wrong. Undefined: there is
-   * no such key; the caller may catch up and retry, and calls `unknownKey` in the end. Fails as `LoginGuard` does.
+   * The user of an access key. `verify` gets the key's secret, and throws if the signature is wrong. Undefined: there
+   * is no such key; the caller may catch up and retry, and calls `unknownKey` in the end. Fails as `LoginGuard` does.
    */
   signedBy(id: string, origin: Origin, verify: (secret: string) => void): Principal | undefined {
     const { users, logins } = this.#options;

@@ -157,8 +157,8 @@ export class Authorizer implements AccessControl {
   }
 
   /**
-   * access/current-before-deciding. `isAllowed`: the decision on the state that this node has now. Undefined: there is
-   * nothing to wait for. Fails as `Users.refresh` does.
+   * `isAllowed`: the decision on the state that this node has now. Undefined: there is nothing to wait for
+   * (access/current-before-deciding). Fails as `Users.refresh` does.
    */
   whenCurrent(principal: Principal, isAllowed: boolean): Promise<void> | undefined {
     const users = this.#users;

@@ -46,7 +46,8 @@ export class Grants {
       case "etcd":
       case "keyspace": {
         const range = rangeAt(scope.ranges, "key" in resource ? resource.key : resource.from);
-        return range !== undefined && ("key" in resource || compareEnds(resource.to, range.to) <= 0); // grants/whole-resource
+        // grants/whole-resource
+        return range !== undefined && ("key" in resource || compareEnds(resource.to, range.to) <= 0);
       }
       case "bucket": {
         const { name, prefix } = resource;
@@ -61,7 +62,7 @@ export class Grants {
     }
   }
 
-  /** Whether the action (default: any) is allowed on some part of a resource of this type, and of this name if given. */
+  /** Whether the action (default: any) is allowed on a part of a resource of this type, and of this name if given. */
   coversPart(type: ResourceType, { action, name }: { readonly action?: Action; readonly name?: string }): boolean {
     if (this.isAll) return true;
     for (const [granted, { names }] of this.#scopes.get(type) ?? []) {

@@ -94,7 +94,7 @@ export class FileGuard {
     this.objects = objects;
   }
 
-  /** For an upload or a download, which is aborted if its permission is revoked. Fails as `check` and `authorize` do. */
+  /** For an upload or download, which is aborted if its permission is revoked. Fails as `check` and `authorize` do. */
   async checkTransfer(response: ServerResponse, fileAccess: FileAccess): Promise<void> {
     const [action, path] = fileAccess;
     const { permission } = s3Actions[action];

@@ -25,7 +25,7 @@ export interface ApiRoute {
   readonly path: string;
   /** The body contains keys with values, so it may be as large as a transaction. */
   readonly carriesData?: boolean;
-  /** http-access/rule-first. A POST that requires `OPERATE` is recorded in the audit log. */
+  /** Checked first (http-access/rule-first). A POST that requires `OPERATE` is recorded in the audit log. */
   readonly rule: AccessRule;
   /** The result is serialized as JSON. */
   handle(call: ApiCall): Promise<object>;

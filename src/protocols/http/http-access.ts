@@ -49,8 +49,8 @@ export class HttpAccess {
   }
 
   /**
-   * http-access/rule-first. `acceptsLink`: a narrowed token in the URL is accepted. Fails with UNAUTHENTICATED,
-   * ACCESS_DENIED, GROUP_OVERLOADED (too many failed logins), and as `Users.refresh` does.
+   * Applies the rule (http-access/rule-first). `acceptsLink`: a narrowed token in the URL is accepted. Fails with
+   * UNAUTHENTICATED, ACCESS_DENIED, GROUP_OVERLOADED (too many failed logins), and as `Users.refresh` does.
    */
   async authorize(
     request: IncomingMessage,

@@ -17,7 +17,7 @@ export interface PgLogin {
   readonly prove: (verifier: string) => Promise<Uint8Array>;
 }
 
-/** `signature` must be sent to the client. Fails with 28P01, 28000, 08P01, and as `Users.refresh` and `LoginGuard` do. */
+/** The client must get `signature`. Fails with 28P01, 28000, 08P01, and as `Users.refresh` and `LoginGuard` do. */
 export async function authenticate(
   authenticator: Authenticator,
   { user, token, security, prove }: PgLogin,

@@ -27,7 +27,8 @@ const classes: Readonly<Record<Exclude<SqlAction, "ddl">, readonly string[]>> = 
 };
 
 export const statementActions: ReadonlyMap<string, SqlAction> = new Map(
-  Object.entries(classes).flatMap(([action, tags]) => tags.map((tag) => [tag, action as SqlAction] as const)), // its keys
+  // The keys of `classes` are actions.
+  Object.entries(classes).flatMap(([action, tags]) => tags.map((tag) => [tag, action as SqlAction] as const)),
 );
 
 const ACCESS_SHARE = 1;
