@@ -259,7 +259,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   ],
   "protocols/s3/permission.ts": ["src/protocols/s3/access.test.ts", "src/protocols/s3/permission-matrix.test.ts"],
   "protocols/aws/signature.ts sigv4/non-ascii-headers": ["src/protocols/s3/enforcement.test.ts"],
-  "protocols/http/trusted-proxies.ts": ["src/protocols/s3/hosts.test.ts"],
+  "protocols/trusted-proxies.ts": ["src/protocols/s3/hosts.test.ts"],
   "protocols/api/file-contents.ts file-http/nothing-ignored": ["src/protocols/s3/enforcement.test.ts"],
   "protocols/s3/post-policy.ts": ["src/protocols/s3/access.test.ts"],
   "protocols/s3/s3-http.ts": ["src/protocols/s3/streams.test.ts"],

@@ -6,7 +6,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Client } from "../access/authenticator.ts";
 import { type ConnectionSecurity, securityOf } from "./connection-security.ts";
-import { isForwarded, type TrustedProxies } from "./http/trusted-proxies.ts";
+import { isForwarded, type TrustedProxies } from "./trusted-proxies.ts";
 
 export type RequestCredentials = Pick<Client, "token" | "isForwarded">;
 

@@ -8,7 +8,7 @@ import { isLoopback, parseAddress } from "../protocols/address.ts";
 import type { etcdServices } from "../protocols/etcd/services.ts";
 import { HttpAccess } from "../protocols/http/http-access.ts";
 import { fixedPaths, HttpServer, type HttpServerOptions } from "../protocols/http/http-server.ts";
-import { TrustedProxies } from "../protocols/http/trusted-proxies.ts";
+import { TrustedProxies } from "../protocols/trusted-proxies.ts";
 import type { ProtocolServerOptions } from "./protocol-server-options.ts";
 
 /** The state that all protocols of the port share. */

@@ -32,11 +32,11 @@ import { consoleRoutes } from "../protocols/console/console-routes.ts";
 import { NODE_PATH, NodeReport } from "../protocols/console/node-report.ts";
 import { jobPageRoutes, sagaPageRoutes } from "../protocols/console/run-routes.ts";
 import { JsonGateway } from "../protocols/etcd/json-gateway.ts";
-import { TrustedProxies } from "../protocols/http/trusted-proxies.ts";
 import { PgServer } from "../protocols/pg/pg-server.ts";
 import { Domains } from "../protocols/s3/s3-address.ts";
 import { S3Http } from "../protocols/s3/s3-http.ts";
 import { ShortRequests } from "../protocols/s3/short-requests.ts";
+import { TrustedProxies } from "../protocols/trusted-proxies.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import { httpAccessOf, type Port, type Protocol, trustsHosts } from "./protocol-router.ts";
 

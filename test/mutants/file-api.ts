@@ -49,10 +49,10 @@ export const fileApiMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/api/file-guard.ts",
-        find: "if (isLocalConnection(request.socket) && ",
-        replace: 'if (request.socket.remoteAddress !== "" && ',
+        find: "if (hasAllFiles && authorizer.isAuthenticated(principal)) return;",
+        replace: "if (authorizer.isAuthenticated(principal)) return;",
       },
     ],
-    why: "every client that can reach the port may read and write all files without a key",
+    why: "every user may read and write all files, whatever its permissions",
   },
 ];

@@ -1,6 +1,6 @@
 /**
  * Decodes JSON response bodies, and converts an error response into an `AlthingError`.
- * Source  `protocols/api/api-error.ts` writes these responses.
+ * Source  `protocols/http/api-error.ts` writes these responses.
  */
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 

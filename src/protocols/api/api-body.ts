@@ -5,8 +5,8 @@ import { AssertionError } from "../../base/assert.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { apiFailure, respondFailure } from "../http/api-error.ts";
 import { readBody } from "../http/request-body.ts";
-import { apiFailure, respondFailure } from "./api-error.ts";
 
 /** A client that reads nothing for this long is disconnected. */
 const STALL_MS = 300_000;

@@ -9,6 +9,7 @@ import { defaultLimits } from "../../config/limits.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer } from "../../server/testing/test-server.ts";
+import { httpStatusOfError } from "../http/api-error.ts";
 import { callApi, type JsonResponse } from "../testing/json-client.ts";
 import { memoryEtcd } from "../testing/memory-etcd.ts";
 import {
@@ -18,7 +19,6 @@ import {
   tabletView,
   transactionNumber,
 } from "../testing/memory-keyspace.ts";
-import { httpStatusOfError } from "./api-error.ts";
 
 let keyspace: MemoryKeyspace;
 let server: ProtocolServer;

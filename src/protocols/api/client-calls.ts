@@ -15,10 +15,10 @@ import type { OpenTransactions } from "../../database/remote/open-transactions.t
 import { TransactionSessions } from "../../database/remote/transaction-sessions.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
+import { apiFailure, respondFailure } from "../http/api-error.ts";
 import type { HttpAccess } from "../http/http-access.ts";
 import { longPolls, respondBytes } from "../http/respond.ts";
 import { receiveApiBody } from "./api-body.ts";
-import { apiFailure, respondFailure } from "./api-error.ts";
 import { KeyspaceAccess } from "./authorized-service.ts";
 import type { TableAccess } from "./table-access.ts";
 

@@ -25,10 +25,10 @@ import { TransactionCalls } from "../../database/transaction-calls.ts";
 import { type KeyRange, prefixRange, successor } from "../../keyspace/key-range.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { TransactionStep } from "../../txn/transaction-service.ts";
+import { apiFailure, respondFailure } from "../http/api-error.ts";
 import { BACKUP, type HttpAccess } from "../http/http-access.ts";
 import type { KeyspaceSource } from "./api.ts";
 import { BINARY_HEADERS } from "./api-body.ts";
-import { apiFailure, respondFailure } from "./api-error.ts";
 
 export const COPY_PATH: string = `${API_PREFIX}keyspace/copy`;
 export const COPY_MAGIC: Uint8Array = utf8("ALTKEY01");

@@ -12,7 +12,7 @@ import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { Confinement } from "../../host/job-sandbox.ts";
 import type { CertificateReport } from "../../host/tls/node-certificates.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { apiFailure, respondFailure } from "../api/api-error.ts";
+import { apiFailure, respondFailure } from "../http/api-error.ts";
 import { type HttpAccess, MONITOR } from "../http/http-access.ts";
 import { respondJson, respondText } from "../http/respond.ts";
 import type { Traffic } from "../request-metrics.ts";

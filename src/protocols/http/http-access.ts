@@ -10,12 +10,11 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import { type Action, ANONYMOUS, atAddress, CLUSTER, type Principal, type Resource } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
+import { joinedHeaders, principalOfKey, whenCaughtUp } from "../aws/key-authentication.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { readClaim, SignatureVerifier } from "../aws/signature.ts";
 import { httpClientOf } from "../request-credentials.ts";
-import { principalOfKey, whenCaughtUp } from "../s3/authentication.ts";
-import { joinedHeaders } from "../s3/http-body.ts";
-import type { TrustedProxies } from "./trusted-proxies.ts";
+import type { TrustedProxies } from "../trusted-proxies.ts";
 
 export type Requirement = readonly [action: Action, resource: Resource];
 

@@ -1,8 +1,8 @@
 /** Identifies the sender of a request: the user whose key signed it, by header, URL or form, or an anonymous client. */
-import type { Authenticator, Client, Origin } from "../../access/authenticator.ts";
-import { ANONYMOUS, atAddress, type Principal } from "../../access/principal.ts";
-import type { Users } from "../../access/users.ts";
+import type { Authenticator, Client } from "../../access/authenticator.ts";
+import { ANONYMOUS, atAddress } from "../../access/principal.ts";
 import type { Kernels } from "../../ports/kernels.ts";
+import { type Attempt, principalOfKey } from "../aws/key-authentication.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { formClaim, readClaim, SignatureVerifier, type SignedRequest } from "../aws/signature.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
@@ -15,23 +15,6 @@ export interface Sender {
   /** The signer of the body's chunks, if they are signed. */
   readonly signer: ChunkSigner | undefined;
 }
-
-/**
- * Calls `identify`, which fails with S3's errors, once this node is current. If it finds no such key, or no users at
- * all, it is retried after the node has caught up (s3/unknown-after-catch-up). `isLast`: there will be no retry.
- */
-export function whenCaughtUp<Who>(users: Users | undefined, identify: (isLast: boolean) => Who): Who | Promise<Who> {
-  if (users === undefined) return identify(true);
-  try {
-    if (users.isCurrent) return identify(false);
-  } catch (error) {
-    if (!(error instanceof S3Error && (error.code === "InvalidAccessKeyId" || users.isEmpty))) throw error;
-  }
-  return users.refresh().then(() => identify(true));
-}
-
-/** One attempt of `whenCaughtUp`. */
-type Attempt = Origin & { readonly isLast: boolean };
 
 export class Authentication {
   readonly #authenticator: Authenticator;
@@ -91,17 +74,4 @@ export class Authentication {
   #callerOf(id: string, attempt: Attempt, verify: (secret: string) => void): S3Caller {
     return s3CallerOf(this.#authenticator.access, principalOfKey(this.#authenticator, id, attempt, verify));
   }
-}
-
-/** Fails with InvalidAccessKeyId, and as `Authenticator.signedBy` does. */
-export function principalOfKey(
-  authenticator: Authenticator,
-  id: string,
-  attempt: Attempt,
-  verify: (secret: string) => void,
-): Principal {
-  const principal = authenticator.signedBy(id, attempt, verify);
-  if (principal !== undefined) return principal;
-  if (attempt.isLast) authenticator.unknownKey(id, { protocol: attempt.protocol, address: attempt.address });
-  throw new S3Error("InvalidAccessKeyId");
 }

@@ -100,10 +100,3 @@ export function discardBody(request: IncomingMessage, response: ServerResponse, 
   request.removeAllListeners("data").on("data", () => undefined);
   request.resume();
 }
-
-/** Joins the values of repeated headers with commas, as signatures require. */
-export function joinedHeaders(headers: IncomingMessage["headers"]): Readonly<Record<string, string | undefined>> {
-  const out: Record<string, string | undefined> = {};
-  for (const [name, value] of Object.entries(headers)) out[name] = Array.isArray(value) ? value.join(",") : value;
-  return out;
-}

@@ -19,7 +19,7 @@ import { type BucketPolicy, parsePolicy } from "../../access/policy/policy.ts";
 import type { ConditionContext, ConditionKey } from "../../access/policy/policy-conditions.ts";
 import type { BucketSettings, ObjectStore } from "../../fs/objects/object-store.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
-import type { HttpClient } from "../http/trusted-proxies.ts";
+import type { HttpClient } from "../trusted-proxies.ts";
 import { aclGrants } from "./acl.ts";
 import { isMissing } from "./failure.ts";
 import type { S3Caller } from "./s3-request.ts";

@@ -4,7 +4,7 @@ import { isUser, type Principal } from "../../access/principal.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import type { HttpClient } from "../http/trusted-proxies.ts";
+import type { HttpClient } from "../trusted-proxies.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
 
 export interface S3Caller {

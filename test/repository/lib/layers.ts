@@ -13,7 +13,8 @@ export const layers: readonly (readonly string[])[] = [
   ["consensus/raft", "consensus/paxos", "storage/engine", "storage/wal", "storage/blobs"],
   ["group"],
   ["coordination"],
-  ["keyspace", "access"],
+  ["keyspace"],
+  ["access"],
   ["txn"],
   ["database"],
   ["sql", "fs", "mapreduce", "saga"],
@@ -51,7 +52,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["utility"],
     ["session"],
   ],
-  protocols: [["."], ["http2", "http", "aws"], ["grpc"], ["etcd", "pg", "s3"], ["api"], ["console"]],
+  protocols: [["."], ["http2", "aws"], ["http"], ["grpc"], ["etcd", "pg", "s3"], ["api"], ["console"]],
 };
 
 /** Imports, including those of types, that do not point to a lower sublayer. Tests and their fixtures are exempt. */

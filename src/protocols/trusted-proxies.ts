@@ -7,7 +7,7 @@
  * proxy/never-guest. A forwarded request is never a guest's, whether or not its proxy is trusted. Otherwise a proxy on
  *     the node's machine would open a node that listens on loopback to the network.
  */
-import { type IpNetwork, isInNetworks, parseNetwork } from "../../base/ip-network.ts";
+import { type IpNetwork, isInNetworks, parseNetwork } from "../base/ip-network.ts";
 
 type Headers = Readonly<Record<string, string | readonly string[] | undefined>>;
 

@@ -11,7 +11,7 @@ import type { ServerResponse } from "node:http";
 import { AssertionError } from "../../base/assert.ts";
 import { type ErrorCode, isCoreError, messageOf } from "../../base/errors.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { respondJson } from "../http/respond.ts";
+import { respondJson } from "./respond.ts";
 
 const UNKNOWN = 520;
 

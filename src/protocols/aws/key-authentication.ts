@@ -1,0 +1,43 @@
+/** Finds the principal of a request that is signed with an access key, for S3 and for the HTTP API. */
+import type { IncomingMessage } from "node:http";
+import type { Authenticator, Origin } from "../../access/authenticator.ts";
+import type { Principal } from "../../access/principal.ts";
+import type { Users } from "../../access/users.ts";
+import { S3Error } from "./s3-error.ts";
+
+/**
+ * Calls `identify`, which fails with S3's errors, once this node is current. If it finds no such key, or no users at
+ * all, it is retried after the node has caught up (s3/unknown-after-catch-up). `isLast`: there will be no retry.
+ */
+export function whenCaughtUp<Who>(users: Users | undefined, identify: (isLast: boolean) => Who): Who | Promise<Who> {
+  if (users === undefined) return identify(true);
+  try {
+    if (users.isCurrent) return identify(false);
+  } catch (error) {
+    if (!(error instanceof S3Error && (error.code === "InvalidAccessKeyId" || users.isEmpty))) throw error;
+  }
+  return users.refresh().then(() => identify(true));
+}
+
+/** One attempt of `whenCaughtUp`. */
+export type Attempt = Origin & { readonly isLast: boolean };
+
+/** Fails with InvalidAccessKeyId, and as `Authenticator.signedBy` does. */
+export function principalOfKey(
+  authenticator: Authenticator,
+  id: string,
+  attempt: Attempt,
+  verify: (secret: string) => void,
+): Principal {
+  const principal = authenticator.signedBy(id, attempt, verify);
+  if (principal !== undefined) return principal;
+  if (attempt.isLast) authenticator.unknownKey(id, { protocol: attempt.protocol, address: attempt.address });
+  throw new S3Error("InvalidAccessKeyId");
+}
+
+/** Joins the values of repeated headers with commas, as signatures require. */
+export function joinedHeaders(headers: IncomingMessage["headers"]): Readonly<Record<string, string | undefined>> {
+  const out: Record<string, string | undefined> = {};
+  for (const [name, value] of Object.entries(headers)) out[name] = Array.isArray(value) ? value.join(",") : value;
+  return out;
+}
