@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { fromUtf8 } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";
+import { TIMESTAMP_MAX } from "../base/timestamp.ts";
 import { EVERY_KEY } from "../keyspace/key-range.ts";
 import { FakeObserver } from "../sim/testing/fake-ports.ts";
 import type { Row } from "../txn/transaction-service.ts";
@@ -37,6 +38,12 @@ test("held-snapshot/rows-or-error: the rows of a held snapshot are those of its 
   const pages = await cluster.collect(rowsAt(service, EVERY_KEY, at));
   const rows = pages.flat().map(([key, value]: Row) => [decodeKey(key), fromUtf8(value)]);
   expect(rows).toEqual(Array.from({ length: 9 }, (_, i) => [`k${i}`, '"old"']));
+});
+
+test("a timestamp that was never issued is rejected", async () => {
+  const cluster = new MemoryCluster();
+  const rows = cluster.collect(rowsAt(cluster.gateway, EVERY_KEY, TIMESTAMP_MAX));
+  await expect(rows).rejects.toMatchObject({ code: "REQUEST_INVALID" });
 });
 
 test("held-snapshot/versions-retained, held-snapshot/expires: a hold counts while it is renewed, and for some minutes after its holder has died", async () => {

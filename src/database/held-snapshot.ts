@@ -16,8 +16,7 @@
  * deletes the user Ada at 6,000. Without the hold, the tablet would remove Ada's last version ten minutes later. With
  * it the horizon stays at 5,000, so the task that reaches Ada after half an hour still finds her.
  */
-import { assert } from "../base/assert.ts";
-import { hasCode } from "../base/errors.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import { type Timestamp, timestamp } from "../base/timestamp.ts";
 import { isEmptyRange, type KeyRange } from "../keyspace/key-range.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
@@ -192,11 +191,10 @@ async function pageAt(
     const scan = { type: "scan", ...request, reverse: false, ...(at === undefined ? {} : { at }) } as const;
     const found = calls.call("scan", () => scan, pageIn);
     const [, response] = await Promise.all([first, found]);
-    assert(at === undefined || response.at === at, "held-snapshot/rows-or-error: a page of another snapshot", {
-      at,
-      got: response.at,
-    });
-    return response;
+    if (at === undefined || response.at === at) return response;
+    // held-snapshot/rows-or-error. Clients supply `at`, and the gateway replaces a future timestamp with a current one.
+    const reason = "the cluster has not issued this timestamp; use that of a held snapshot";
+    throw new AlthingError("REQUEST_INVALID", `Cannot read the snapshot at ${at}: ${reason}`);
   } finally {
     calls.abort();
   }

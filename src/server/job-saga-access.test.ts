@@ -168,6 +168,14 @@ describe("rows as input", () => {
     await expect(read(own, disguised), "its rows").rejects.toMatchObject(DENIED);
   });
 
+  test("a scan of stored rows at a future timestamp is rejected, and does not end the node", async () => {
+    const stored = (last: number) => ({ stored: Buffer.of(0x60, 0x7f, 0, 0, 0, last).toString("base64") });
+    const reader = await node.addUser("early", "read database:althing");
+    await node.connectSql((await node.addUser("creator", "admin")).name); // creates the first database
+    const request = { from: stored(1), to: stored(2), at: Number.MAX_SAFE_INTEGER };
+    expect((await node.post(reader, "snapshots/parts", request)).status).toBe(400);
+  });
+
   test("held-snapshot/owned a hold needs the permission to read, and belongs to its user", async () => {
     await (await clientOf(anna)).db.put(["a", 1], "x");
     const own = storageOf(anna);

@@ -369,8 +369,8 @@ export const mapreduceMutants: readonly Mutant[] = [
       },
       {
         file: "src/database/held-snapshot.ts",
-        find: "assert(at === undefined || response.at === at,",
-        replace: "assert(true,",
+        find: "if (at === undefined || response.at === at) return response;",
+        replace: "if (response.at >= 0) return response;",
       },
     ],
     why: "a job over all rows counts some twice and others not at all, because each task reads another moment",

@@ -32,10 +32,10 @@ export interface SnapshotSource {
 const HOLDS_MAX = 200;
 
 const id = v.pipe(text, v.regex(/^[\w-]{1,64}$/, "is not a valid id"));
-const holdFields = fields({ id, input: text, at: v.exactOptional(integer(0)) });
+const holdFields = fields({ id, input: text, at: v.exactOptional(integer(1)) });
 const heartbeatFields = fields({ id, beat: integer(0) });
 const releaseFields = fields({ id });
-const partsFields = fields({ from: boundary, to: boundary, at: integer(0) });
+const partsFields = fields({ from: boundary, to: boundary, at: integer(1) });
 
 export function snapshotRoutes({
   keyspace,
