@@ -1,8 +1,10 @@
 /** No permission can be widened, and a revoked one ends what has used it. On a complete node in memory. */
 import { once } from "node:events";
+import { type IncomingMessage, request } from "node:http";
 import { GetObjectCommand, S3Client } from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { encodeKey, encodeSpan } from "../database/database-key.ts";
+import { API_PREFIX } from "../database/remote/api-path.ts";
 import { type CallAction, decodeCallResponse, encodeCall } from "../database/remote/call-wire.ts";
 import { SQL_ROWS } from "../database/reserved-rows.ts";
 import { type Account, PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
@@ -37,6 +39,46 @@ async function openStream(who: Account, path: string, ...requests: object[]): Pr
     return JSON.parse(line) as unknown;
   };
 }
+
+/** Sends the head of a request, and waits for 100 Continue. The result sends the body and returns the status. */
+async function withholdBody(
+  { method, path, headers }: { readonly method: string; readonly path: string; readonly headers: object },
+  body: string,
+): Promise<() => Promise<number | undefined>> {
+  const all = { ...headers, expect: "100-continue", "content-length": Buffer.byteLength(body) };
+  const held = request(node.endpoint + path, { method, headers: all, agent: false });
+  const responded = once(held, "response");
+  held.flushHeaders();
+  await once(held, "continue");
+  return async () => {
+    held.end(body);
+    const [response] = (await responded) as [IncomingMessage];
+    return response.resume().statusCode;
+  };
+}
+
+describe("a request whose body arrives after a revocation", () => {
+  const withhold = ({ token }: Account, path: string, body: object) =>
+    withholdBody(
+      { method: "POST", path: API_PREFIX + path, headers: { authorization: `Bearer ${token}` } },
+      JSON.stringify(body),
+    );
+
+  test("creates no administrator", async () => {
+    const anna = await addUser("users cluster");
+    const finish = await withhold(anna, "users", { name: "backdoor", admin: true, password: PASSWORD });
+    await node.revoke(anna, "users cluster");
+    expect([await finish(), node.users.user("backdoor")]).toEqual([403, undefined]);
+  });
+
+  test("does not replace the password whose change has ended its login", async () => {
+    const { name } = await addUser();
+    const token = String((await node.post({ name, token: "" }, "login", { name, password: PASSWORD })).json["token"]);
+    const finish = await withhold({ name, token }, `users/${name}/password`, { password: "stolen" });
+    await node.users.setPassword(name, "another");
+    expect(await finish()).toBe(401);
+  });
+});
 
 describe("etcd", () => {
   const [own, secret] = [{ key: btoa("a/1") }, { key: btoa("secret") }];

@@ -81,8 +81,8 @@ export const accessMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/http/http-access.ts",
-        find: "if (this.#satisfies(principal, rule)) return principal;",
-        replace: "if (this.access.isAuthenticated(principal)) return principal;",
+        find: "|| this.#satisfies(principal, rule)) return;",
+        replace: "|| this.access.isAuthenticated(principal)) return;",
       },
     ],
     why: "a guest can create an administrator",

@@ -142,7 +142,7 @@ export class JsonApi {
     }
     const { route, parts } = found;
     const parameters = names.filter((_, i) => parts[i] === "{}");
-    this.#options.http.authorize(request, route.rule, `use ${path.slice(0, 256)}`).then(
+    this.#options.http.authorize(request, route.rule, operationAt(path)).then(
       (principal) => {
         const call = { names: parameters, principal };
         if (route.method === "POST") return this.#receive(route, call, path, response);
@@ -200,6 +200,7 @@ export class JsonApi {
     response.once("close", () => closed.abort());
     let result: object;
     try {
+      this.#options.http.require(principal, route.rule, operationAt(path)); // http-access/rule-first
       const handle = (): Promise<object> =>
         route.handle({ names, principal, input: read(), request: response.req, signal: closed.signal });
       const isAudited = route.method === "POST" && route.rule === OPERATE;
@@ -220,6 +221,8 @@ export class JsonApi {
     respondFailure(response, { ...failure, status: status ?? failure.status });
   }
 }
+
+const operationAt = (path: string): string => `use ${path.slice(0, 256)}`;
 
 const RUN_MS = 30_000;
 

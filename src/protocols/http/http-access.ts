@@ -2,7 +2,8 @@
  * Authenticates and authorizes the HTTP requests under `/_althing/` and for metrics. A request has a bearer token, a
  * signature with an access key (`aws/signature.ts`), a client certificate, or no credentials.
  *
- * http-access/rule-first. Every route has a rule, which is checked before any part of the request's body is read.
+ * http-access/rule-first. Every route has a rule, which is checked before any part of the request's body is read. The
+ *     client decides when the body ends, so the rule is checked again before the request is executed.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Authenticator } from "../../access/authenticator.ts";
@@ -65,7 +66,13 @@ export class HttpAccess {
     if (isAllowed && (rule === "authenticated" || rule === MONITOR)) return principal;
     const catchingUp = this.access.whenCurrent(principal, isAllowed);
     if (catchingUp !== undefined) await catchingUp;
-    if (this.#satisfies(principal, rule)) return principal;
+    this.require(principal, rule, operation);
+    return principal;
+  }
+
+  /** Applies the rule to a known principal. Throws UNAUTHENTICATED or ACCESS_DENIED. */
+  require(principal: Principal, rule: AccessRule, operation: string): void {
+    if (rule === "public" || this.#satisfies(principal, rule)) return;
     throw this.access.denial(principal, operation, typeof rule === "string" ? undefined : rule);
   }
 
