@@ -1,8 +1,10 @@
 /** No permission can be widened, and a revoked one ends what has used it. On a complete node in memory. */
+import { createHmac } from "node:crypto";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { GetObjectCommand, S3Client } from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { RequestSigner } from "../client/request-signer.ts";
 import { encodeKey, encodeSpan } from "../database/database-key.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import { type CallAction, decodeCallResponse, encodeCall } from "../database/remote/call-wire.ts";
@@ -317,6 +319,45 @@ describe("files and backups", () => {
     ]);
     expect(ends.map(({ status }) => status)).toEqual(["rejected", "rejected", "rejected"]);
     s3.destroy();
+  });
+
+  test("a bucket policy that arrives after the revocation of manage is not stored", async () => {
+    const anna = await addUser("manage,write bucket:big");
+    const head = { method: "PUT", path: "/big?policy", headers: { host: new URL(node.endpoint).host } };
+    const headers = new RequestSigner(await node.users.createKey(anna.name)).signed(head);
+    const statement = { Effect: "Allow", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::big/*" };
+    const policy = JSON.stringify({ Version: "2012-10-17", Statement: [statement] });
+    const finish = await withholdBody({ ...head, headers }, policy);
+    await node.revoke(anna, "manage bucket:big");
+    expect(await finish()).toBe(403);
+  });
+
+  test.each([
+    ["permitted", 200],
+    ["revoked", 404],
+  ])("an upload from a form that is %s while it arrives", async (key, status) => {
+    const anna = await addUser("write bucket:big");
+    const { id, secret } = await node.users.createKey(anna.name);
+    const conditions = [{ bucket: "big" }, { key }];
+    const policy = btoa(JSON.stringify({ expiration: "2100-01-01T00:00:00Z", conditions }));
+    const signature = createHmac("sha1", secret).update(policy).digest("base64");
+    const field = (name: string): string => `--edge\r\nContent-Disposition: form-data; name=${name}\r\n\r\n`;
+    const fields = Object.entries({ key, AWSAccessKeyId: id, policy, signature });
+    const head = fields.map(([name, value]) => `${field(`"${name}"`)}${value}\r\n`).join("");
+    const start = Buffer.concat([Buffer.from(head + field('"file"; filename="file"')), Buffer.alloc(SIZE)]);
+    const end = "last\r\n--edge--\r\n";
+    const headers = {
+      "content-type": "multipart/form-data; boundary=edge",
+      "content-length": start.length + end.length,
+    };
+    const upload = request(`${node.endpoint}/big`, { method: "POST", headers, agent: false });
+    const ended = new Promise((resolve) => upload.on("response", resolve).on("error", resolve));
+    await new Promise((resolve) => upload.write(start, resolve));
+    if (key === "revoked") await node.revoke(anna, "write bucket:big");
+    upload.end(end);
+    await ended;
+    upload.destroy();
+    expect(await statusOf(node.root, "files/stat", { path: `big/${key}` })).toBe(status);
   });
 
   test("a URL may carry only a narrowed token, and only for a download", async () => {

@@ -8,11 +8,11 @@ import { S3Error } from "../aws/s3-error.ts";
 import { field, xmlDocument } from "../aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumHeaders } from "./checksums.ts";
-import type { FormBody } from "./form-body.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
 import { checkPostPolicy } from "./post-policy.ts";
 import {
+  type ByteSource,
   headerBytes,
   locationOf,
   type S3Context,
@@ -72,7 +72,7 @@ export async function headersOfForm(fields: Fields, sent: S3Request["headers"]):
 export async function postObject(
   context: S3Context,
   request: S3Request,
-  { file, fields }: { readonly file: FormBody; readonly fields: Fields },
+  { file, fields }: { readonly file: ByteSource; readonly fields: Fields },
   settings: BucketSettings | undefined,
 ): Promise<S3Response> {
   const { bucket, key, nowMs } = request;

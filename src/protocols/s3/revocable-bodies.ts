@@ -1,10 +1,12 @@
 /** Ends an upload or a download before its next part once the caller's key or permission is revoked. */
+import type { ActionOn } from "../../access/principal.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { S3Request, S3Response } from "./s3-request.ts";
 
-export function revocableRequest(request: S3Request): S3Request {
-  if (request.method !== "PUT" || request.caller.type === "anonymous") return request;
-  const check = revocationCheck(request, "write");
+/** `action`: the permission that the request's operation needs. */
+export function revocableRequest(request: S3Request, action: ActionOn<"bucket">): S3Request {
+  if ((request.method !== "PUT" && request.method !== "POST") || request.caller.type === "anonymous") return request;
+  const check = revocationCheck(request, action);
   const next = async (): Promise<Uint8Array | undefined> => {
     const part = await request.body.next();
     check();
@@ -37,7 +39,7 @@ export function revocableResponse(request: S3Request, response: S3Response): S3R
 }
 
 /** If a policy or an ACL has allowed the request, only the caller's key is checked. */
-function revocationCheck({ caller, bucket, key }: S3Request, action: "read" | "write"): () => void {
+function revocationCheck({ caller, bucket, key }: S3Request, action: ActionOn<"bucket">): () => void {
   const { access, principal } = caller;
   const resource = { type: "bucket", name: bucket, prefix: key } as const;
   const wasPermitted = access.allow(principal, action, resource);

@@ -193,7 +193,8 @@ export class S3Service {
     }
     if (operation.header === "x-amz-copy-source") await this.#authorizeSource(request);
     try {
-      return revocableResponse(request, await runnerOf(operation)(this.#options, revocableRequest(request), settings));
+      const revocable = revocableRequest(request, s3Actions[operation.action].permission);
+      return revocableResponse(request, await runnerOf(operation)(this.#options, revocable, settings));
     } catch (error) {
       // s3/no-key-disclosure
       if (isMissing(error) && !(await this.#mayList(request, settings))) throw new S3Error("AccessDenied");
@@ -253,7 +254,8 @@ export class S3Service {
     checkHeaders(operation, form.headers);
     checkOwner(bucket, form.headers["x-amz-expected-bucket-owner"]);
     for (const access of accessesOf(operation, form)) await this.#authorize(form, access, bucket?.settings);
-    return postObject(this.#options, form, { file, fields }, bucket?.settings);
+    const { body } = revocableRequest({ ...form, body: file }, "write");
+    return postObject(this.#options, form, { file: body, fields }, bucket?.settings);
   }
 
   #deleteObjects(request: S3Request, settings: BucketSettings | undefined): Promise<S3Response> {
