@@ -12,6 +12,7 @@ import type { PGlite } from "@electric-sql/pglite";
 import type { MirrorReply, MirrorRequest } from "./schema-mirror.ts";
 import {
   addRoles,
+  clearStatistics,
   dropOtherRoles,
   missingSizes,
   prepareMetadata,
@@ -137,6 +138,7 @@ async function result(request: MirrorRequest): Promise<unknown> {
     await addRoles(pg, roles);
   }
   if (statements !== undefined) {
+    await clearStatistics(pg);
     await pg.exec([dropAllSchemas, ...statements.map((statement) => `${statement};`)].join("\n")).catch(async () => {
       await pg.exec(dropAllSchemas);
       await create(pg, statements);

@@ -21,9 +21,17 @@ const sizeFunctions = `
   CREATE FUNCTION pg_toast.pg_database_size(oid) RETURNS int8 STRICT
     RETURN (SELECT pg_toast.pg_database_size(datname) FROM pg_database WHERE oid = $1);`;
 
+/**
+ * The mirror serves all databases, and runs queries as a superuser. Its data files and WAL retain the schemas that it
+ * has loaded before, so no query may read files. Rejecting these names would not suffice: `query_to_xml` executes text.
+ */
+const dropFileFunctions = `DELETE FROM pg_catalog.pg_proc
+  WHERE proname ~ '^(pg_read_(binary_)?file(_old)?|lo_import|lo_export)$'`;
+
 /** Call once. PostgreSQL's bootstrap user is not one of ours, and gets a name that user lists omit. */
 export async function prepareMetadata(pg: PGlite): Promise<void> {
   await pg.exec(sizeFunctions);
+  await pg.exec(dropFileFunctions);
   await pg.exec("UPDATE pg_catalog.pg_authid SET rolname = 'pg_system', rolcanlogin = false WHERE oid = 10");
 }
 
@@ -67,6 +75,13 @@ export async function setStatistics(pg: PGlite, statistics: readonly MirrorStati
      SELECT count(*) FROM known`,
     [JSON.stringify(statistics)],
   );
+}
+
+/** Call before the tables are dropped. Otherwise a query of another database could read their settings. */
+export async function clearStatistics(pg: PGlite): Promise<void> {
+  if (!hasStatisticsView) return;
+  await pg.exec(`SELECT pg_catalog.set_config('althing.table_' || oid, '', false) FROM pg_catalog.pg_class
+    WHERE oid >= 16384 AND relkind = 'r'`);
 }
 
 /** Call in the transaction of a query. */

@@ -98,4 +98,19 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
     expect(await psql("althing", "\\du")).not.toContain("ann");
     expect(await psql("copy", "insert into customers (name) values ('Cy') returning id")).toBe("3\n");
   });
+
+  test("a catalog query reveals nothing about the tables of a database that was queried before", async () => {
+    await psql("althing", "create database tenant");
+    await psql("tenant", "create table canary (n int)", "insert into canary values (1)", "analyze canary");
+    const oid = (await psql("tenant", "select oid, reltuples from pg_class where relname = 'canary'")).split("|")[0];
+    const setting = `select current_setting('althing.table_' || ${oid ?? ""}, true) from pg_database limit 1`;
+    expect(await psql("tenant", setting)).toContain("canary");
+    expect(await psql("althing", setting)).not.toContain("canary");
+    for (const call of [
+      "pg_read_binary_file(pg_relation_filepath('pg_class'))",
+      "pg_read_file('PG_VERSION')",
+      "query_to_xml('select pg_read_file(''PG_VERSION'')', true, true, '')",
+    ])
+      await expect(psql("althing", `select ${call} from pg_database`), call).rejects.toThrow("does not exist");
+  });
 });
