@@ -233,6 +233,20 @@ describe("sagas", () => {
     expect(await run.timeline()).toMatchObject([{ path: "check", user: "boss" }]);
   }, 90_000);
 
+  test("the cursor of a listing reveals no run that the principal may not read", async () => {
+    const namespace = "paged";
+    const start = (id: string, name: string) =>
+      node.administer("sagas/start", { namespace, id, saga: name, version: 1, seed: "1", createdMs: 0 });
+    await Promise.all(Array.from({ length: 100 }, (_, i) => start(`hidden-${i}`, "audit")));
+    await Promise.all([start("first", "refund"), start("last", "refund")]);
+    const list = async (account: Account, more: object = {}) =>
+      (await node.post(account, "sagas/list", { namespace, ...more })).json;
+    const reader = await node.addUser("pager", "read saga:paged/refund");
+    expect(await list(reader)).toMatchObject({ runs: [{ id: "first" }], next: "first" });
+    expect(await list(reader, { from: "first" })).toMatchObject({ runs: [{ id: "last" }], next: null });
+    expect(await list(await node.addUser("stranger", "read saga:elsewhere/*"))).toEqual({ runs: [], next: null });
+  }, 90_000);
+
   test("saga-access/own-namespace a worker reaches only its namespace, where ids are its own", async () => {
     const account = await node.addUser("tenant", "work saga:other/*");
     for (const namespace of ["shop", "default", "othe", "other2"])

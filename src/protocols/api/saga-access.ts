@@ -115,7 +115,10 @@ export class PermittedRuns implements RunStore {
     return (await this.#journal.views(runs, isBrief)).map((run) => (this.#isReadable(run) ? run : undefined));
   }
 
-  /** Scans `limit` runs. `next`: the id of the last one, or null at the end. */
+  /**
+   * Scans pages of `limit` runs until one has a readable run. `next`: the id of the last readable run, because other
+   * ids must not be revealed (saga-access/by-name), or null at the end.
+   */
   async page(
     from: string | undefined,
     limit: number,
@@ -124,9 +127,17 @@ export class PermittedRuns implements RunStore {
     const { access, principal } = this.#options;
     const readsSome = (action: SagaAction): boolean => access.allowPart(principal, "saga", { action });
     if (!readsSome("read") && !readsSome("work")) throw this.#denial("read", "*", "list the runs");
-    const runs = await this.#journal.list({ limit, ...(from === undefined ? {} : { from }) });
-    const next = runs.length < limit ? null : (runs.at(-1)?.id ?? null);
-    return { runs: runs.filter((run) => this.#isReadable(run)), next };
+    for (let after = from; ; ) {
+      const scanned: readonly RunView[] = await this.#journal.list({
+        limit,
+        ...(after === undefined ? {} : { from: after }),
+      });
+      const runs = scanned.filter((run) => this.#isReadable(run));
+      if (scanned.length < limit) return { runs, next: null };
+      const last = runs.at(-1);
+      if (last !== undefined) return { runs, next: last.id };
+      after = scanned.at(-1)?.id;
+    }
   }
 
   async newestEntries(run: string): Promise<{ readonly entries: readonly string[]; readonly isTruncated: boolean }> {
