@@ -110,6 +110,16 @@ describe("jobs", () => {
     await jobsOf(await node.addUser("operator", "cancel queue:default")).cancel(id);
   });
 
+  test("a later user of the submitter's name does not inherit the job", async () => {
+    const grants = ["submit queue:default", "all bucket:aaa"];
+    const id = await submit(await node.addUser("reused", ...grants));
+    await node.users.remove("reused");
+    const later = await node.addUser("reused", ...grants);
+    for (const call of ["view", "lines", "cancel"] as const)
+      await expect(jobsOf(later)[call](id)).rejects.toMatchObject(DENIED);
+    expect((await node.fetch(later, `runs/1/${id}?ranges=a/b/0/1`)).status).toBe(403);
+  });
+
   test("a token for thousands of inputs is short, and covers only their common prefix", () => {
     const paths = Array.from({ length: 3_000 }, (_, i) => `aaa/logs/${i}-é.gz`);
     const permissions = taskPermissions(headerOf(reading("cluster", ...paths)));

@@ -66,6 +66,8 @@ export interface JobHeader {
   /** The node that accepts the job sets these: the user's name, and the principal that the job runs as, in base64. */
   readonly submitter?: string;
   readonly delegation?: string;
+  /** Also set by the node. Unlike `submitter`, it differs for a later user of the same name. */
+  readonly submitterId?: string;
 }
 
 export const queueOf = ({ queue = "default" }: Pick<JobHeader, "queue">): string => queue;

@@ -123,6 +123,7 @@ const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
     network: v.optional(flag),
     submitter: v.optional(text),
     delegation: v.optional(text),
+    submitterId: v.optional(text),
   }),
   state: v.object({
     status: v.picklist(["running", "done", "failed", "cancelled"]),

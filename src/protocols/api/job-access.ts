@@ -67,7 +67,7 @@ export class JobAccess {
     const network = needsNetwork(given);
     // job-access/recorded-submitter
     const submitter = { submitter: principal.user, delegation: toBase64(access.delegate(principal)) };
-    const header = { ...given, ...submitter, network, createdMs: Date.now() };
+    const header = { ...given, ...submitter, submitterId: access.ownerOf(principal), network, createdMs: Date.now() };
     const details = { queue: queueOf(header), network, output: outputOf(header), program: header.programHash };
     const event = { category: "admin", action: "job.submit", target: header.id, details } as const;
     await access.audited(principal, event, () => this.store.submit(header, s3));
@@ -99,7 +99,7 @@ export class JobAccess {
     const access = this.#access;
     if (access.allow(principal, "backup", CLUSTER)) return;
     const header = (await this.store.view(id))?.header;
-    const isOwn = header?.submitter === principal.user;
+    const isOwn = header !== undefined && header.submitterId === access.ownerOf(principal);
     if (isOwn && missingOf(access, principal, [stagingPermission(header.staging)]) === undefined) return;
     throw access.denial(principal, "read a run", "only the tasks of a job may read its map output");
   }
@@ -117,7 +117,7 @@ export class JobAccess {
   #allows(principal: Principal, action: "read" | "cancel", header: JobHeader): boolean {
     const queue = { type: "queue", name: queueOf(header) } as const;
     if (this.#access.allow(principal, action, queue)) return true;
-    return header.submitter === principal.user && this.#access.allow(principal, "submit", queue);
+    return header.submitterId === this.#access.ownerOf(principal) && this.#access.allow(principal, "submit", queue);
   }
 
   async #requireStaging(principal: Principal, staging: string): Promise<void> {
