@@ -28,7 +28,7 @@ export interface ClientProfile extends Partial<Readonly<Record<(typeof fileField
 
 export interface FoundProfile extends ClientProfile {
   readonly directory: string;
-  /** It is that of `althing dev`, whose nodes also accept connections without TLS. */
+  /** It is that of `althing dev`, whose nodes also accept connections without TLS. Its token requires TLS. */
   readonly isDev: boolean;
 }
 

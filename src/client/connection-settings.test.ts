@@ -51,10 +51,16 @@ test("the first source with a credential supplies all of them: options, then env
 
 test("the token of althing dev goes only to its own endpoints (credentials/only-to-their-cluster)", () => {
   const tokenFor = (...endpoints: string[]): unknown => resolve({ endpoints }).credentials.token;
-  expect(resolve({})).toMatchObject({ endpoints: ["http://127.0.0.1:7777"], credentials: { ca, token: "of-dev" } });
+  expect(resolve({})).toMatchObject({ endpoints: ["https://127.0.0.1:7777"], credentials: { ca, token: "of-dev" } });
   expect(["localhost:7777", "https://127.0.0.1:7777"].map((one) => tokenFor(one))).toEqual(["of-dev", "of-dev"]);
   expect(tokenFor("127.0.0.1:7778")).toBeUndefined();
   expect(tokenFor("127.0.0.1:7777", "10.0.0.1:7777")).toBeUndefined();
+});
+
+test("the token of althing dev is never sent in plaintext (credentials/only-to-their-cluster)", () => {
+  const endpoints = ["localhost:7777", "http://localhost:7777", "https://127.0.0.1:7777"];
+  expect(resolve({ endpoints }).endpoints).toEqual(["https://localhost:7777", "https://localhost:7777", endpoints[2]]);
+  expect(resolve({ endpoints, token: "another" }).endpoints).toEqual(endpoints);
 });
 
 test("another user's directory of althing dev is ignored (profile/own-files-only)", () => {

@@ -4,7 +4,8 @@
  * client never presents two identities.
  *
  * credentials/only-to-their-cluster. The files of an `althing dev` that was found by searching are used only for that
- *     cluster's own endpoints.
+ *     cluster's own endpoints, and its token is sent only over TLS. Another user of the machine can listen on the port
+ *     of a stopped node, and at any time on the same port of `::1`, to which `localhost` also resolves.
  * credentials/tls-unless-declined. An endpoint without a scheme gets TLS if a CA or a certificate is configured, or if
  *     a token would otherwise cross a network in plaintext. Only an explicit `http://` declines it.
  */
@@ -56,17 +57,19 @@ export function resolveConnection(request: ConnectionRequest, env: Environment, 
   };
   const sources: readonly CredentialSource[] = [request, fromEnvironment, profile ?? {}];
   const trust = sources.find(({ ca, caFile }) => (ca ?? caFile) !== undefined);
-  const identity = identityOf(sources.find(hasIdentity) ?? {});
+  const source = sources.find(hasIdentity);
+  const identity = identityOf(source ?? {});
+  const hasDevToken = profile?.isDev === true && source === profile;
   const password = env["PGPASSWORD"] ?? ifSet(readLine, "password file", profile?.passwordFile);
   const credentials = { ...identity, ca: trust && caOf(trust), password };
   const wantsTls = identity.cert !== undefined || (trust !== undefined && !(trust === profile && profile.isDev));
   const listed = request.endpoints ?? (profile?.endpoints.length === 0 ? undefined : profile?.endpoints);
   const endpoints = (listed ?? [`127.0.0.1:${DEFAULT_PORT}`]).map((text) => {
     const url = urlOf(text);
-    if (text.includes("://") || url === undefined) return text;
+    if (url === undefined || (text.includes("://") && (!hasDevToken || url.protocol === "https:"))) return text;
     const isExposed = identity.token !== undefined && !isLoopback(url.hostname.replace(/^\[|\]$/g, ""));
     // credentials/tls-unless-declined
-    return wantsTls || isExposed ? `https://${url.hostname}:${url.port === "" ? 80 : url.port}` : text;
+    return wantsTls || isExposed || hasDevToken ? `https://${url.hostname}:${url.port === "" ? 80 : url.port}` : text;
   });
   return { endpoints, credentials, profile };
 }
