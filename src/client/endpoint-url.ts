@@ -35,6 +35,13 @@ export function endpointList(endpoints: string | readonly string[]): readonly st
   return entries.map((text: string) => text.trim()).filter((text) => text !== "");
 }
 
+/**
+ * The URL at which to reach a member that `endpoint` has listed. A node that accepts plaintext announces `http://`, but
+ * a client that uses TLS must not send its credentials without it.
+ */
+export const memberUrl = (endpoint: string, announced: string): string =>
+  endpoint.startsWith("https:") ? announced.replace(/^http:/, "https:") : announced;
+
 /** Parses the `endpoints` argument of the public API. Fails with CONFIG_INVALID. */
 export function urlsOf(endpoints: string | readonly string[]): readonly string[] {
   const urls = endpointList(endpoints).map((text) => {

@@ -3,7 +3,7 @@ import * as v from "valibot";
 import { AlthingError } from "../base/errors.ts";
 import { resolveConnection } from "../client/connection-settings.ts";
 import type { Credentials } from "../client/credentials.ts";
-import { urlsOf } from "../client/endpoint-url.ts";
+import { memberUrl, urlsOf } from "../client/endpoint-url.ts";
 import { jsonOf } from "../client/http/response-error.ts";
 import { HttpTransport } from "../client/http/transport.ts";
 import type { RunJobOptions } from "./job-options.ts";
@@ -35,7 +35,8 @@ async function withOtherNodes(endpoints: readonly string[], credentials: Credent
   try {
     const request = { method: "POST", path: "/v3/cluster/member/list", body: Buffer.from("{}") };
     const response = v.safeParse(memberList, jsonOf(await http.send(url, request)));
-    const all = response.success ? response.output.members.flatMap(({ clientURLs }) => clientURLs) : [];
+    const members = response.success ? response.output.members : [];
+    const all = members.flatMap(({ clientURLs }) => clientURLs).map((one) => memberUrl(url, one));
     return all.includes(url) ? [...new Set([url, ...all])] : endpoints;
   } catch (error) {
     if (error instanceof AlthingError) return endpoints; // code that needs the cluster reports the error

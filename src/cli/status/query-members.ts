@@ -1,6 +1,7 @@
 /** Queries every member and every given endpoint: a removed node that still runs is in no member list. */
 
 import type { Credentials } from "../../client/credentials.ts";
+import { memberUrl } from "../../client/endpoint-url.ts";
 import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { GrpcClient } from "../../client/grpc/client.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
@@ -48,9 +49,7 @@ async function membersOf(client: GrpcClient, signal: AbortSignal): Promise<Membe
   const response = await client.unary(cluster.memberList, { linearizable: false }, { signal });
   if (response.members.length === 0)
     throw new CliFailure("unhealthy", `Cannot show the status: ${client.endpoint} knows no members`);
-  // A node on loopback also accepts plaintext and announces that, but a client certificate requires TLS.
-  const secured = (url: string): string =>
-    client.endpoint.startsWith("https:") ? url.replace(/^http:/, "https:") : url;
+  const secured = (url: string): string => memberUrl(client.endpoint, url);
   const members = response.members.map((member) => ({ ...member, clientUrls: member.clientUrls.map(secured) }));
   return { members, reportedBy: response.header?.memberId ?? 0n };
 }
