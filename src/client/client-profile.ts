@@ -3,7 +3,8 @@
  * `althing init` writes one. The directory of `althing dev` serves as one too.
  *
  * profile/own-files-only. A profile that was not named explicitly is used only if it belongs to the current user.
- *     Otherwise any user could create `/tmp/.althing`, and receive the requests and tokens of the others.
+ *     Otherwise any user could create `/tmp/.althing`, and receive the requests and tokens of the others. It must also
+ *     describe a local cluster, because a cloned repository or an unpacked archive belongs to the current user too.
  */
 import { existsSync, statSync } from "node:fs";
 import path from "node:path";
@@ -66,9 +67,16 @@ export function readClientProfile(file: string): FoundProfile {
 export function findDevProfile(from: string): FoundProfile | undefined {
   for (let directory = path.resolve(from); ; directory = path.dirname(directory)) {
     const file = path.join(directory, DEFAULT_DIRECTORY, DEV_PROFILE_FILE);
-    if (existsSync(file) && isOwn(file)) return readClientProfile(file); // profile/own-files-only
+    if (existsSync(file) && isOwn(file)) return readDevProfile(file); // profile/own-files-only
     if (directory === path.dirname(directory)) return undefined;
   }
+}
+
+function readDevProfile(file: string): FoundProfile {
+  const profile = readClientProfile(file);
+  if (profile.isDev && profile.endpoints.every((url) => /^http:\/\/127\.0\.0\.1:\d+$/.test(url))) return profile;
+  const next = "delete it, or name it in ALTHING_PROFILE if you trust it";
+  throw fileError("profile", file, "it does not describe a local cluster", next);
 }
 
 function isOwn(file: string): boolean {

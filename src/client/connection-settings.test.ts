@@ -68,6 +68,17 @@ test("another user's directory of althing dev is ignored (profile/own-files-only
   expect(resolve({})).toEqual({ endpoints: ["127.0.0.1:7400"], credentials: {}, profile: undefined });
 });
 
+test.each([
+  { endpoints: ["http://example.com:7400"], nodes: [] },
+  { endpoints: ["http://127.0.0.1:1@example.com"], nodes: [] },
+  { endpoints: ["http://127.0.0.1:7400"], tokenFile: "../../app/.althing/admin.token" },
+])("a found profile cannot redirect a token or name other files: %j (profile/own-files-only)", (content) => {
+  const file = write("cloned/.althing/cluster.json", content);
+  const found = () => resolveConnection({ endpoints: undefined }, { ALTHING_TOKEN: "t" }, path.join(root, "cloned"));
+  expect(found).toThrow("it does not describe a local cluster");
+  expect(resolve({ profile: file }).endpoints).toEqual(content.endpoints);
+});
+
 test("an endpoint without a scheme gets TLS when it matters (credentials/tls-unless-declined)", () => {
   const endpoints = ["a", "[::1]:1", "http://a:1"];
   expect(resolve({ endpoints }).endpoints).toEqual(endpoints);
