@@ -109,7 +109,8 @@ export async function connect(endpoints?: string | readonly string[], options: C
     if (options[name] !== undefined && typeof options[name] !== "string")
       throw new AlthingError("CONFIG_INVALID", `Cannot connect: ${name} must be a string`);
   }
-  const settings = resolveConnection({ ...options, endpoints: listed }, process.env, process.cwd());
+  const request = { ...options, endpoints: listed, password: options.sql?.password };
+  const settings = resolveConnection(request, process.env, process.cwd());
   const { credentials } = settings;
   const urls = urlsOf(settings.endpoints);
   credentialsByEndpoints.set(urls, credentials);

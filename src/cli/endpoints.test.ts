@@ -46,6 +46,14 @@ describe("resolveEndpoints()", () => {
     expect(resolveEndpoints({}, {}, os.tmpdir()).urls).toEqual(["http://127.0.0.1:7400"]);
   });
 
+  test("an access key from the environment requires TLS, unless the endpoint declines it", () => {
+    const env = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
+    expect(resolveEndpoints({ endpoints: "a:1,http://b:2" }, env, root)).toMatchObject({
+      urls: ["https://a:1", "http://b:2"],
+      credentials: { accessKey: { id: "id", secret: "secret" } },
+    });
+  });
+
   test("a broken profile is an error that names the file", async () => {
     const directory = path.join(root, "broken");
     await mkdir(directory);

@@ -30,11 +30,16 @@ export function resolveEndpoints(options: ClientOptions, env: CommandContext["en
   const { caFile, certFile, keyFile, tokenFile } = options;
   const request = { caFile, certFile, keyFile, tokenFile, profile: options.profile };
   const listed = list === undefined ? undefined : entriesOf(list);
-  const { endpoints, credentials, profile } = resolveConnection({ ...request, endpoints: listed }, env, directory);
-  const source = given ?? ((profile?.endpoints.length ?? 0) > 0 ? "the profile" : "the default");
-  const urls = parseEndpoints(endpoints.join(","), source);
-  const accessKey = (credentials.token ?? credentials.cert) === undefined ? accessKeyFor(urls, env) : undefined;
-  return { urls, source, credentials: { ...credentials, accessKey }, profile };
+  const resolve = (accessKey?: AccessKey): Endpoints => {
+    const settings = resolveConnection({ ...request, endpoints: listed, accessKey }, env, directory);
+    const { endpoints, credentials, profile } = settings;
+    const source = given ?? ((profile?.endpoints.length ?? 0) > 0 ? "the profile" : "the default");
+    return { urls: parseEndpoints(endpoints.join(","), source), source, credentials, profile };
+  };
+  const resolved = resolve();
+  const { token, cert } = resolved.credentials;
+  const accessKey = (token ?? cert) === undefined ? accessKeyFor(resolved.urls, env) : undefined;
+  return accessKey === undefined ? resolved : resolve(accessKey); // credentials/tls-unless-declined
 }
 
 /**

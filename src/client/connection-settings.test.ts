@@ -82,7 +82,10 @@ test.each([
 test("an endpoint without a scheme gets TLS when it matters (credentials/tls-unless-declined)", () => {
   const endpoints = ["a", "[::1]:1", "http://a:1"];
   expect(resolve({ endpoints }).endpoints).toEqual(endpoints);
-  expect(resolve({ endpoints, token: "t" }).endpoints).toEqual(["https://a:7400", "[::1]:1", "http://a:1"]);
+  const secured = ["https://a:7400", "[::1]:1", "http://a:1"];
+  for (const secret of [{ token: "t" }, { accessKey: { id: "i", secret: "s" } }, { password: "p" }])
+    expect(resolve({ endpoints, ...secret }).endpoints).toEqual(secured);
+  expect(resolve({ endpoints }, { PGPASSWORD: "p" }).endpoints).toEqual(secured);
   expect(resolve({ endpoints, ca }).endpoints).toEqual(["https://a:7400", "https://[::1]:1", "http://a:1"]);
 });
 

@@ -7,7 +7,8 @@
  *     cluster's own endpoints, and its token is sent only over TLS. Another user of the machine can listen on the port
  *     of a stopped node, and at any time on the same port of `::1`, to which `localhost` also resolves.
  * credentials/tls-unless-declined. An endpoint without a scheme gets TLS if a CA or a certificate is configured, or if
- *     a token would otherwise cross a network in plaintext. Only an explicit `http://` declines it.
+ *     a token, a signature or a password would otherwise cross a network in plaintext. Only an explicit `http://`
+ *     declines it. A signature does not cover the body, so an attacker could reuse it for another request.
  */
 import { AlthingError } from "../base/errors.ts";
 import { fileError, readPrivateFile, readPublicFile } from "../host/private-file.ts";
@@ -63,11 +64,12 @@ export function resolveConnection(request: ConnectionRequest, env: Environment, 
   const password = env["PGPASSWORD"] ?? ifSet(readLine, "password file", profile?.passwordFile);
   const credentials = { ...identity, ca: trust && caOf(trust), password };
   const wantsTls = identity.cert !== undefined || (trust !== undefined && !(trust === profile && profile.isDev));
+  const hasSecret = (identity.token ?? identity.accessKey ?? request.password ?? password) !== undefined;
   const listed = request.endpoints ?? (profile?.endpoints.length === 0 ? undefined : profile?.endpoints);
   const endpoints = (listed ?? [`127.0.0.1:${DEFAULT_PORT}`]).map((text) => {
     const url = urlOf(text);
     if (url === undefined || (text.includes("://") && (!hasDevToken || url.protocol === "https:"))) return text;
-    const isExposed = identity.token !== undefined && !isLoopback(url.hostname.replace(/^\[|\]$/g, ""));
+    const isExposed = hasSecret && !isLoopback(url.hostname.replace(/^\[|\]$/g, ""));
     // credentials/tls-unless-declined
     return wantsTls || isExposed || hasDevToken ? `https://${url.hostname}:${url.port === "" ? 80 : url.port}` : text;
   });
