@@ -54,6 +54,12 @@ describe("resolveEndpoints()", () => {
     });
   });
 
+  test("ETCDCTL_ENDPOINTS does not redirect a named profile", () => {
+    const [file, env] = [path.join(root, ".althing", "cluster.json"), { ETCDCTL_ENDPOINTS: "http://etcd:2379" }];
+    expect(resolveEndpoints({ profile: file }, env, root).urls).toEqual(profile.endpoints);
+    expect(resolveEndpoints({}, { ...env, ALTHING_PROFILE: file }, root).urls).toEqual(profile.endpoints);
+  });
+
   test("a broken profile is an error that names the file", async () => {
     const directory = path.join(root, "broken");
     await mkdir(directory);

@@ -1,6 +1,7 @@
 /**
- * Finds the cluster that a command talks to: from `--endpoints`, else ALTHING_ENDPOINTS, else ETCDCTL_ENDPOINTS, else a
- * profile, else the default port on loopback. `client/connection-settings.ts` resolves the profile and the credentials.
+ * Finds the cluster that a command talks to: from `--endpoints`, else ALTHING_ENDPOINTS, else a named profile, else
+ * ETCDCTL_ENDPOINTS, else the nearest local cluster, else the default port on loopback. `client/connection-settings.ts`
+ * resolves the profile and the credentials.
  */
 import type { FoundProfile } from "../client/client-profile.ts";
 import { resolveConnection } from "../client/connection-settings.ts";
@@ -22,8 +23,10 @@ export interface Endpoints {
 }
 
 export function resolveEndpoints(options: ClientOptions, env: CommandContext["env"], directory: string): Endpoints {
+  // ETCDCTL_ENDPOINTS may name another cluster, which must not receive the credentials of the profile.
+  const hasProfile = (options.profile ?? env["ALTHING_PROFILE"] ?? "") !== "";
   const variable = (["ALTHING_ENDPOINTS", "ETCDCTL_ENDPOINTS"] as const).find(
-    (name) => (env[name] ?? "").trim() !== "",
+    (name) => (env[name] ?? "").trim() !== "" && !(hasProfile && name === "ETCDCTL_ENDPOINTS"),
   );
   const given = options.endpoints === undefined ? variable : "--endpoints";
   const list = options.endpoints ?? (variable === undefined ? undefined : env[variable]);
