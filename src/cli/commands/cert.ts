@@ -86,8 +86,12 @@ export async function renew(
     throw new CliFailure("notFound", `Cannot renew: ${directory.path} has no such certificate`, {
       next: hint("cert list"),
     });
+  // A new CA never certifies an old key. It may be stolen, and a node shows its new certificate to every client.
+  const authorities = [directory.authority().certificate];
+  const keepsKey = ({ certificate }: Issued): boolean =>
+    options.newKey !== true && anchorOf([certificate], authorities) !== undefined;
   // All keys are read first, so that a missing one changes nothing.
-  const keys = selected.map(({ keyFile }) => (options.newKey === true ? undefined : readKey(keyFile)));
+  const keys = selected.map((one) => (keepsKey(one) ? readKey(one.keyFile) : undefined));
   for (const [i, { subject }] of selected.entries()) directory.issue(subject, { days, key: keys[i] });
   show(context, selected.map(read));
   if (selected.some(({ subject }) => subject.type === "node")) context.output.note(COPY_NOTE);
@@ -124,7 +128,7 @@ export async function rotateCa(
   }
   await list(context, options);
   context.output.note(`${COPY_NOTE} Give clients the new ${CA_FILE}.`);
-  if (options.finish !== true) context.output.note(`When all of them have it: ${command("renew --new-key")}`);
+  if (options.finish !== true) context.output.note(`When all of them have it: ${command("renew")}`);
 }
 
 function directoryOf({ env }: CommandContext, { dir }: CertOptions): ClusterDirectory {

@@ -1,0 +1,28 @@
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { ClusterDirectory } from "../certs/cluster-directory.ts";
+import type { CommandContext } from "../context.ts";
+import { renew, rotateCa } from "./cert.ts";
+
+test("renewal keeps a key under the same CA, and replaces it under a new one", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "althing-cert-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const directory = new ClusterDirectory(dir);
+  directory.addAuthority([]);
+  const subject = { type: "node", node: { cluster: "althing", nodeId: 1 }, hosts: ["localhost"] } as const;
+  const stolen = directory.issue(subject).key;
+  const key = (): string => readFileSync(directory.filesOf(subject).keyFile, "utf8");
+  const ignore = (): void => undefined;
+  const output = { record: ignore, table: ignore, note: ignore };
+  const context = { env: {}, output } as unknown as CommandContext; // nothing else is used
+
+  await renew(context, { dir });
+  expect(key()).toBe(stolen);
+  await rotateCa(context, { dir });
+  await renew(context, { dir });
+  expect(key()).not.toBe(stolen);
+  await rotateCa(context, { dir, finish: true });
+  expect(directory.trusted()).toHaveLength(1);
+});
