@@ -8,9 +8,11 @@ import { JoinTokens } from "./join-tokens.ts";
 function cluster() {
   const [directory, clock] = [new MapDirectory(), new ManualClock()];
   const ports = { clock, kernels: nodeKernels, random: fakeRandom() };
+  const members = new Set([5, 26]);
+  const isMember = (id: number): boolean => members.has(id);
   const node = (secret = 1): JoinTokens =>
-    new JoinTokens({ directory, ports, clusterSecret: () => new Uint8Array(32).fill(secret) });
-  return { directory, clock, node };
+    new JoinTokens({ directory, ports, isMember, clusterSecret: () => new Uint8Array(32).fill(secret) });
+  return { directory, clock, node, members };
 }
 
 const deposit = { node: 26, content: "certificate and key" };
@@ -44,4 +46,11 @@ test("the directory reveals neither the claim nor the deposit (join/useless-afte
   const stored = directory.list("").map(({ name, bytes }) => name + Buffer.from(bytes).toString());
   expect(stored.join()).not.toMatch(/claim|certificate/);
   await expect(node(2).claim("claim")).rejects.toThrow("it belongs to an earlier cluster");
+});
+
+test("removing a member revokes its token (join/one-time)", async () => {
+  const { node, members } = cluster();
+  await node().deposit("claim", deposit, 1_000);
+  members.delete(deposit.node);
+  await expect(node().claim("claim")).rejects.toThrow("its member was removed");
 });

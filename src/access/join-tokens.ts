@@ -3,7 +3,7 @@
  * encrypted with a key from the token, and the new node claims them. Nodes see neither the token nor the CA's key.
  *
  * join/one-time. A deposit is handed out at most once, even if several nodes are asked concurrently, and only before it
- *     expires.
+ *     expires or its member is removed.
  * join/useless-afterwards. A used token and a copy of the log or a backup do not yield the node's key, because the
  *     deposit is also encrypted with the cluster secret.
  */
@@ -21,6 +21,7 @@ export interface JoinTokensOptions {
   readonly ports: Pick<Ports, "clock" | "kernels" | "random">;
   /** Undefined: this node has not received the secret yet. */
   readonly clusterSecret: () => Uint8Array | undefined;
+  readonly isMember: (node: number) => boolean;
 }
 
 export interface Deposit {
@@ -70,6 +71,8 @@ export class JoinTokens {
     const used = denied("it was already used", node.toString(16));
     if (sealed.length === 0) throw used;
     if (expiresAtMs <= ports.clock.wallMs()) throw denied("it has expired", node.toString(16));
+    // Nodes accept every certificate of the CA, also that of a removed member.
+    if (!this.#options.isMember(node)) throw denied("its member was removed", "ID");
     const content = this.#box().open(sealed, { id: name, user: OWNER });
     if (content === undefined) throw denied("it belongs to an earlier cluster", node.toString(16));
     const changes = [{ name, bytes: encode({ node, expiresAtMs, sealed: new Uint8Array(0) }) }];

@@ -196,7 +196,12 @@ export class AlthingNode {
   get joinTokens(): JoinTokens {
     const runtime = this.#runtime;
     const { directory } = this.coordination;
-    return new JoinTokens({ directory, ports: runtime.ports, clusterSecret: () => runtime.identity.key?.secret });
+    return new JoinTokens({
+      directory,
+      ports: runtime.ports,
+      clusterSecret: () => runtime.identity.key?.secret,
+      isMember: (node) => this.group.members.some(({ id }) => id === node),
+    });
   }
 
   /** `host:port` of the peer port. */
