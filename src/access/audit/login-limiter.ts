@@ -10,7 +10,8 @@
  * | the name | networks that have failed recently, and from which it has not logged in | guessing from many networks |
  *
  * login-limit/no-remote-lockout. Failures from other networks never block a client whose own network has no recent
- *     failure, or from whose network its name has logged in.
+ *     failure, or from whose network its name has logged in. With IPv6, a failure counts as recent for its whole /48:
+ *     one site has more /64 networks than the tables have entries, and could guess without limit by rotating them.
  * login-limit/no-oracle. While an attempt is blocked, the response is the same for valid and invalid credentials, and
  *     for names that exist and that do not. Blocked attempts do not extend the block.
  * login-limit/unguessable-passes. Tokens and certificates are never blocked. Neither is a valid signature from a
@@ -41,7 +42,7 @@ export class LoginLimiter {
   readonly #pairs: Buckets;
   readonly #networks: Buckets;
   readonly #names: Buckets;
-  /** The time of each network's last failure. */
+  /** The time of each site's last failure. */
   readonly #failedAtMs: BoundedMap<number>;
   /** The pairs that have logged in. Only valid credentials add one, so failures cannot evict them. */
   readonly #known: BoundedMap<true>;
@@ -58,13 +59,13 @@ export class LoginLimiter {
   /** The time until the attempt is allowed, or 0. `isValid`: undefined if the credentials are not verified yet. */
   waitMs(attempt: LoginAttempt, isValid: boolean | undefined): number {
     if (!isGuessable(attempt)) return 0; // login-limit/unguessable-passes
-    const { network, name, pair } = keysOf(attempt);
+    const { network, site, name, pair } = keysOf(attempt);
     const isKnown = this.#known.has(pair);
     if (isKnown && attempt.method === "access-key" && isValid !== false) return 0;
     const nowMs = this.#clock.monotonicMs();
     const ofPair = this.#pairs.waitMs(pair, nowMs);
     if (isKnown) return ofPair; // login-limit/no-remote-lockout
-    const isSuspect = nowMs - (this.#failedAtMs.get(network) ?? Number.NEGATIVE_INFINITY) < SUSPECT_MS;
+    const isSuspect = nowMs - (this.#failedAtMs.get(site) ?? Number.NEGATIVE_INFINITY) < SUSPECT_MS;
     return Math.max(ofPair, this.#networks.waitMs(network, nowMs), isSuspect ? this.#names.waitMs(name, nowMs) : 0);
   }
 
@@ -77,30 +78,35 @@ export class LoginLimiter {
 
   failed(attempt: LoginAttempt): void {
     if (!isGuessable(attempt)) return;
-    const { network, name, pair } = keysOf(attempt);
+    const { network, site, name, pair } = keysOf(attempt);
     const nowMs = this.#clock.monotonicMs();
     this.#pairs.take(pair, nowMs);
     this.#networks.take(network, nowMs);
     this.#names.take(name, nowMs);
-    this.#failedAtMs.put(network, nowMs);
+    this.#failedAtMs.put(site, nowMs);
   }
 }
 
 const isGuessable = ({ method }: LoginAttempt): boolean => method === "password" || method === "access-key";
 
+type Keys = Readonly<Record<"network" | "site" | "name" | "pair", string>>;
+
 /** The protocol is in no key, because all protocols check the same password. */
-function keysOf({ method, name = "", address }: LoginAttempt): Readonly<Record<"network" | "name" | "pair", string>> {
+function keysOf({ method, name = "", address }: LoginAttempt): Keys {
   const network = networkOf(address);
   const qualified = `${method} ${truncated(name)}`;
-  return { network, name: qualified, pair: `${network} ${qualified}` };
+  return { network, site: networkOf(address, 48), name: qualified, pair: `${network} ${qualified}` };
 }
 
-/** An IPv4 address, or the /64 network of an IPv6 address, all of which one client usually controls. */
-export function networkOf(address: string): string {
-  if (!address.includes(":")) return address;
-  if (address.startsWith("::ffff:") && address.includes(".")) return address.slice("::ffff:".length);
+/**
+ * The addresses that one client usually controls: an IPv4 address, or the IPv6 network with a prefix of `bits`. Every
+ * local user can connect from any address in 127.0.0.0/8.
+ */
+export function networkOf(address: string, bits = 64): string {
+  const unmapped = address.includes(".") ? address.replace(/^::ffff:/, "") : address;
+  if (!unmapped.includes(":")) return unmapped.startsWith("127.") ? "127.0.0.0/8" : unmapped;
   const parsed = parseNetwork(address.replace(/%.*/, ""));
-  return parsed?.bits === 128 ? `${(parsed.address >> 64n).toString(16)}/64` : truncated(address);
+  return parsed?.bits === 128 ? `${(parsed.address >> BigInt(128 - bits)).toString(16)}/${bits}` : truncated(address);
 }
 
 /** Token buckets. Each stores the time at which it is full again. */

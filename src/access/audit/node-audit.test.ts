@@ -174,6 +174,17 @@ describe("the rate limit of failed logins", () => {
     expect([pass(audit, office), pass(audit, attempt("anna", "10.0.0.2"))]).toEqual([false, false]);
   });
 
+  test.each([
+    ["loopback", (i: number) => `${i % 2 === 0 ? "" : "::ffff:"}127.0.${i}.1`, 3],
+    ["one IPv6 site", (i: number) => `2001:db8:1:${i}::1`, 15],
+  ])("a new address of %s for each guess does not evade the limit", (_, addressOf, allowed) => {
+    const { audit } = rig();
+    expect(Array.from({ length: 20 }, (__, i) => fail(audit, attempt("anna", addressOf(i)))).indexOf(true)).toBe(
+      allowed,
+    );
+    expect(pass(audit, attempt("anna", "2001:db8:2::1"))).toBe(false);
+  });
+
   test("trying many names blocks the address, except for names that have logged in from it", () => {
     const { audit } = rig();
     pass(audit, attempt("anna", "::ffff:10.0.0.1"));
