@@ -150,8 +150,9 @@ export class Authorizer implements AccessControl {
       return result;
     } catch (error) {
       const code = error instanceof AlthingError ? error.code : undefined;
-      if (code !== "ACCESS_DENIED")
-        this.record(principal, { ...event, outcome: "failure", details: { ...event.details, code } });
+      const isUnknown = error instanceof AlthingError && (error.retry === "unsafe" || code === "CLOSED");
+      const details = { ...event.details, code, mayHaveHappened: isUnknown ? true : undefined };
+      if (code !== "ACCESS_DENIED") this.record(principal, { ...event, outcome: "failure", details });
       throw error;
     }
   }

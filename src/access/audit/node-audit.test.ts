@@ -6,6 +6,7 @@ import { MemoryDisk } from "../../host/memory-disk.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { memoryAccess } from "../testing/memory-access.ts";
 import { SEGMENTS_MAX } from "./audit-chain.ts";
 import type { AuditEvent, LoginAttempt } from "./audit-log.ts";
 import { type AuditLimits, NodeAudit } from "./node-audit.ts";
@@ -128,6 +129,21 @@ describe("the chains", () => {
     }
     await clock.advance(1);
     expect(await targets(audit)).toEqual(["a", "b"]);
+  });
+
+  test("audit/separate-chains a canceled change is recorded, even after a flood of denials", async () => {
+    const { audit } = rig();
+    const { access, addUser } = memoryAccess({ audit });
+    const { principal } = await addUser("anna");
+    for (let i = 0; i < 30; i++) audit.record({ ...created(String(i)), outcome: "denied" });
+    for (const code of ["ABORTED", "REQUEST_INVALID"] as const) {
+      const event = { category: "membership", action: "member.add", target: code } as const;
+      const failing = access.audited(principal, event, () => Promise.reject(new AlthingError(code, "Cannot add")));
+      await expect(failing).rejects.toMatchObject({ code });
+    }
+    expect(await audit.list({ limit: 9, category: "membership" })).toMatchObject([
+      { chain: "changes", target: "ABORTED", outcome: "failure", details: { mayHaveHappened: true } },
+    ]);
   });
 
   test("audit/aggregated a flood yields few records, which count every event", async () => {

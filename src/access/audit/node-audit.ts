@@ -236,8 +236,10 @@ const DROPPED: AuditEvent = {
 };
 
 /** audit/separate-chains */
-function chainOf({ category, action, outcome, user }: AuditEvent): ChainName {
-  if (outcome !== "success") return user === undefined || user === ANONYMOUS.user ? "failures" : "denials";
+function chainOf({ category, action, outcome, user, details }: AuditEvent): ChainName {
+  // A client can cancel its request after the change is proposed. Among the denials, that record could be suppressed.
+  const isChange = outcome === "success" || details?.["mayHaveHappened"] === true;
+  if (!isChange) return user === undefined || user === ANONYMOUS.user ? "failures" : "denials";
   if (/^(?:token|key)\.|^user\.password$/.test(action)) return "credentials";
   if (/^(?:job|saga|snapshot)\./.test(action)) return "activity";
   if (category === "permission" || category === "membership") return "changes";
