@@ -241,7 +241,7 @@ function chainOf({ category, action, outcome, user, details }: AuditEvent): Chai
   const isChange = outcome === "success" || details?.["mayHaveHappened"] === true;
   if (!isChange) return user === undefined || user === ANONYMOUS.user ? "failures" : "denials";
   if (/^(?:token|key)\.|^user\.password$/.test(action)) return "credentials";
-  if (/^(?:job|saga|snapshot)\./.test(action)) return "activity";
+  if (/^(?:job|saga|snapshot|bucket)\./.test(action)) return "activity";
   if (category === "permission" || category === "membership") return "changes";
   return category === "admin" ? "actions" : "logins";
 }

@@ -192,9 +192,10 @@ export class S3Service {
       if (authorizing !== undefined) await authorizing;
     }
     if (operation.header === "x-amz-copy-source") await this.#authorizeSource(request);
+    const run = (): Promise<S3Response> =>
+      runnerOf(operation)(this.#options, revocableRequest(request, s3Actions[operation.action].permission), settings);
     try {
-      const revocable = revocableRequest(request, s3Actions[operation.action].permission);
-      return revocableResponse(request, await runnerOf(operation)(this.#options, revocable, settings));
+      return revocableResponse(request, await audited(request, operation, run));
     } catch (error) {
       // s3/no-key-disclosure
       if (isMissing(error) && !(await this.#mayList(request, settings))) throw new S3Error("AccessDenied");
@@ -301,6 +302,23 @@ function listingOf(query: S3Request["query"]): Listing {
 function checkOwner(bucket: BucketInfo | undefined, expected: string | undefined): void {
   if (expected === undefined || bucket === undefined || expected === ownerId(bucket.owner)) return;
   throw new S3Error("AccessDenied", `The bucket ${bucket.name} is not owned by ${expected}; nothing was changed`);
+}
+
+/** The operations that change who may use a bucket, with their names in the audit log. */
+const auditedActions: ReadonlyMap<string, string> = new Map([
+  ["PutBucketPolicy", "bucket.put-policy"],
+  ["DeleteBucketPolicy", "bucket.delete-policy"],
+  ["PutBucketAcl", "bucket.put-acl"],
+]);
+
+function audited(
+  { caller, bucket }: S3Request,
+  { name }: S3Operation,
+  run: () => Promise<S3Response>,
+): Promise<S3Response> {
+  const action = auditedActions.get(name);
+  if (action === undefined) return run();
+  return caller.access.audited(caller.principal, { category: "permission", action, target: bucket }, run);
 }
 
 function runnerOf({ name, run }: S3Operation): NonNullable<S3Operation["run"]> {
