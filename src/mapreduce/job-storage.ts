@@ -71,12 +71,34 @@ export const isCompressed = (path: string): boolean => /\.(gz|zst)$/.test(path);
 /** A zstd file can be decompressed from any frame, a gzip file only from its start. */
 export const hasFrames = (path: string): boolean => path.endsWith(".zst");
 
-/** Turns a pattern into a test for whole paths. A star stands for any characters but a slash, two stars for any. */
-export function patternOf(pattern: string): RegExp {
-  const parts = pattern
-    .split(/(\*\*|\*)/)
-    .map((part) => (part === "**" ? ".*" : part === "*" ? "[^/]*" : part.replace(/[.+?^${}()|[\]\\]/g, "\\$&")));
-  return new RegExp(`^${parts.join("")}$`, "s");
+/**
+ * Turns a pattern into a test for whole paths. A star stands for any characters but a slash, two stars for any.
+ * It does not backtrack as a regular expression does, because a submitter's pattern is matched in the shared worker.
+ */
+export function patternOf(pattern: string): { test(path: string): boolean } {
+  const parts = pattern.split(/(\*+)/).filter((part) => part !== "");
+  return {
+    test(path) {
+      let ends: readonly number[] = [0];
+      for (const part of parts) {
+        ends = endsAfter(part, path, ends);
+        if (ends.length === 0) return false;
+      }
+      return ends.at(-1) === path.length;
+    },
+  };
+}
+
+/** The offsets in `path` at which `part` can end if it begins at one of `starts`. Both are in ascending order. */
+function endsAfter(part: string, path: string, starts: readonly number[]): readonly number[] {
+  if (!part.startsWith("*")) return starts.filter((at) => path.startsWith(part, at)).map((at) => at + part.length);
+  const ends: number[] = [];
+  for (const start of starts) {
+    if (start <= (ends.at(-1) ?? -1)) continue;
+    const slash = part === "*" ? path.indexOf("/", start) : -1;
+    for (let at = start; at <= (slash === -1 ? path.length : slash); at++) ends.push(at);
+  }
+  return ends;
 }
 
 /** The folder before the first star, with its slash, or "" if there is none. */
