@@ -33,3 +33,10 @@ test.each([
 test("executor/untrusted-reports a huge length is rejected before its bytes are buffered", async () => {
   expect(await received((channel) => channel.write(Buffer.alloc(8, 255)))).toEqual([undefined]);
 });
+
+test("executor/untrusted-reports a report with too many values is rejected before it is parsed", async () => {
+  const message = `{"type":"sampled","bounds":[],"more":[${"{},".repeat(500_000)}0]}`;
+  const bytes = Buffer.from(`....{"name":"","node":"","message":${message}}`);
+  bytes.writeUInt32BE(bytes.length - 4);
+  expect(await received((channel) => channel.write(bytes))).toEqual([undefined]);
+});

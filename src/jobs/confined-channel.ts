@@ -7,7 +7,7 @@
 import type { Duplex } from "node:stream";
 import { deserialize, serialize } from "node:v8";
 import { pack, validRow } from "../mapreduce/cluster/job-rows.ts";
-import { isDeeper } from "../protocols/api/json-depth.ts";
+import { hasMoreValues, isDeeper } from "../protocols/api/json-depth.ts";
 import type { ExecutorCommand, ExecutorReport } from "./executor-messages.ts";
 
 /** The file descriptor in the executor, and the argument that tells it to use the channel. */
@@ -17,6 +17,7 @@ export const CONFINED_FLAG = "--confined";
 /** Above the size of a row, so that the worker reports a task with too many counters as such. */
 const REPORT_BYTES_MAX = 16 * 1024 * 1024;
 const LEVELS_MAX = 16;
+const VALUES_MAX = 1_000_000;
 const READY = "ready";
 
 export function sendCommand(channel: Duplex, command: ExecutorCommand): void {
@@ -37,7 +38,8 @@ export function sendReport(channel: Duplex, report: ExecutorReport): void {
 export function onReports(channel: Duplex, handle: (report: ExecutorReport | undefined) => void): void {
   onMessages(channel, REPORT_BYTES_MAX, (bytes) => {
     // Fields beyond the schema are retained, and serializing a deep one would overflow the stack.
-    const text = bytes === undefined || isDeeper(bytes, LEVELS_MAX) ? undefined : bytes.toString();
+    const isRejected = bytes === undefined || isDeeper(bytes, LEVELS_MAX) || hasMoreValues(bytes, VALUES_MAX);
+    const text = isRejected ? undefined : bytes.toString();
     if (text === READY) return handle({ type: "ready", stages: [], fileHash: undefined, packed: undefined });
     const report = validRow<{ readonly message: ExecutorReport | { readonly type: "lost" } }>("report", text)?.message;
     handle(report?.type === "lost" ? undefined : report);

@@ -57,3 +57,10 @@ test("job-program/own-directory a submitted file name cannot leave the job's dir
   }
   expect(await readdir(root, { recursive: true })).toEqual(["job"]);
 });
+
+test("a program with too many JSON values is rejected before it is parsed", () => {
+  const text = "[{},".repeat(400_000);
+  expect(() => unpackProgram(text, hashOf(text), join(tmpdir(), "althing-unused"))).toThrow(
+    "too many files and imports",
+  );
+});

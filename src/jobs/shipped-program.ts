@@ -15,6 +15,7 @@ import { createRequire, findPackageJSON, isBuiltin, registerHooks } from "node:m
 import { basename, dirname, extname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { AlthingError } from "../base/errors.ts";
+import { hasMoreValues } from "../protocols/api/json-depth.ts";
 import {
   PROGRAM_BYTES_MAX,
   PROGRAM_FILES_MAX,
@@ -38,6 +39,8 @@ interface ShippedModule {
 }
 
 const TABLE = "modules.json";
+/** 100 for each file. The submitter chooses the JSON, and must not exhaust the worker's heap with it. */
+const VALUES_MAX = 100 * PROGRAM_FILES_MAX;
 
 /** Records the imports of modules that are loaded from now on. */
 export class ImportRecorder {
@@ -143,6 +146,8 @@ export const hashOf = (program: string): string => createHash("sha256").update(p
 export function unpackProgram(text: string, hash: string, directory: string): ShippedProgram | StreamingCommands {
   // job-program/as-submitted
   if (hashOf(text) !== hash) throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program was changed");
+  if (hasMoreValues(Buffer.from(text), VALUES_MAX))
+    throw new AlthingError("DATA_CORRUPT", "Cannot run the job: its program has too many files and imports");
   const modules = JSON.parse(text) as readonly ShippedModule[] | ShippedCommands; // written by one of them
   if (("commands" in modules ? modules.files : modules).length > PROGRAM_FILES_MAX)
     throw new AlthingError("DATA_CORRUPT", `Cannot run the job: its program has more than ${PROGRAM_FILES_MAX} files`);

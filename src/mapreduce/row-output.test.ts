@@ -77,6 +77,10 @@ test("row-output/validate-first a record that fits into no row keeps all the oth
   }
 });
 
+test("a line that cannot fit into a row is rejected before its end is read", async () => {
+  await expect(new Rows().store(["x".repeat(3 * 2 ** 20)])).rejects.toThrow("a line has more than 1048576 bytes");
+});
+
 test("row-output/validate-first a record does not take the row of another one", async () => {
   const rows = new Rows();
   await expect(rows.store([linesOf(3), '{"key":[1]}\n'])).rejects.toThrow('two records have the key ["n",1]');

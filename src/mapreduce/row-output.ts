@@ -224,6 +224,11 @@ async function* linesOf(pages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8A
       from = end + 1;
     }
     rest = joined(rest, page.subarray(from)).slice();
+    // Tasks write these files, and the shared worker of a node reads them.
+    if (rest.length > defaultLimits.valueBytesMax) {
+      const reason = `a line has more than ${defaultLimits.valueBytesMax} bytes`;
+      throw new AlthingError("REQUEST_TOO_LARGE", `Cannot create a row: ${reason}`);
+    }
   }
 }
 

@@ -1,4 +1,4 @@
-/** Checks the depth of JSON before parsing, because our code and many applications traverse values recursively. */
+/** Checks JSON before parsing: our code and many applications traverse values recursively, and values need memory. */
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
@@ -12,6 +12,18 @@ export function isDeeper(json: Uint8Array, levels: number): boolean {
     } else if (byte === 0x5b || byte === 0x7b) {
       if (++depth > levels) return true;
     } else if (byte === 0x5d || byte === 0x7d) depth--;
+  }
+  return false;
+}
+
+/** True if `json` has more than `max` objects, arrays and commas. Parsed, each can take 20 times its bytes. */
+export function hasMoreValues(json: Uint8Array, max: number): boolean {
+  let count = 0;
+  for (let at = 0; at < json.length; at++) {
+    const byte = json[at];
+    if (byte === QUOTE) {
+      for (at++; at < json.length && json[at] !== QUOTE; at++) if (json[at] === BACKSLASH) at++;
+    } else if ((byte === 0x5b || byte === 0x7b || byte === 0x2c) && ++count > max) return true;
   }
   return false;
 }
