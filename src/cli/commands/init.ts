@@ -113,6 +113,7 @@ interface NewCluster extends Pick<InitOptions, "altNames" | "days"> {
 function write(directory: ClusterDirectory, plan: NewCluster): void {
   const { cluster, addresses, configs, administrator, altNames = [], days } = plan;
   const json = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
+  replaceFile(directory.file(".gitignore"), "*\n"); // `init` often runs in a repository
   directory.addAuthority([]);
   for (const [i, { host }] of addresses.entries()) {
     const nodeId = i + 1;

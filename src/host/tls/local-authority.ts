@@ -22,7 +22,10 @@ const ANOTHER_PLACE = "set XDG_STATE_HOME to a directory that only you can write
 /** Creates the CA if there is none, and returns the file with its certificate and key. Fails with CONFIG_INVALID. */
 export function localAuthorityFile(): string {
   try {
-    return createdIn(path.join(process.env["XDG_STATE_HOME"] ?? path.join(homedir(), ".local", "state"), "althing"));
+    // An empty or relative path would put the CA's key into the working directory, which may be a repository.
+    const configured = process.env["XDG_STATE_HOME"] ?? "";
+    const state = path.isAbsolute(configured) ? configured : path.join(homedir(), ".local", "state");
+    if (path.isAbsolute(state)) return createdIn(path.join(state, "althing"));
   } catch (error) {
     if (!hasErrno(error)) throw error;
   }

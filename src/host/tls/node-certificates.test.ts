@@ -89,3 +89,11 @@ test("the local CA is not used from a directory that others can write (local-ca/
   vi.stubEnv("XDG_STATE_HOME", home);
   expect(() => localAuthorityFile()).toThrow("other users have access to the directory");
 });
+
+test.each(["", "relative"])(
+  "XDG_STATE_HOME=%j is ignored, so the local CA is not in the working directory",
+  (value) => {
+    vi.stubEnv("XDG_STATE_HOME", value);
+    expect(path.isAbsolute(localAuthorityFile())).toBe(true);
+  },
+);

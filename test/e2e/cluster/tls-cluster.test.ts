@@ -67,6 +67,7 @@ test("init keeps secrets private and the CA's key off the nodes, and overwrites 
   for (const secret of ["ca.key", "users/admin.key", "node-1/certs/tls.key", "node-1/node.json"])
     expect(statSync(file(secret)).mode & 0o077, secret).toBe(0);
   expect(text("node-1/node.json")).not.toContain(PASSWORD);
+  expect(text(".gitignore")).toBe("*\n");
   expect(existsSync(file("node-1/certs/ca.key"))).toBe(false);
   expect(await althing("init", "10.0.0.1")).toMatchObject({ code: 5, stderr: expect.stringContaining("not empty") });
   const invalid = await althing("init", "10.0.0.1", "--dir", "other", "--alt-names", "a b");
