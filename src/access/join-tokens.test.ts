@@ -5,8 +5,16 @@ import { fakeRandom } from "../sim/testing/fake-ports.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { JoinTokens } from "./join-tokens.ts";
 
+/** As in a cluster, an update takes effect later, so two nodes can read the same entry first. */
+class SlowDirectory extends MapDirectory {
+  override async update(...args: Parameters<MapDirectory["update"]>): Promise<boolean> {
+    await Promise.resolve();
+    return await super.update(...args);
+  }
+}
+
 function cluster() {
-  const [directory, clock] = [new MapDirectory(), new ManualClock()];
+  const [directory, clock] = [new SlowDirectory(), new ManualClock()];
   const ports = { clock, kernels: nodeKernels, random: fakeRandom() };
   const members = new Set([5, 26]);
   const isMember = (id: number): boolean => members.has(id);
