@@ -1,6 +1,5 @@
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
-import { testEnvironment } from "../../sql/values/testing/test-environment.ts";
 import { type ClientMessage, MessageReader } from "./client-messages.ts";
 import { ClientStream } from "./client-stream.ts";
 import { PgLoad } from "./pg-load.ts";
@@ -36,7 +35,7 @@ test("MessageReader does not decode a huge name", () => {
 });
 
 test("a long message stays charged while it is processed, even if it was read ahead", async () => {
-  const [socket, load] = [new PassThrough(), new PgLoad(testEnvironment().random)];
+  const [socket, load] = [new PassThrough(), new PgLoad()];
   const stream = new ClientStream(socket, load, () => undefined);
   stream.trust();
   socket.emit("data", message("d", Buffer.alloc(4_000_000)));
