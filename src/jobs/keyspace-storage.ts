@@ -28,6 +28,8 @@ import type { Row, TransactionService } from "../txn/transaction-service.ts";
 import { apiOf } from "./cluster/job-client.ts";
 
 const PAGE_CHARACTERS = 256 * 1024;
+/** `renewHold` repeats a call that fails, and a hold that is not released expires. So the end of a job does not wait. */
+const RENEWAL_TIMEOUT_MS = 5_000;
 const IDEMPOTENT = { idempotent: true };
 const nothing = v.object({});
 const holdResponse = v.object({ at: v.number() });
@@ -37,6 +39,7 @@ export class KeyspaceStorage implements JobStorage {
   readonly #urls: readonly string[];
   readonly #credentials: Credentials | undefined;
   readonly #api: ApiClient;
+  readonly #renewals: ApiClient;
   readonly #random = new NodeRandom();
   readonly #clock = new NodeClock({ keepsAlive: true });
   #opened: Promise<Opened> | undefined;
@@ -46,6 +49,7 @@ export class KeyspaceStorage implements JobStorage {
   constructor(urls: readonly string[], credentials?: Credentials) {
     this.#credentials = credentials;
     this.#api = apiOf({ urls, credentials });
+    this.#renewals = apiOf({ urls, credentials }, RENEWAL_TIMEOUT_MS);
     this.#urls = urls;
   }
 
@@ -92,7 +96,7 @@ export class KeyspaceStorage implements JobStorage {
 
   #holds(input: string): HoldStore {
     const call = async (name: string, request: object): Promise<void> => {
-      await this.#api.post(`snapshots/${name}`, request, nothing, IDEMPOTENT);
+      await this.#renewals.post(`snapshots/${name}`, request, nothing, IDEMPOTENT);
     };
     return {
       create: (id, { at }) => call("hold", { id, input, at }),
