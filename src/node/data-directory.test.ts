@@ -4,6 +4,7 @@ import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { FakeDisk, fakeRandom } from "../sim/testing/fake-ports.ts";
 import {
+  DATA_FORMAT,
   type Identity,
   markJoined,
   openDataDirectory,
@@ -95,11 +96,19 @@ describe("openDataDirectory()", () => {
       disk.files.set("identity", whole.slice(0, length)); // the last byte is a line break
       expect(await code(open(disk))).toBe("DATA_CORRUPT");
     }
-    for (const text of ["null", "[]", '{"format":5}', '{"format":0,"nodeId":3,"cluster":"blue","incarnation":5}']) {
+    for (const text of [
+      "null",
+      "[]",
+      `{"format":${DATA_FORMAT}}`,
+      '{"format":0,"nodeId":3,"cluster":"blue","incarnation":5}',
+    ]) {
       disk.files.set("identity", utf8(text));
       expect(await code(open(disk))).toBe("DATA_CORRUPT");
     }
-    disk.files.set("identity", utf8(fromUtf8(whole).replace('"format": 5', '"format": 6')));
+    disk.files.set(
+      "identity",
+      utf8(fromUtf8(whole).replace(`"format": ${DATA_FORMAT}`, `"format": ${DATA_FORMAT + 1}`)),
+    );
     expect(await code(open(disk))).toBe("DATA_NEWER");
   });
 

@@ -1,7 +1,9 @@
 import { expect, test } from "vitest";
+import { memoryAccess } from "../access/testing/memory-access.ts";
 import { type Port, type Protocol, routeProtocols } from "./protocol-router.ts";
 
-const port = { address: "127.0.0.1:0" } as Port; // routing reads nothing else before the first request
+// Routing reads nothing else before the first request.
+const port = { address: "127.0.0.1:0", authenticator: memoryAccess().authenticator } as Port;
 const decline = (): boolean => false;
 
 test.each<[string, Protocol]>([

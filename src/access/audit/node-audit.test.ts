@@ -132,7 +132,7 @@ describe("the chains", () => {
   });
 
   test("audit/separate-chains a canceled change is recorded, even after a flood of denials", async () => {
-    const { audit } = rig();
+    const { audit, clock } = rig();
     const { access, addUser } = memoryAccess({ audit });
     const { principal } = await addUser("anna");
     for (let i = 0; i < 30; i++) audit.record({ ...created(String(i)), outcome: "denied" });
@@ -141,6 +141,7 @@ describe("the chains", () => {
       const failing = access.audited(principal, event, () => Promise.reject(new AlthingError(code, "Cannot add")));
       await expect(failing).rejects.toMatchObject({ code });
     }
+    await clock.advance(1);
     expect(await audit.list({ limit: 9, category: "membership" })).toMatchObject([
       { chain: "changes", target: "ABORTED", outcome: "failure", details: { mayHaveHappened: true } },
     ]);
