@@ -35,7 +35,8 @@ async function play(story: (steps: Story) => Promise<void>): Promise<void> {
       await client.sleep(500);
       const first = await call(async ({ keyspace }) => keyspace.descriptors[0]);
       const [preferred, other] = first?.replicas ?? [];
-      assert(first !== undefined && other !== undefined, "the tablet has replicas");
+      assert(first !== undefined && preferred !== undefined && other !== undefined, "the tablet has replicas");
+      await lead(client, undefined, preferred); // a tablet with row locks prefers the node of the oracle
       await lead(client, first.tablet, other);
       let locks = 0;
       await story({

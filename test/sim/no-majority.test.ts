@@ -104,6 +104,7 @@ describe.each(consensusEngines)("a node without a majority on %s", (consensus) =
         node.coordination.kv.put(PutRequest.make({ key: ownKey() }));
       let versions: readonly number[] = [];
       const client = async (own: Client): Promise<void> => {
+        const lostAtMs = own.nowMs + LOST_MS; // the times of faults count from the start of the clients
         const lead = ({ node }: KvSimNode): Promise<unknown> =>
           node.coordination.maintenance.moveLeader(MoveLeaderRequest.make({ targetId: 1n }));
         while ((await timed(own, database)).result.type !== "response"); // creates the first tablet
@@ -117,7 +118,8 @@ describe.each(consensusEngines)("a node without a majority on %s", (consensus) =
           }
         };
         const [{ result, tookMs }, transaction] = await Promise.all([untilLost(write), untilLost(database)]);
-        assert(transaction.tookMs < KNOWN_MS, "transactions end too", transaction);
+        // The transaction may have begun well before the loss, if the network has dropped one of its messages.
+        assert(own.nowMs - lostAtMs < KNOWN_MS, "transactions end too", transaction);
         expect(causeOf(result)).toBe(
           // the leader has it in its log
           "Cannot determine whether the write happened: no majority: nodes 2 and 3 are unreachable; read the data to find out",

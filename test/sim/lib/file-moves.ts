@@ -60,8 +60,9 @@ export class FileMove<TNode extends MovingNode> {
     const blobs = isWatched ? await answered(client, this.#named) : [];
     await this.#findStores(client);
     const before = blobs.map((id) => ({ id, nodes: this.#nodesWith(id) }));
+    const weight = isWatched ? 1 : 100; // with the larger one, all of a few blobs can stay
     await answered(client, async ({ admin }) =>
-      type === "drain" ? await admin.drain(nodeId(node), true) : await admin.place(nodeId(node), { weight: 100 }),
+      type === "drain" ? await admin.drain(nodeId(node), true) : await admin.place(nodeId(node), { weight }),
     );
     this.#isAsked = true;
     while (isWatched && !this.#isOver) {
