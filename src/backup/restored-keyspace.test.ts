@@ -52,6 +52,7 @@ function openNode(id: number, { dir, cluster, members, consensus = "raft" }: Pla
     dir,
     listen: "127.0.0.1:0",
     insecure: false,
+    guestAccess: "all",
     observer: noopObserver,
     version: "0",
     processMetrics: false,

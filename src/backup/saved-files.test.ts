@@ -43,6 +43,7 @@ function openNode(dir: string, cluster: string): Promise<Server> {
     dir,
     listen: "127.0.0.1:0",
     insecure: false,
+    guestAccess: "all",
     observer: noopObserver,
     version: "0",
     processMetrics: false,
@@ -172,9 +173,9 @@ describe("the files of a backup", () => {
   );
 
   test.each([
-    ["01", "DATA_OLDER", "format version 1, and this build reads only version 3"],
-    ["02", "DATA_OLDER", "format version 2, and this build reads only version 3"],
-    ["04", "DATA_NEWER", "format version 4"],
+    ["01", "DATA_OLDER", "format version 1, and this build reads only version 4"],
+    ["03", "DATA_OLDER", "format version 3, and this build reads only version 4"],
+    ["05", "DATA_NEWER", "format version 5"],
     ["\0x", "DATA_CORRUPT", "its header is damaged"],
   ])("a backup with the version %j is rejected, and no directory is created", async (version, code, text) => {
     const other = await readFile(file());
