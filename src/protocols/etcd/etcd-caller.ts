@@ -56,6 +56,11 @@ export class EtcdCaller {
     return this.access.denial(this.principal, "serve the request", this.#missing);
   }
 
+  /** Call it before a denial (access/current-before-deciding). Fails as `Users.refresh` does. */
+  async catchUp(): Promise<void> {
+    await this.access.whenCurrent(this.principal, false);
+  }
+
   audited<T>(category: AuditCategory, action: string, target: string | undefined, work: () => Promise<T>): Promise<T> {
     return this.access.audited(this.principal, { category, action, target }, work);
   }

@@ -63,6 +63,14 @@ export function call<Request, RequestIn, Response, ResponseIn>(
 
 export const isAuthenticated: Rule<unknown> = (caller) => caller.isAuthenticated;
 
+interface AdmittedStream {
+  readonly rpc: Rpc;
+  /** Undefined on a bidirectional stream. */
+  readonly bytes: Uint8Array | undefined;
+  readonly caller: EtcdCaller;
+  readonly isAllowed: (caller: EtcdCaller) => boolean;
+}
+
 const NO_HANDLER: StreamHandler = {
   message: () => undefined,
   halfClose: () => undefined,
@@ -161,18 +169,34 @@ export class RpcGuard {
     }
   }
 
-  /** A node that is behind needs no wait here, because it checks the rule again after each change that it applies. */
+  /**
+   * A node that is behind catches up before a denial. It admits a stream without waiting, because it checks the rule
+   * again after each change that it applies.
+   */
   #openStream(rpc: Rpc, bytes: Uint8Array | undefined, context: StreamCall): StreamHandler {
     const { rule } = rpc;
     const request = (): unknown => rpc.request.decode(bytes ?? new Uint8Array(0));
     const isAllowed = (caller: EtcdCaller): boolean => rule === "public" || rule(caller, request);
-    let caller: EtcdCaller;
+    const callerOf = (principal: Principal): EtcdCaller => this.#callerOf(withoutLoginExpiry(principal));
+    const start = (caller: EtcdCaller): StreamHandler =>
+      isAllowed(caller)
+        ? this.#startStream({ rpc, bytes, caller, isAllowed }, context)
+        : reject(context, this.#denial(caller));
+    const startLater = async (principal: Principal | Promise<Principal>): Promise<() => StreamHandler> => {
+      const caller = callerOf(await principal);
+      if (!isAllowed(caller)) await caller.catchUp();
+      return () => start(caller);
+    };
     try {
-      caller = this.#callerOf(withoutLoginExpiry(this.#identifyNow(context)));
-      if (!isAllowed(caller)) return reject(context, this.#denial(caller));
+      const principal = this.#identify(context);
+      const caller = principal instanceof Promise ? undefined : callerOf(principal);
+      return caller !== undefined && isAllowed(caller) ? start(caller) : deferStream(context, startLater(principal));
     } catch (error) {
       return reject(context, statusOf(error));
     }
+  }
+
+  #startStream({ rpc, bytes, caller, isAllowed }: AdmittedStream, context: StreamCall): StreamHandler {
     let handler = NO_HANDLER;
     const stop = caller.access.watch(
       caller.principal,
@@ -194,14 +218,6 @@ export class RpcGuard {
     return handler;
   }
 
-  #identifyNow(context: CallContext): Principal {
-    try {
-      return this.#authenticator.identifyNow(context.client, "etcd");
-    } catch (error) {
-      return this.#guestInstead(error, context);
-    }
-  }
-
   #denial(caller: EtcdCaller): GrpcStatus {
     const { type } = caller.principal.credential;
     // An acceptor does not know a user's permissions. With this status, the client tries another node.
@@ -221,6 +237,21 @@ function run(rpc: Rpc, caller: EtcdCaller, bytes: Uint8Array, context: UnaryCall
 function reject(context: StreamCall, status: GrpcStatus): StreamHandler {
   context.end(status);
   return NO_HANDLER;
+}
+
+/** Pauses the client's messages until the handler exists. A failed assertion becomes an unhandled rejection. */
+function deferStream(context: StreamCall, ready: Promise<() => StreamHandler>): StreamHandler {
+  let isCanceled = false;
+  const handler: StreamHandler = { ...NO_HANDLER, cancel: () => (isCanceled = true) };
+  context.pause();
+  ready
+    .then((start) => {
+      if (isCanceled) return;
+      Object.assign(handler, start());
+      context.resume();
+    })
+    .catch((error: unknown) => context.end(statusOf(error)));
+  return handler;
 }
 
 /**

@@ -24,7 +24,7 @@ function open(): { readonly listener: WatchListener; readonly messages: (readonl
         };
       },
     },
-    { may: () => true, denial: () => expect.unreachable() },
+    { may: () => true, denial: () => expect.unreachable(), catchUp: () => expect.unreachable() },
   );
   const call: StreamCall = {
     client: { address: "", token: undefined, certificate: undefined, isForwarded: false },

@@ -14,7 +14,7 @@ import { sizeOfEvent } from "../../coordination/watch/watch-response.ts";
 import type { WatchStream } from "../../coordination/watch/watch-stream.ts";
 import { FRAME_HEADROOM, type Method, type StreamCall } from "../grpc/method.ts";
 import { grpcStatus } from "../grpc/status.ts";
-import type { EtcdCaller } from "./etcd-caller.ts";
+import { type EtcdCaller, etcdKeys } from "./etcd-caller.ts";
 import { statusOf } from "./etcd-status.ts";
 import { decode, onStream } from "./rpc.ts";
 
@@ -66,39 +66,59 @@ function mayWatch(caller: Pick<EtcdCaller, "may" | "denial">, keys: EtcdKeyRange
   return false;
 }
 
-export function watchMethod(watches: Pick<WatchHub, "open">, caller: Pick<EtcdCaller, "may" | "denial">): Method {
+export function watchMethod(
+  watches: Pick<WatchHub, "open">,
+  caller: Pick<EtcdCaller, "may" | "denial" | "catchUp">,
+): Method {
   return {
     type: "bidi",
     open: (call) => {
+      let isFull = false;
+      let isCatchingUp = false;
+      const fail = (error: unknown): void => {
+        call.end(statusOf(error));
+        stream.close();
+      };
+      /** Another node may have just granted the permission. Later requests wait, because responses are in order. */
+      const requestLater = async (bytes: Uint8Array): Promise<void> => {
+        isCatchingUp = true;
+        call.pause();
+        await caller.catchUp();
+        isCatchingUp = false;
+        stream.request(WatchRequest.decode(bytes));
+        if (!isFull) call.resume();
+      };
       const stream: WatchStream = watches.open({
         onResponse: (response) => {
           if (send(call, response)) return;
           // The send buffer is full. Until `drain`, events wait in the store. Reading requests stops too, because their
           // responses are sent even while the stream is paused.
+          isFull = true;
           stream.pause();
           call.pause();
         },
         prepare,
         mayWatch: (keys) => mayWatch(caller, keys),
         hasSpace: (response) => call.hasSpace(response),
-        onFailure: (error) => {
-          call.end(statusOf(error));
-          stream.close();
-        },
+        onFailure: fail,
       });
       return {
         message: (bytes) => {
           const decoded = decode(WatchRequest, bytes);
-          if (decoded.type === "value") stream.request(decoded.value);
-          else {
+          if (decoded.type === "rejected") {
             call.end(onStream(decoded.status));
-            stream.close();
+            return stream.close();
           }
+          const { requestUnion } = decoded.value;
+          if (requestUnion?.type === "createRequest" && !caller.may("read", etcdKeys(requestUnion.value)))
+            requestLater(new Uint8Array(bytes)).catch(fail);
+          else stream.request(decoded.value);
         },
         halfClose: () => undefined, // as in etcd, watchers remain after the client half-closes
         drain: () => {
+          isFull = false;
           stream.resume();
-          call.resume();
+          if (!isCatchingUp) call.resume();
         },
         cancel: () => stream.close(),
         permissionsChanged: () => stream.cancelDenied?.(),
