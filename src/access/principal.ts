@@ -76,6 +76,8 @@ export interface Principal {
   readonly expiresAtMs: number | undefined;
   /** Each list comes from a narrowed token. An action must also be covered by every one of them. */
   readonly restrictions: readonly (readonly Permission[])[];
+  /** Only inside a token: as in `TokenOptions`. */
+  readonly audience?: string | undefined;
 }
 
 export interface TokenOptions {
@@ -83,6 +85,8 @@ export interface TokenOptions {
   readonly ttlMs: number;
   /** Restricts the token to these permissions. Default: those of the issuer. */
   readonly permissions?: readonly Permission[] | undefined;
+  /** The token is accepted only by this `Authenticator.instance`, or for this `Client.audience`. Default: everywhere. */
+  readonly audience?: string | undefined;
 }
 
 export interface AccessControl {
@@ -151,3 +155,7 @@ export function atAddress({ user, credential, expiresAtMs, restrictions }: Princ
 
 /** False for the built-in principals. */
 export const isUser = ({ user }: Principal): boolean => !user.startsWith("(");
+
+/** Whether the principal is this user, and not a narrowed token of that user. */
+export const isWholeUser = ({ user, restrictions }: Principal, name: string | undefined): boolean =>
+  user === name && restrictions.length === 0;

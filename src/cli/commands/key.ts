@@ -3,6 +3,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
+import { changeCredentials } from "../users/change-credentials.ts";
 import { readSecret } from "../users/password.ts";
 import { keyResponse, userResponse } from "../users/user-responses.ts";
 import { allUsers, pathOf } from "./user.ts";
@@ -18,8 +19,8 @@ export async function create(context: CommandContext, user: string, options: Key
   const { output } = context;
   const { id } = options;
   const given = id === undefined ? {} : { id, secret: await readSecret(context, `secret of ${id}`) };
-  const client = await apiClient(context, options);
-  const key = await client.post(`${pathOf(user)}/access-keys`, given, keyResponse);
+  const path = `${pathOf(user)}/access-keys`;
+  const key = await changeCredentials(context, options, { path, body: given, schema: keyResponse });
   output.record({ ...key });
   output.line(`AWS_ACCESS_KEY_ID=${key.id}`);
   output.line(`AWS_SECRET_ACCESS_KEY=${key.secret}`);

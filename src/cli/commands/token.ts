@@ -5,6 +5,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import { showDuration, showTime } from "../parse.ts";
 import type { Column } from "../table.ts";
+import { changeCredentials } from "../users/change-credentials.ts";
 import { readSecret } from "../users/password.ts";
 import { type PermissionJson, showPermission } from "../users/permission-text.ts";
 import { type TokenJson, userResponse } from "../users/user-responses.ts";
@@ -29,8 +30,12 @@ const columns: readonly Column[] = [
 /** Prints the token as a shell variable. It cannot be retrieved later. */
 export async function create(context: CommandContext, user: string, options: TokenCreateOptions): Promise<void> {
   const { output } = context;
-  const request = { description: options.description, ttlMs: options.expiresIn, permissions: options.allow };
-  const created = await (await apiClient(context, options)).post(`${pathOf(user)}/tokens`, request, createdResponse);
+  const body = { description: options.description, ttlMs: options.expiresIn, permissions: options.allow };
+  const created = await changeCredentials(context, options, {
+    path: `${pathOf(user)}/tokens`,
+    body,
+    schema: createdResponse,
+  });
   output.record({ ...created });
   output.line(`ALTHING_TOKEN=${created.token}`);
   output.note(`Save the token now: it is not shown again. Its id is ${created.id}`);

@@ -7,6 +7,7 @@ import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import type { Column } from "../table.ts";
+import { changeCredentials } from "../users/change-credentials.ts";
 import { readSecret } from "../users/password.ts";
 import { permissionOf, showPermission } from "../users/permission-text.ts";
 import { type UserJson, userResponse, usersResponse } from "../users/user-responses.ts";
@@ -91,8 +92,8 @@ export async function remove(context: CommandContext, name: string, options: Cli
 
 export async function password(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const secret = await readSecret(context, `password of ${name}`);
-  await (await apiClient(context, options)).post(`${pathOf(name)}/password`, { password: secret }, anyResponse);
+  const body = { password: await readSecret(context, `password of ${name}`) };
+  await changeCredentials(context, options, { path: `${pathOf(name)}/password`, body, schema: anyResponse });
   output.record({ name, password: true });
   output.line(`set the password of ${name}`);
 }

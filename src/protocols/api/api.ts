@@ -119,7 +119,11 @@ export class JsonApi {
     if (options.tasks !== undefined) routes.push(tasksRoute(options.tasks));
     const { users } = authenticator;
     if (users !== undefined)
-      routes.push(...loginRoutes(authenticator, users), ...userRoutes(users, access), ...roleRoutes(users, access));
+      routes.push(
+        ...loginRoutes(authenticator, users),
+        ...userRoutes(users, authenticator),
+        ...roleRoutes(users, access),
+      );
     if (files !== undefined) routes.push(...fileRoutes(files.service, files.guard));
     this.#routes = routes.map((route) => ({ route, parts: route.path.split("/") }));
   }

@@ -68,7 +68,7 @@ export function roleRoutes(users: Users, access: Authorizer): readonly ApiRoute[
       handle: async (call) => {
         const name = nameOf(call);
         const { principal } = call;
-        const isOwn = users.user(principal.user)?.roles.includes(name) === true;
+        const isOwn = principal.restrictions.length === 0 && users.user(principal.user)?.roles.includes(name) === true;
         if (!isOwn) access.require(principal, ...MANAGE_USERS, `show ${name}`);
         parseRequest(none, call.input, `show ${name}`);
         if (roles.role(name) === undefined) await users.refresh(); // another node may have just created the role

@@ -138,16 +138,41 @@ test("user-api/self-service: a login manages its user's own credentials, and a t
   expect(await post("login", { name: "nobody", password: "password" }, "")).toEqual(wrong);
   const login = tokenIn(await post("login", { name: "sam", password: "pässword" }, ""));
   expect((await get("whoami", login)).json).toMatchObject({ user: "sam", credential: "password", admin: false });
-  const created = await post("users/sam/tokens", { description: "CI" }, login);
+  const proof = { currentPassword: "pässword" };
+  const created = await post("users/sam/tokens", { description: "CI", ...proof }, login);
   const narrowed = tokenIn(await post("tokens/narrow", { ttlMs: 60_000, permissions: [] }, login));
   for (const path of ["tokens", "access-keys", "password"]) {
     const body = path === "password" ? { password: "mine" } : {};
+    // user-api/current-password
+    expect((await post(`users/sam/${path}`, body, login)).json, path).toMatchObject({
+      error: { code: "ACCESS_DENIED", reason: "password-required" },
+    });
+    expect((await post(`users/sam/${path}`, { ...body, currentPassword: "password" }, login)).status, path).toBe(401);
     for (const token of [tokenIn(created), narrowed])
-      expect((await post(`users/sam/${path}`, body, token)).status, path).toBe(403);
-    expect((await post(`users/a/${path}`, body, login)).status, path).toBe(403);
+      expect((await post(`users/sam/${path}`, { ...body, ...proof }, token)).status, path).toBe(403);
+    expect((await post(`users/a/${path}`, { ...body, ...proof }, login)).status, path).toBe(403);
   }
   expect(JSON.stringify((await get("users/sam", login)).json)).not.toContain(tokenIn(created));
-  expect((await post("users/sam/password", { password: "another" }, login)).status).toBe(200);
+  expect((await get("users/sam")).json).toMatchObject({ accessKeys: [], tokens: [{ description: "CI" }] });
+  expect((await post("users/sam/password", { password: "another", ...proof }, login)).status).toBe(200);
   const statuses = [login, narrowed, tokenIn(created)].map(async (token) => (await get("whoami", token)).status);
   expect(await Promise.all(statuses)).toEqual([401, 401, 200]);
+});
+
+test("a narrowed token reads neither its user's entry nor that user's roles", async () => {
+  await post("roles", { name: "staff" });
+  await post("users", { name: "tia", roles: ["staff"] });
+  const whole = tokenIn(await post("users/tia/tokens"));
+  const narrowed = tokenIn(await post("users/tia/tokens", { permissions: [] }));
+  const statusesOf = async (token: string): Promise<readonly number[]> => {
+    const etcd = (path: string, body: object): Promise<Response> => {
+      const init = { method: "POST", headers: { authorization: token }, body: JSON.stringify(body) };
+      return fetch(`http://${server.address}/v3/auth/${path}`, init);
+    };
+    const requests = [get("users/tia", token), get("roles/staff", token)];
+    const all = [...requests, etcd("user/get", { name: "tia" }), etcd("role/get", { role: "staff" })];
+    return (await Promise.all(all)).map(({ status }) => status);
+  };
+  expect(await statusesOf(whole)).toEqual([200, 200, 200, 200]);
+  expect(await statusesOf(narrowed)).toEqual([403, 403, 403, 403]);
 });

@@ -5,12 +5,15 @@
  *     are never returned.
  * user-api/self-service. Without the permission `users`, a caller manages only their own credentials, and only after a
  *     login with a password or a certificate. Otherwise a narrowed or revocable token could create a wider one.
+ * user-api/current-password. The token of a login creates a credential only together with the password. Otherwise one
+ *     stolen token would be a permanent takeover.
  */
 import * as v from "valibot";
+import type { Authenticator } from "../../access/authenticator.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { userError } from "../../access/entry-updates.ts";
 import { unlessEmpty, withoutPermission, withPermission } from "../../access/permissions.ts";
-import { CLUSTER, type Permission, type Principal } from "../../access/principal.ts";
+import { CLUSTER, isWholeUser, type Permission, type Principal } from "../../access/principal.ts";
 import { changeRole, ROOT_ROLE, type User, type Users } from "../../access/users.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Requirement } from "../http/http-access.ts";
@@ -31,10 +34,13 @@ const createFields = fields({
   roles,
   password: v.exactOptional(text),
 });
-const passwordFields = fields({ password: text });
+const proof = { currentPassword: v.exactOptional(text) };
+const proofFields = v.looseObject(proof);
+const passwordFields = fields({ ...proof, password: text });
 const changeFields = fields({ admin: v.exactOptional(v.literal(true, "must be true")), permissions, roles });
-const keyFields = fields({ id: v.exactOptional(text), secret: v.exactOptional(text) });
+const keyFields = fields({ ...proof, id: v.exactOptional(text), secret: v.exactOptional(text) });
 const tokenFields = fields({
+  ...proof,
   description: v.optional(text, ""),
   ttlMs: v.exactOptional(integer(1, 100 * YEAR_MS)),
   permissions: v.exactOptional(permissionList),
@@ -42,8 +48,8 @@ const tokenFields = fields({
 /** A listing decrypts the secrets of keys that are not cached yet, which takes a few microseconds each. */
 const PAGE = 200;
 
-export function userRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
-  return [...accountRoutes(users, access), ...credentialRoutes(users, access)];
+export function userRoutes(users: Users, authenticator: Authenticator): readonly ApiRoute[] {
+  return [...accountRoutes(users, authenticator.access), ...credentialRoutes(users, authenticator)];
 }
 
 function accountRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
@@ -91,7 +97,7 @@ function accountRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
       handle: async (call) => {
         const name = nameOf(call);
         const { principal } = call;
-        if (name !== principal.user) access.require(principal, ...MANAGE_USERS, `show ${name}`);
+        if (!isWholeUser(principal, name)) access.require(principal, ...MANAGE_USERS, `show ${name}`);
         parseRequest(none, call.input, `show ${name}`);
         if (users.user(name) === undefined) await users.refresh(); // another node may have just created the user
         const user = users.user(name);
@@ -116,7 +122,8 @@ function accountRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
   ];
 }
 
-function credentialRoutes(users: Users, access: Authorizer): readonly ApiRoute[] {
+function credentialRoutes(users: Users, authenticator: Authenticator): readonly ApiRoute[] {
+  const { access } = authenticator;
   /** user-api/self-service. `ownerOf`: the user whose credentials the request changes. */
   const route = (
     path: string,
@@ -131,6 +138,7 @@ function credentialRoutes(users: Users, access: Authorizer): readonly ApiRoute[]
       const name = nameOf(call);
       const { principal } = call;
       if (!isLoginOf(principal, ownerOf(name))) access.require(principal, ...MANAGE_USERS, "change these credentials");
+      if (!action.endsWith(".remove")) await checkCurrentPassword(authenticator, call);
       const event = {
         category: "permission",
         action,
@@ -177,9 +185,20 @@ function credentialRoutes(users: Users, access: Authorizer): readonly ApiRoute[]
 }
 
 /** user-api/self-service */
-function isLoginOf({ user, credential, restrictions }: Principal, owner: string | undefined): boolean {
-  const isLogin = credential.type === "password" || credential.type === "certificate";
-  return user === owner && isLogin && restrictions.length === 0;
+function isLoginOf(principal: Principal, owner: string | undefined): boolean {
+  const { type } = principal.credential;
+  return (type === "password" || type === "certificate") && isWholeUser(principal, owner);
+}
+
+/** user-api/current-password. A password that is not needed is verified too. Fails as `Authenticator.logIn` does. */
+async function checkCurrentPassword(authenticator: Authenticator, { principal, input }: ApiCall): Promise<void> {
+  const { currentPassword } = parseRequest(proofFields, input, "change the credentials");
+  const { user, address, credential } = principal;
+  if (currentPassword !== undefined) await authenticator.logIn(user, currentPassword, { protocol: "http", address });
+  else if (credential.type === "password" && !authenticator.access.allow(principal, ...MANAGE_USERS)) {
+    const message = `Cannot change the credentials of ${user}: the current password is required; send currentPassword`;
+    throw new AlthingError("ACCESS_DENIED", message, { details: { reason: "password-required" } });
+  }
 }
 
 async function changeUser(

@@ -6,7 +6,7 @@
 import { type Authenticator, LOGIN_TTL_MS } from "../../access/authenticator.ts";
 import { userError } from "../../access/entry-updates.ts";
 import { withoutPermission, withPermission } from "../../access/permissions.ts";
-import { actionsOn, type Permission } from "../../access/principal.ts";
+import { actionsOn, isWholeUser, type Permission } from "../../access/principal.ts";
 import { changeRole, ROOT_ROLE, type User, type UserErrorReason, type Users } from "../../access/users.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
@@ -118,7 +118,7 @@ async function logIn(context: AuthContext, caller: EtcdCaller, name: string, pas
 function userRpcs(context: AuthContext): Rpcs {
   const nameOf = ({ name }: { readonly name: string }): string => name;
   const isSelf: Rule<{ readonly name: string }> = (caller, request) =>
-    caller.mayAdminister("users") || (caller.isAuthenticated && request().name === caller.principal.user);
+    caller.mayAdminister("users") || (caller.isAuthenticated && isWholeUser(caller.principal, request().name));
   return {
     UserAdd: context.change(m.UserAddRequest, ["user/add", "user.create"], nameOf, async (users, request) => {
       const { name, options } = request;
@@ -173,6 +173,7 @@ function roleRpcs(context: AuthContext): Rpcs {
   const isOwnRole: Rule<{ readonly role: string }> = (caller, request) =>
     caller.mayAdminister("users") ||
     (caller.isAuthenticated &&
+      caller.principal.restrictions.length === 0 &&
       context.authenticator.users?.user(caller.principal.user)?.roles.includes(request().role) === true);
   return {
     RoleAdd: context.change(m.NameRequest, ["role/add", "role.create"], nameOf, async ({ roles }, { name }) => {

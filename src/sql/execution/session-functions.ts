@@ -104,10 +104,11 @@ function lastValue({ owner }: SessionExecution): SqlValue {
   throw new SqlError("55000", "lastval is not yet defined in this session");
 }
 
-/** A session may signal those of its own user, and those on a database where it may run DDL. Fails with 42501. */
+/** Needs `ddl` on the other session's database, or `connect` if that session has the same user. Fails with 42501. */
 function sessionToSignal(owner: SessionContext, id: SqlValue): SessionContext | undefined {
   const found = [...owner.services.sessions()].find(({ processId }) => processId === id);
-  if (found !== undefined && found.user !== owner.user) owner.permissions?.require("ddl", found.database.name);
+  if (found !== undefined)
+    owner.permissions?.require(found.user === owner.user ? "connect" : "ddl", found.database.name);
   return found;
 }
 

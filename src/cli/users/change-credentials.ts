@@ -1,0 +1,30 @@
+/** Requests that create a credential. After a login with a password, the node asks for that password again. */
+import { hasCode } from "../../base/errors.ts";
+import type { ResponseSchema } from "../../client/http/api-client.ts";
+import { apiClient } from "../api-client.ts";
+import type { ClientOptions, CommandContext } from "../context.ts";
+import { resolveEndpoints } from "../endpoints.ts";
+import { CliFailure } from "../failure.ts";
+import { readSecret } from "./password.ts";
+
+/** The password comes from `PGPASSWORD` or the profile, else from the terminal. */
+export async function changeCredentials<T>(
+  context: CommandContext,
+  options: ClientOptions,
+  { path, body, schema }: { readonly path: string; readonly body: object; readonly schema: ResponseSchema<T> },
+): Promise<T> {
+  const client = await apiClient(context, options);
+  try {
+    return await client.post(path, body, schema);
+  } catch (error) {
+    if (!hasCode(error, "ACCESS_DENIED") || error.details["reason"] !== "password-required") throw error;
+  }
+  const { password } = resolveEndpoints(options, context.env, process.cwd()).credentials;
+  if (password === undefined && !process.stdin.isTTY) {
+    throw new CliFailure("permission", "Cannot change the credentials: the current password is required", {
+      next: "set PGPASSWORD, or use a terminal",
+    });
+  }
+  const currentPassword = password ?? (await readSecret(context, "current password", { isNew: false }));
+  return await client.post(path, { ...body, currentPassword }, schema);
+}
