@@ -25,9 +25,7 @@ export function DownloadLink({ path, version, name, children }: DownloadLinkProp
     if (!hasToken()) return;
     event.preventDefault();
     run(async () => {
-      const resource = `bucket:${path.replace(/\*+$/, "")}`; // a prefix cannot end in *
-      const body = { ttlMs: LINK_TTL_MS, permissions: [{ actions: ["read"], resource }] };
-      const { token } = await request<{ readonly token: string }>("tokens/narrow", { body });
+      const { token } = await request<{ readonly token: string }>("files/link", { body: { path, ttlMs: LINK_TTL_MS } });
       Object.assign(document.createElement("a"), { href: urlWith({ access_token: token }), download: name }).click();
     });
   };

@@ -11,9 +11,10 @@ import type { TlsReport } from "../../src/client/health/tls-advice.ts";
 import type { Member, StatusResponse } from "../../src/coordination/messages.ts";
 import type { ClusterEvent } from "../../src/protocols/console/recent-events.ts";
 import type { TrafficRow } from "../../src/protocols/request-metrics.ts";
+import { logInAt } from "./login.ts";
 import { Observable } from "./observable.ts";
-import { API } from "./request.ts";
-import { authorization, mayAdminister, requireLogin, withToken } from "./session.ts";
+import { API, onUnauthenticated, parseError } from "./request.ts";
+import { afterRestart, authorization, hasToken, linkTo, mayAdminister, tokensByOrigin } from "./session.ts";
 import type { Seconds } from "./timeline.ts";
 
 /** The JSON form of a type: 64-bit integers become strings. */
@@ -116,6 +117,11 @@ export function watchCluster(): void {
   document.addEventListener("visibilitychange", () => {
     if (!document.hidden) pollSoon(); // console-poll/hidden-tab
   });
+  afterRestart.tryFailOver = () => {
+    const other = cluster.value.nodes.find(({ id, isUp, origin }) => id !== here && isUp && tokensByOrigin.has(origin));
+    if (other !== undefined) failOverTo(other);
+    return other !== undefined;
+  };
   void poll();
 }
 
@@ -159,7 +165,7 @@ async function pollNode(id: number, origin: string): Promise<void> {
   const node = known.get(id);
   if (node === undefined || node.isPending) return;
   node.isPending = true;
-  const report = await fetchReport(origin, Math.max(0, ...node.seconds.keys()), node.event);
+  const report = await fetchReport(origin, Math.max(0, ...node.seconds.keys()), node.event, node.failures > 0);
   node.isPending = false;
   if (report === undefined || report.id !== id) {
     node.failures++;
@@ -169,14 +175,19 @@ async function pollNode(id: number, origin: string): Promise<void> {
   applyReport(report);
 }
 
-async function fetchReport(origin: string, second: number, event: number): Promise<NodeReport | undefined> {
+async function fetchReport(
+  origin: string,
+  second: number,
+  event: number,
+  mayHaveRestarted = false,
+): Promise<NodeReport | undefined> {
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
-    const response = await fetch(`${origin}${API}node?second=${second}&event=${event}`, {
-      signal,
-      headers: authorization(),
-    });
-    if (response.status === 401 && origin === location.origin) requireLogin("The session has expired or was revoked");
+    const isOwn = origin === location.origin;
+    if (!isOwn && hasToken() && (mayHaveRestarted || !tokensByOrigin.has(origin))) await logInAt(origin, signal);
+    const headers = authorization(origin);
+    const response = await fetch(`${origin}${API}node?second=${second}&event=${event}`, { signal, headers });
+    if (response.status === 401 && isOwn) onUnauthenticated(headers, parseError(await response.json(), 401));
     return response.ok ? ((await response.json()) as NodeReport) : undefined; // same version as this page
   } catch {
     return undefined;
@@ -258,5 +269,5 @@ function failOverTo(node: NodeView): void {
   const [place = "", query = ""] = location.hash.split("?", 2);
   const search = new URLSearchParams(query);
   search.set("from", String(here));
-  location.replace(withToken(`${node.origin}${location.pathname}${place === "" ? "#/" : place}?${search.toString()}`));
+  location.replace(linkTo(node.origin, `${place === "" ? "#/" : place}?${search.toString()}`));
 }

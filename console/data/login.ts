@@ -1,9 +1,15 @@
 /** Starts and ends the console's session (`session.ts`). */
 import type { Identity } from "../../src/protocols/api/login-routes.ts";
-import { RequestError, request } from "./request.ts";
-import { restoreToken, session, setToken, takeTokenFromFragment } from "./session.ts";
+import { API, RequestError, request } from "./request.ts";
+import { hasToken, restoreToken, session, setToken, takeTokenFromFragment, tokensByOrigin } from "./session.ts";
 
 const RETRY_MS = 1_000;
+/** Any user of the machine can listen at such an origin after its node has exited. */
+const UNAUTHENTICATED_ORIGIN = /^http:\/\/(?:127\.[\d.]+|\[::1\]|(?:.+\.)?localhost)(?::\d+)?$/;
+
+interface Issued {
+  readonly token: string;
+}
 
 /** Call it once, before anything reads the route. */
 export function startSession(): void {
@@ -17,19 +23,35 @@ export function startSession(): void {
 /** Retries while the node is unreachable. A response with the status 401 opens the login page. */
 async function identify(): Promise<void> {
   try {
-    session.set({ type: "active", identity: await request<Identity>("whoami") });
+    await activate();
   } catch (error) {
     if (!(error instanceof RequestError && error.code === "UNAUTHENTICATED"))
       setTimeout(() => void identify(), RETRY_MS);
   }
 }
 
+async function activate(): Promise<void> {
+  const identity = await request<Identity>("whoami");
+  if (hasToken() && UNAUTHENTICATED_ORIGIN.test(location.origin))
+    setToken((await request<Issued>("console/token", { body: {} })).token); // console/token-ends-with-node
+  session.set({ type: "active", identity });
+}
+
+/** Obtains a token for the process that now listens at another node's origin. Fails if either node is unreachable. */
+export async function logInAt(origin: string, signal: AbortSignal): Promise<void> {
+  const response = await fetch(`${origin}${API}node/instance`, { signal });
+  const { instance } = (await response.json()) as { readonly instance: string }; // the own node validates it
+  if (tokensByOrigin.get(origin)?.instance === instance) return;
+  const { token } = await request<Issued>("console/token", { body: { node: { origin, instance } }, signal });
+  tokensByOrigin.set(origin, { instance, token });
+}
+
 /** Without a name, `secret` is a token. Fails with `RequestError`. */
 export async function logIn(name: string, secret: string): Promise<void> {
   const body = { name, password: secret };
-  setToken(name === "" ? secret.trim() : (await request<{ readonly token: string }>("login", { body })).token);
+  setToken(name === "" ? secret.trim() : (await request<Issued>("login", { body })).token);
   try {
-    session.set({ type: "active", identity: await request<Identity>("whoami") });
+    await activate();
   } catch (error) {
     setToken(undefined);
     throw error;

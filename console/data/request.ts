@@ -6,10 +6,12 @@ export const API = "/_althing/v1/";
 /** A failed request, with the error code and message of the node. */
 export class RequestError extends Error {
   readonly code: string;
+  readonly reason: unknown;
 
-  constructor(code: string, message: string) {
+  constructor(code: string, message: string, reason?: unknown) {
     super(message);
     this.code = code;
+    this.reason = reason;
   }
 }
 
@@ -49,9 +51,13 @@ export async function request<T>(
   }
   if (response.ok) return json as T; // the node and this page have the same version
   const error = parseError(json, response.status);
-  const isCurrent = sent["authorization"] === authorization()["authorization"]; // the user may have logged in since
-  if (response.status === 401 && path !== "login" && isCurrent) requireLogin(error.message);
+  if (response.status === 401 && path !== "login") onUnauthenticated(sent, error);
   throw error;
+}
+
+/** Opens the login page, unless the user has logged in since the request was sent. */
+export function onUnauthenticated(sent: ReturnType<typeof authorization>, error: RequestError): void {
+  if (sent["authorization"] === authorization()["authorization"]) requireLogin(error);
 }
 
 /** Parses an error body: `{error: {code, message}}` from the API, or `{error: string}` from etcd's gateway. */
@@ -59,7 +65,8 @@ export function parseError(json: unknown, status: number): RequestError {
   const error = typeof json === "object" && json !== null && "error" in json ? json.error : undefined;
   if (typeof error === "string") return new RequestError(String(status), error);
   if (typeof error === "object" && error !== null && "message" in error) {
-    return new RequestError("code" in error ? String(error.code) : String(status), String(error.message));
+    const code = "code" in error ? String(error.code) : String(status);
+    return new RequestError(code, String(error.message), "reason" in error ? error.reason : undefined);
   }
   return new RequestError(String(status), `The node responded with status ${status}`);
 }

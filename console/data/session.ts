@@ -5,6 +5,8 @@
  *     also go to stored files. It is kept in `sessionStorage`, so it ends with the tab.
  * console/token-in-fragment. A link carries the token in its fragment, which browsers do not send. The page removes it
  *     from the address bar and the history before it renders.
+ * console/token-per-origin. The page's own token is never sent to another origin. Each other node gets one that only it
+ *     accepts (ADR 114). Those are not stored, because whoever holds this port at the next reload can read the storage.
  */
 import type { Identity } from "../../src/protocols/api/login-routes.ts";
 import { Observable } from "./observable.ts";
@@ -21,19 +23,30 @@ export const session: Observable<Session> = new Observable<Session>({ type: "unk
 
 let token: string | undefined;
 
+/** console/token-per-origin */
+export const tokensByOrigin: Map<string, { readonly instance: string; readonly token: string }> = new Map();
+
+const tokenFor = (origin: string): string | undefined =>
+  origin === location.origin ? token : tokensByOrigin.get(origin)?.token;
+
 export const hasToken = (): boolean => token !== undefined;
 
 /** console/token-in-header */
-export const authorization = (): Readonly<Record<string, string>> =>
-  token === undefined ? {} : { authorization: `Bearer ${token}` };
+export function authorization(origin: string = location.origin): Readonly<Record<string, string>> {
+  const sent = tokenFor(origin);
+  return sent === undefined ? {} : { authorization: `Bearer ${sent}` };
+}
 
-/** Adds the token to a link to the console of another node. */
-export function withToken(url: string): string {
-  return token === undefined ? url : `${url}${url.includes("?") ? "&" : "?"}token=${encodeURIComponent(token)}`;
+/** A link to the console of another node, with that node's token. `hash` begins with `#`. */
+export function linkTo(origin: string, hash: string): string {
+  const sent = tokenFor(origin);
+  const parameter = sent === undefined ? "" : `${hash.includes("?") ? "&" : "?"}token=${encodeURIComponent(sent)}`;
+  return `${origin}${location.pathname}${hash}${parameter}`;
 }
 
 export function setToken(value: string | undefined): void {
   token = value;
+  tokensByOrigin.clear();
   try {
     if (value === undefined) sessionStorage.removeItem(STORAGE_KEY);
     else sessionStorage.setItem(STORAGE_KEY, value);
@@ -62,10 +75,13 @@ export function restoreToken(): void {
   }
 }
 
+/** `tryFailOver` is true if the page moves to another node, for which it has a token. */
+export const afterRestart = { tryFailOver: (): boolean => false };
+
 /** Called for each response with the status 401. */
-export function requireLogin(reason: string): void {
-  if (session.value.type === "login") return;
-  session.set(token === undefined ? { type: "login" } : { type: "login", reason });
+export function requireLogin({ message, reason }: { readonly message: string; readonly reason?: unknown }): void {
+  if (session.value.type === "login" || (reason === "other-instance" && afterRestart.tryFailOver())) return;
+  session.set(token === undefined ? { type: "login" } : { type: "login", reason: message });
   setToken(undefined);
 }
 

@@ -13,7 +13,7 @@ import { roleOf, statusOf } from "../data/node-status.ts";
 import { useObservable } from "../data/observable.ts";
 import { request } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
-import { withToken } from "../data/session.ts";
+import { linkTo } from "../data/session.ts";
 import { summaryOf } from "../data/timeline.ts";
 
 export function Overview(): JSX.Element {
@@ -107,7 +107,7 @@ interface NodeRowProps {
 function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
   const { id, member, origin, report, isUp, seconds } = node;
   // A reachable node serves its own page, because only same-origin pages may call its API.
-  const consoleUrl = isUp && id !== view.here ? `${origin}${location.pathname}` : "";
+  const hasOwnPage = isUp && id !== view.here;
   const href = hrefOf("nodes", String(id));
   const [tone, word] = statusOf(node, view);
   const live = (text: (of: NonNullable<typeof report>) => string): string =>
@@ -115,7 +115,7 @@ function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
   return (
     <tr>
       <th scope="row">
-        <a href={consoleUrl === "" ? href : withToken(`${consoleUrl}${href}`)}>{member.name}</a>
+        <a href={hasOwnPage ? linkTo(origin, href) : href}>{member.name}</a>
       </th>
       <td>
         <State tone={tone}>{word}</State>

@@ -7,6 +7,7 @@ import { Alert } from "../components/basics.tsx";
 import { ResultGrid, SqlAlert } from "../components/result-grid.tsx";
 import type { SqlEditor } from "../components/sql-editor.ts";
 import { formatMs, plural } from "../data/format.ts";
+import { loadLazyChunks } from "../data/lazy-chunks.ts";
 import { useObservable } from "../data/observable.ts";
 import { errorMessage } from "../data/request.ts";
 import { hrefOf, route } from "../data/route.ts";
@@ -104,7 +105,8 @@ function useEditor(
   latest.current = props;
   useEffect(() => {
     let editor: SqlEditor | undefined;
-    import("../components/sql-editor.ts").then(
+    const loading = loadLazyChunks().then(() => import("../components/sql-editor.ts"));
+    loading.then(
       ({ createSqlEditor }) => {
         if (host.current === null) return; // unmounted while loading
         editor = createSqlEditor(host.current, {

@@ -3,6 +3,7 @@
  * decompresses them for browsers that do not accept gzip, so there is only one copy of each.
  */
 import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { constants, gzipSync } from "node:zlib";
@@ -35,6 +36,7 @@ export async function buildConsole(): Promise<void> {
       reportCompressedSize: false,
     },
   });
+  listLazyChunks(fresh);
   execFileSync(process.execPath, [join(root, "lab/build.ts"), join(fresh, "lab")]);
   for (const name of readdirSync(fresh, { recursive: true, encoding: "utf8" })) {
     const path = join(fresh, name);
@@ -46,4 +48,18 @@ export async function buildConsole(): Promise<void> {
   rmSync(folder, { recursive: true, force: true });
   renameSync(fresh, folder);
   writeLicenses(consoleFolder, packages);
+}
+
+/** Adds the scripts that the page does not name to it, with their hashes. See `console/data/lazy-chunks.ts`. */
+function listLazyChunks(directory: string): void {
+  const file = join(directory, "index.html");
+  const page = readFileSync(file, "utf8");
+  const chunks = readdirSync(directory).filter((name) => name.endsWith(".js") && !page.includes(name));
+  const links = chunks.map((name) => {
+    const hash = createHash("sha256")
+      .update(readFileSync(join(directory, name)))
+      .digest("base64");
+    return `<link rel="modulepreload" href="./${name}" integrity="sha256-${hash}">`;
+  });
+  writeFileSync(file, page.replace("</head>", `<template>${links.join("")}</template></head>`));
 }

@@ -7,6 +7,9 @@
  * authenticate/no-fallback. A client with invalid credentials is rejected. It never continues as a guest.
  * authenticate/unknown-user. A user that does not exist, or has no password, gets a mock verifier that is the same on
  *     all nodes. So the messages and the work are those of a wrong password.
+ * authenticate/audience. A token with an audience is accepted only by one process of one node, or only for one file.
+ * authenticate/serial-guesses. The passwords from one network are verified one at a time. Otherwise a burst would pass
+ *     the rate limit before its first failure, and each of its attempts would cost a key derivation.
  */
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
@@ -14,6 +17,7 @@ import type { GuestAccess } from "../config/node-config.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
 import type { LoginAttempt, LoginGuard } from "./audit/audit-log.ts";
+import { networkOf } from "./audit/login-limiter.ts";
 import type { Authorizer } from "./authorizer.ts";
 import { equalSecrets } from "./equal-secrets.ts";
 import { ANONYMOUS, atAddress, type Credential, GUEST, NODE, type Principal, UNRESTRICTED_GUEST } from "./principal.ts";
@@ -46,6 +50,8 @@ export interface Client {
   readonly certificate: { readonly commonName: string; readonly expiresAtMs: number } | undefined;
   /** The request came through a proxy, which may be reachable from other machines. */
   readonly isForwarded: boolean;
+  /** If set, the token must have this audience. */
+  readonly audience?: string | undefined;
 }
 
 /** A login with a password, whose proof the protocol verifies. */
@@ -60,13 +66,41 @@ export interface PasswordLogin {
 export const LOGIN_TTL_MS: number = 12 * 3_600_000;
 const VERIFIED_TOKENS_MAX = 1_000;
 
+/** The audience of the token in a download link. */
+export const fileAudience = (path: string): string => `file ${path}`;
+
+/** By `details.reason`: the cause and the next step. */
+const rejections = {
+  "unknown-token": ["the token was not issued by this cluster", "check the token and the endpoint"],
+  "revoked-token": ["the token has expired or was revoked", "log in again, or use another token"],
+  "other-instance": [
+    "the console's session is for another node, or has ended with a restart",
+    "log in again, or press c in the terminal of althing dev",
+  ],
+  "other-file": [
+    "a URL accepts only a link's token, which is valid only there and only for its file",
+    "create one with POST files/link",
+  ],
+  "invalid-certificate": [
+    "the client certificate has expired, or its common name is no user",
+    "create that user, or renew it",
+  ],
+} as const;
+
 export class Authenticator {
   readonly access: Authorizer;
   readonly users: Users | undefined;
   readonly guestAccess: GuestAccess;
+  /**
+   * `NODE_ID-RANDOM` while this process listens on the public port. It is no secret. A token with this audience is
+   * useless to a process that listens there later (ADR 114).
+   */
+  instance: string | undefined;
   readonly #options: AuthenticatorOptions;
   /** Saves an HMAC per request. The oldest first. */
   readonly #verified = new Map<string, Principal>();
+  /** The last unfinished login from each network. */
+  readonly #lastLogins = new Map<string, Promise<unknown>>();
   /** Seeds mock verifiers until this node has the cluster secret. */
   #ownSecret: Uint8Array | undefined;
 
@@ -144,6 +178,18 @@ export class Authenticator {
   /** For protocols that send the password itself. Fails as `PasswordLogin.finish` and `Users.refresh` do. */
   async logIn(name: string, password: string, origin: Origin): Promise<Principal> {
     await this.users?.refresh();
+    const network = networkOf(origin.address);
+    const verify = (): Promise<Principal> => this.#verifyPassword(name, password, origin);
+    const login = this.#lastLogins.get(network)?.then(verify, verify) ?? verify(); // authenticate/serial-guesses
+    this.#lastLogins.set(network, login);
+    try {
+      return await login;
+    } finally {
+      if (this.#lastLogins.get(network) === login) this.#lastLogins.delete(network);
+    }
+  }
+
+  async #verifyPassword(name: string, password: string, origin: Origin): Promise<Principal> {
     const login = this.beginLogin(name, origin);
     const { kernels } = this.#options.ports;
     return login.finish(password.length <= PASSWORD_MAX && (await matchesVerifier(password, login.verifier, kernels)));
@@ -179,10 +225,12 @@ export class Authenticator {
   }
 
   /** The principal that a token or certificate names, whether or not it is still valid. */
-  #claimed({ token, certificate, address }: Client): Principal | undefined {
+  #claimed({ token, certificate, address, audience }: Client): Principal | undefined {
     if (token !== undefined) {
       const principal = this.#ofToken(token);
-      return principal && atAddress(principal, address);
+      if (principal === undefined) return undefined;
+      const isHere = principal.audience === audience || principal.audience === (audience ?? this.instance);
+      return isHere ? atAddress(principal, address) : undefined; // authenticate/audience
     }
     if (certificate === undefined) return undefined;
     const { commonName, expiresAtMs } = certificate;
@@ -200,14 +248,19 @@ export class Authenticator {
       logins?.succeeded(attempt, claimed.user);
       return claimed;
     }
-    const [cause, next] =
-      claimed === undefined
-        ? ["the token was not issued by this cluster", "check ALTHING_TOKEN and the endpoint"]
-        : method === "token"
-          ? ["the token has expired or was revoked", "log in again, or use another token"]
-          : ["the client certificate has expired, or its common name is no user", "create that user, or renew it"];
+    const reason = this.#rejectionOf(client, claimed);
+    const [cause, next] = rejections[reason];
     logins?.failed(attempt, cause);
-    throw new AlthingError("UNAUTHENTICATED", `Cannot authenticate: ${cause}; ${next}`); // authenticate/no-fallback
+    // authenticate/no-fallback
+    throw new AlthingError("UNAUTHENTICATED", `Cannot authenticate: ${cause}; ${next}`, { details: { reason } });
+  }
+
+  #rejectionOf({ token, audience }: Client, claimed: Principal | undefined): keyof typeof rejections {
+    if (token === undefined) return "invalid-certificate";
+    if (claimed !== undefined) return "revoked-token";
+    const signed = this.#ofToken(token);
+    if (signed === undefined) return "unknown-token";
+    return audience === undefined && signed.audience?.startsWith("file ") !== true ? "other-instance" : "other-file";
   }
 
   #ofToken(token: string): Principal | undefined {

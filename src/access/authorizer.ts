@@ -113,6 +113,11 @@ export class Authorizer implements AccessControl {
     if (!this.allow(principal, action, resource)) throw this.denial(principal, operation, [action, resource]);
   }
 
+  /** Before a token is issued to a client. Every node would accept that of a guest, even one that admits no guests. */
+  requireIdentity(principal: Principal, operation: string): void {
+    if (principal.credential.type === "guest") throw this.denial(principal, operation, "a guest has no identity");
+  }
+
   /** Records a denial in the audit log, and returns its error. `missing`: the permission, or another cause. */
   denial(principal: Principal, operation: string, missing: readonly [Action, Resource] | string = ""): AlthingError {
     this.record(principal, {
@@ -208,10 +213,10 @@ export class Authorizer implements AccessControl {
     return this.watch(principal, retainsAll, onRevoked);
   }
 
-  issueToken(principal: Principal, { ttlMs, permissions }: TokenOptions): string {
+  issueToken(principal: Principal, { ttlMs, permissions, audience }: TokenOptions): string {
     const expiresAtMs = Math.min(this.#clock.wallMs() + ttlMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY);
     const restrictions = permissions === undefined ? principal.restrictions : [...principal.restrictions, permissions];
-    return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions }); // access/tokens-only-narrow
+    return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions, audience }); // access/tokens-only-narrow
   }
 
   delegate(principal: Principal): Uint8Array {

@@ -86,14 +86,15 @@ export class TokenSigner {
   }
 }
 
-export function encodePrincipal({ user, credential, address, expiresAtMs = 0, restrictions }: Principal): Uint8Array {
+export function encodePrincipal(principal: Principal): Uint8Array {
+  const { user, credential, address, expiresAtMs = 0, restrictions, audience = "" } = principal;
   const out = new ByteWriter().u8(VERSION).text(user).text(address).u53(Math.floor(expiresAtMs));
   out.u8(credentialTypes.indexOf(credential.type));
   if ("serial" in credential) out.u53(credential.serial);
   if ("id" in credential) out.text(credential.id);
   out.varint(restrictions.length);
   for (const permissions of restrictions) writePermissions(out, permissions);
-  return out.finish();
+  return out.text(audience).finish();
 }
 
 /** Throws `BytesError`. */
@@ -103,8 +104,9 @@ export function decodePrincipal(bytes: Uint8Array): Principal {
   const [user, address, expiresAtMs] = [input.text(), input.text(), unlessEmpty(input.u53())];
   const credential = readCredential(input);
   const restrictions = readList(input, () => readPermissions(input));
+  const audience = input.text();
   input.end();
-  return { user, credential, address, expiresAtMs, restrictions };
+  return { user, credential, address, expiresAtMs, restrictions, ...(audience === "" ? {} : { audience }) };
 }
 
 function readCredential(input: ByteReader): Credential {

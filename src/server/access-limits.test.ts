@@ -281,6 +281,17 @@ describe("SQL", () => {
     await expect(node.connectSql(anna.name, "none")).rejects.toMatchObject({ code: "42501" });
   });
 
+  test("a narrowed token ends no session of its user on another database", async () => {
+    await (await node.connectSql((await addUser("admin")).name)).query("create database other");
+    const anna = await addUser("all database:*");
+    const permissions = permissionsOf(["all database:althing"]);
+    const token = String((await node.post(anna, "tokens/narrow", { ttlMs: 600_000, permissions })).json["token"]);
+    const { processID } = (await node.connectSql(anna.name, "other")) as unknown as { readonly processID: number };
+    const text = `select pg_terminate_backend(${processID}) as ended`;
+    await expect((await node.connectSql({ ...anna, token })).query(text)).rejects.toMatchObject({ code: "42501" });
+    expect((await (await node.connectSql(anna)).query(text)).rows).toEqual([{ ended: true }]);
+  });
+
   test("a guest needs no password until authentication is enabled, whichever users exist", async () => {
     const open = await SecuredNode.open({ guestAccess: "data" });
     try {
@@ -373,15 +384,25 @@ describe("files and backups", () => {
       .toMatchObject([{ action: "bucket.put-acl", target: "published", outcome: "success", chain: "activity" }]);
   });
 
-  test("a URL may carry only a narrowed token, and only for a download", async () => {
+  test("authenticate/audience: a URL may carry only a link's token, which downloads one file", async () => {
     const anna = await addUser("all bucket:big");
-    const permissions = permissionsOf(["read,delete bucket:big/small"]);
-    const token = String((await node.post(anna, "tokens/narrow", { ttlMs: 600_000, permissions })).json["token"]);
+    for (const key of ["small2", "*"]) await node.fetch(node.root, `files/big/${key}`, { method: "PUT", body: key });
+    const linkTo = async (path: string): Promise<string> =>
+      String((await node.post(anna, "files/link", { path, ttlMs: 600_000 })).json["token"]);
+    const [token, star] = [await linkTo("big/small"), await linkTo("big/*")];
+    const permissions = permissionsOf(["read bucket:big/small"]);
+    const narrowed = String((await node.post(anna, "tokens/narrow", { ttlMs: 600_000, permissions })).json["token"]);
     const status = async (path: string, given: string, method = "GET"): Promise<number> =>
       (await node.fetch({ name: "", token: "" }, `${path}?access_token=${given}`, { method })).status;
-    expect([await status("files/big/small", token), await status("files/big/file", token)]).toEqual([200, 403]);
-    expect([await status("files/big/small", anna.token), await status("whoami", token)]).toEqual([401, 401]);
-    expect(await status("files/big/small", token, "DELETE")).toBe(400);
+    expect([await status("files/big/small", token), await status("files/big/*", star)]).toEqual([200, 200]);
+    expect([await status("files/big/small2", token), await status("files/big/small", star)]).toEqual([401, 401]);
+    expect([await status("files/big/small", anna.token), await status("files/big/small", narrowed)]).toEqual([
+      401, 401,
+    ]);
+    expect([await status("whoami", token), await status("files/big/small", token, "DELETE")]).toEqual([401, 400]);
+    expect((await node.fetch({ ...anna, token }, "files/big/small2")).status).toBe(401);
+    await node.revoke(anna, "read bucket:big");
+    expect(await status("files/big/small", token)).toBe(403);
   });
 
   test("a snapshot contains nothing that authenticates: no password, token or key secret", async () => {

@@ -100,6 +100,7 @@ const rows: Readonly<Record<string, Row>> = {
   ...under(`MOUNT ${API_PREFIX}`, {
     "": ["tenant", undefined, "limits"],
     node: "reader",
+    "node/instance": "anonymous",
     calls: ["reader", encodeCall({ ...call, action: read })],
     "files/": ["reader", undefined, "files/aaa/file"],
     "keyspace/copy": "administrator",
@@ -121,7 +122,7 @@ const rows: Readonly<Record<string, Row>> = {
   ...under(`POST ${API_PREFIX}`, {
     ...each("anonymous", "login join"),
     "join-tokens": "administrator",
-    ...each("tenant", "tokens/narrow files/buckets"),
+    ...each("tenant", "tokens/narrow console/token files/buckets"),
     "transactions/run": ["writer", put],
     ...under("transactions/", each("tenant", "begin {}/run {}/commit {}/rollback")), // see `access-limits.test.ts`
     ...under("tablets/{}/", each("administrator", "split merge move unpin")),
@@ -158,6 +159,7 @@ const rows: Readonly<Record<string, Row>> = {
     ...under("files/", {
       health: "reader",
       ...each(["reader", file], "stat list usage quota quotas snapshots trash locate uploads"),
+      link: ["reader", { ...file, ttlMs: 1_000 }],
       "trash-days": ["reader", bucket],
       ...each(["writer", file], "restore empty-trash start-upload"),
       ...each(["writer", upload], "parts abort-upload"),

@@ -4,6 +4,7 @@
  * Owns    the sockets. The services belong to the node.
  * Leaves  all but gRPC to `protocols.ts`.
  */
+import { randomUUID } from "node:crypto";
 import type { Socket } from "node:net";
 import { ByteBudget } from "../base/byte-budget.ts";
 import { messageOf } from "../base/errors.ts";
@@ -98,7 +99,9 @@ export async function openProtocolServer(
     throw error;
   }
 
+  options.authenticator.instance = `${options.report?.id ?? 0}-${randomUUID()}`;
   const close = async (graceMs: number): Promise<void> => {
+    options.authenticator.instance = undefined; // established connections outlive the listener
     listener.stopAccepting();
     await router?.close();
     await Promise.all([grpc.close(graceMs), listener.drain(graceMs)]);

@@ -29,7 +29,8 @@ import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
 import { TableAccess } from "../protocols/api/table-access.ts";
 import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
 import { consoleRoutes } from "../protocols/console/console-routes.ts";
-import { NODE_PATH, NodeReport } from "../protocols/console/node-report.ts";
+import { consoleTokenRoute } from "../protocols/console/console-token.ts";
+import { INSTANCE_PATH, NODE_PATH, NodeReport } from "../protocols/console/node-report.ts";
 import { jobPageRoutes, sagaPageRoutes } from "../protocols/console/run-routes.ts";
 import { JsonGateway } from "../protocols/etcd/json-gateway.ts";
 import { PgServer } from "../protocols/pg/pg-server.ts";
@@ -102,9 +103,11 @@ function consolePages(port: Port): Protocol {
     (await report?.origins(host).catch(() => undefined)) ?? [];
   const pages = new ConsoleFiles(origins, port.consoleDirectory);
   return {
-    mayRead: async (origin, path, host) => path === NODE_PATH && (await origins(host)).includes(origin),
+    mayRead: async (origin, path, host) =>
+      (path === NODE_PATH || path === INSTANCE_PATH) && (await origins(host)).includes(origin),
     mounts: {
       [NODE_PATH]: (path, request, response) => report?.serve(path, request, response) === true,
+      [INSTANCE_PATH]: (path, request, response) => report?.serve(path, request, response) === true,
       [CONSOLE_PATH.slice(0, -1)]: (path, request, response) => pages.serve(path, request, response),
       "/": (path, request, response) => path === "/" && pages.serve(path, request, response),
     },
@@ -137,6 +140,7 @@ export function keyspaceApi(
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
       ...consoleRoutes({ store, sql, access, guard: files?.guard, dev: port.report?.dev }),
+      ...(port.report === undefined ? [] : [consoleTokenRoute(port.authenticator, port.report.members)]),
     ],
   });
   return {

@@ -190,6 +190,56 @@ export const accessMutants: readonly Mutant[] = [
     why: "a node that starts with an empty disk serves guests although authentication is enabled",
   },
   {
+    name: "console-token-works-everywhere",
+    engine: "unit",
+    invariant: "authenticate/audience",
+    test: "src/protocols/console/console-token.test.ts",
+    edits: [
+      {
+        file: "src/access/authenticator.ts",
+        find: "return isHere ? atAddress(",
+        replace: "return isHere || true ? atAddress(",
+      },
+    ],
+    why: "a program on the port of a stopped node uses the console's token on another node",
+  },
+  {
+    name: "console-token-for-any-instance",
+    engine: "unit",
+    invariant: "console/token-ends-with-node",
+    test: "src/protocols/console/console-token.test.ts",
+    edits: [
+      {
+        file: "src/protocols/console/console-token.ts",
+        find: " || !node.instance.startsWith(`${member.id}-`)",
+        replace: "",
+      },
+    ],
+    why: "a program on the port of a stopped node obtains the token for a running one",
+  },
+  {
+    name: "login-token-creates-credentials",
+    engine: "unit",
+    invariant: "user-api/current-password",
+    test: "src/protocols/api/user-routes.test.ts",
+    edits: [
+      {
+        file: "src/protocols/api/user-routes.ts",
+        find: 'if (!action.endsWith(".remove")) await',
+        replace: 'if (action === "user.password") await',
+      },
+    ],
+    why: "a stolen login creates a token that survives a change of the password",
+  },
+  {
+    name: "guesses-in-parallel",
+    engine: "unit",
+    invariant: "authenticate/serial-guesses",
+    test: "src/access/audit/node-audit.test.ts",
+    edits: [{ file: "src/access/authenticator.ts", find: "this.#lastLogins.set(network, login);", replace: "" }],
+    why: "a stranger's burst of logins occupies the CPU with key derivations",
+  },
+  {
     name: "folders-of-a-restore-differ",
     engine: "unit",
     invariant: "restore/same-state",

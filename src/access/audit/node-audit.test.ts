@@ -4,8 +4,11 @@ import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { MemoryDisk } from "../../host/memory-disk.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
+import { NodeRandom } from "../../host/node-random.ts";
+import { MapDirectory } from "../../node/tablets/testing/map-directory.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { NodeAccess } from "../node-access.ts";
 import { memoryAccess } from "../testing/memory-access.ts";
 import { SEGMENTS_MAX } from "./audit-chain.ts";
 import type { AuditEvent, LoginAttempt } from "./audit-log.ts";
@@ -180,6 +183,21 @@ describe("the rate limit of failed logins", () => {
     await clock.advance(1_000);
     expect([pass(audit, login), fail(audit, login), fail(audit, login)]).toEqual([false, false, true]);
     expect(audit.counts.throttledLogins).toBe(4);
+  });
+
+  test("authenticate/serial-guesses: a burst costs no more key derivations than the limit allows", async () => {
+    const { audit, clock } = rig();
+    let derivations = 0;
+    const pbkdf2Sha256: typeof nodeKernels.pbkdf2Sha256 = (...all) => {
+      derivations++;
+      return nodeKernels.pbkdf2Sha256(...all);
+    };
+    const ports = { clock, kernels: { ...nodeKernels, pbkdf2Sha256 }, random: new NodeRandom() };
+    const node = new NodeAccess({ directory: new MapDirectory(), ports, audit, clusterSecret: () => undefined });
+    const authenticator = node.authenticator({ guestAccess: "none" });
+    const logIn = (): Promise<unknown> => authenticator.logIn("anna", "guess", { protocol: "http", address: "::1" });
+    const outcomes = await Promise.allSettled(Array.from({ length: 50 }, logIn));
+    expect([derivations, outcomes.filter(({ status }) => status === "rejected").length]).toEqual([3, 50]);
   });
 
   test("login-limit/no-remote-lockout guessing from many addresses is slowed, and the user still logs in", () => {

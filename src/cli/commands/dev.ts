@@ -8,7 +8,6 @@ import path from "node:path";
 import { createInterface } from "node:readline";
 import { hasCode } from "../../base/errors.ts";
 import { findDevProfile } from "../../client/client-profile.ts";
-import { ApiClient } from "../../client/http/api-client.ts";
 import { fieldOf } from "../../client/http/response-error.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
 import { replaceFile } from "../../host/private-file.ts";
@@ -17,10 +16,10 @@ import { CA_FILE } from "../../host/tls/node-certificates.ts";
 import { checkDataFormat } from "../../node/data-directory.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken } from "../../server/config/admin-token.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
+import { Administrator, type S3Access } from "../dev/administrator.ts";
 import { type ClusterEvent, DevCluster } from "../dev/cluster.ts";
 import { consoleLink, writeRedirect } from "../dev/console-link.ts";
 import { lockDirectory } from "../dev/directory-lock.ts";
-import { type Credentials, firstUserKey } from "../dev/first-user.ts";
 import { actionOfKey, actionOfLine, type DevAction, KEYS_HELP } from "../dev/keyboard.ts";
 import type { NodeCommand } from "../dev/node-process.ts";
 import { openPage } from "../dev/open-page.ts";
@@ -47,9 +46,6 @@ import { type ProfileNode, readProfile, writeProfile } from "../profile.ts";
 import { showTerm } from "../show-term.ts";
 import { StopRequests } from "../stop-signal.ts";
 import { nodeV8Flags } from "../v8-flags.ts";
-
-/** The cluster already has a leader, so creating the user takes milliseconds unless a disk is full. */
-const FIRST_USER_MS = 10_000;
 
 /** Given the endpoint `http://localhost:7400`, the AWS SDKs put the bucket into the host name by default. */
 const DOMAINS = "localhost,s3.localhost";
@@ -97,9 +93,10 @@ export async function runDev(
     const plan = planCluster({ directory, nodes, port, consensus, quorums }, existing);
     await requireFreePorts(plan, existing !== undefined);
     await writeProfile(directory, profileOf(plan));
-    publishAuthority(directory);
+    const ca = publishAuthority(directory);
     const token = hasUsers ? await openAdminToken(path.join(directory, ADMIN_TOKEN_FILE)) : undefined;
-    const reporter = new EventReporter(output, plan, existing !== undefined, endpointsFlag(plan), token);
+    const admin = token === undefined ? undefined : new Administrator(context, plan, { token, ca });
+    const reporter = new EventReporter(output, plan, existing !== undefined, endpointsFlag(plan), admin);
     const cluster: DevCluster = new DevCluster({
       plan,
       command: commandFor(plan),
@@ -111,22 +108,18 @@ export async function runDev(
       },
       restarts: devRestarts,
     });
-    return await run(
-      context,
-      cluster,
-      reporter,
-      hasUsers ? async () => await s3AccessOf(context, plan, token) : undefined,
-    );
+    return await run(context, cluster, reporter);
   } finally {
     await lock.close();
   }
 }
 
-/** Copies the local CA's certificate into the directory, for clients. Creates the CA if there is none. */
-function publishAuthority(directory: string): void {
+/** Copies the local CA's certificate into the directory, for clients, and returns it. Creates a missing CA. */
+function publishAuthority(directory: string): string {
   const file = path.join(directory, CA_FILE);
   const pem = readLocalAuthority().certificate.toString();
   if (!existsSync(file) || readFileSync(file, "utf8") !== pem) replaceFile(file, pem);
+  return pem;
 }
 
 /** A cluster directory inside a node's data directory would appear to be part of it, and be deleted with it. */
@@ -148,34 +141,13 @@ async function requireCurrentFormat(directory: string): Promise<void> {
   }
 }
 
-interface S3Access extends Credentials {
-  readonly endpoint: string;
-  readonly region: string;
+interface Entrances {
+  readonly s3?: S3Access | undefined;
+  /** The console's link. */
+  readonly link?: string | undefined;
 }
 
-/** Returns undefined if the first user cannot be stored now. Everything else works, so `dev` continues. */
-async function s3AccessOf(
-  { output, signal }: CommandContext,
-  plan: ClusterPlan,
-  token: string | undefined,
-): Promise<S3Access | undefined> {
-  const endpoints = plan.nodes.map(endpointOf);
-  const options = { timeoutMs: FIRST_USER_MS, signal, credentials: { token } };
-  const client = new ApiClient(endpoints, options);
-  try {
-    return { endpoint: endpoints[0] ?? "", ...(await firstUserKey(client, plan.directory)), region: "us-east-1" };
-  } catch (error) {
-    if (!signal.aborted) output.note(`There is no access key for S3: ${toFailure(error).line}`);
-    return undefined;
-  }
-}
-
-async function run(
-  context: CommandContext,
-  cluster: DevCluster,
-  reporter: EventReporter,
-  openS3: (() => Promise<S3Access | undefined>) | undefined,
-): Promise<ExitName> {
+async function run(context: CommandContext, cluster: DevCluster, reporter: EventReporter): Promise<ExitName> {
   const quit = Promise.withResolvers<void>();
   let isStopping = false;
   const close = (): void => {
@@ -194,12 +166,12 @@ async function run(
     await cluster.start().catch((error: unknown) => {
       if (!isStopping) throw error;
     });
-    const s3 = isStopping ? undefined : await openS3?.();
+    const entrances = isStopping ? {} : await reporter.openEntrances();
     if (isStopping) {
       await quit.promise;
       return "success";
     }
-    reporter.ready(cluster, s3);
+    reporter.ready(cluster, entrances);
     stopInput = listenForActions(context.output, (action) => {
       if (action.type === "quit") close();
       else
@@ -331,16 +303,16 @@ class EventReporter {
   readonly #hadData: boolean;
   /** The flags with which a command finds this cluster, after a space; empty if it needs none. */
   readonly #endpointsFlag: string;
-  /** The administrator's token. */
-  readonly #token: string | undefined;
+  /** Undefined if the nodes have no users. */
+  readonly #admin: Administrator | undefined;
   readonly #startedAt = performance.now();
   #ready = false;
   #closing = false;
   /** When the cluster lost its leader, to report how long it had none. */
   #leaderlessSince: number | undefined;
 
-  constructor(output: Output, plan: ClusterPlan, hadData: boolean, endpointsFlag: string, token: string | undefined) {
-    this.#token = token;
+  constructor(output: Output, plan: ClusterPlan, hadData: boolean, endpointsFlag: string, admin?: Administrator) {
+    this.#admin = admin;
     this.#output = output;
     this.#plan = plan;
     this.#hadData = hadData;
@@ -409,7 +381,17 @@ class EventReporter {
     }
   }
 
-  ready(cluster: DevCluster, s3: S3Access | undefined): void {
+  async openEntrances(): Promise<Entrances> {
+    const [first] = this.#plan.nodes;
+    const s3 = await this.#admin?.s3Access();
+    return { s3, link: first && (await this.#linkTo(first)) };
+  }
+
+  async #linkTo(node: ProfileNode): Promise<string> {
+    return consoleLink(endpointOf(node), await this.#admin?.consoleToken(node));
+  }
+
+  ready(cluster: DevCluster, { s3, link }: Entrances): void {
     this.#ready = true;
     const { nodes, directory } = this.#plan;
     this.#output.record({
@@ -426,7 +408,7 @@ class EventReporter {
       leader: cluster.leader,
       term: cluster.term,
       dir: directory,
-      ...(this.#token === undefined ? {} : { tokenFile: path.join(directory, ADMIN_TOKEN_FILE) }),
+      ...(this.#admin === undefined ? {} : { tokenFile: path.join(directory, ADMIN_TOKEN_FILE), console: link }),
       ...(s3 === undefined ? {} : { s3 }),
     });
     const style = this.#output.noteStyle;
@@ -437,7 +419,7 @@ class EventReporter {
     this.#output.note(
       style.strong(`Ready in ${showDuration(performance.now() - this.#startedAt)}. Try, in another terminal:`),
     );
-    if (nodes[0] !== undefined) row("console", consoleLink(endpointOf(nodes[0]), this.#token));
+    if (link !== undefined) row("console", link);
     row("althing", hint(`kv put greeting hello${this.#endpointsFlag}`));
     if (nodes[0] !== undefined) row("psql", `psql -h ${HOST} -p ${nodes[0].port} -U althing althing`);
     if (s3 !== undefined) row("aws", awsLine(s3));
@@ -475,7 +457,7 @@ class EventReporter {
   }
 
   async openConsole(node: ProfileNode): Promise<void> {
-    const url = consoleLink(endpointOf(node), this.#token);
+    const url = await this.#linkTo(node);
     const isOpen = await openPage(await writeRedirect(this.#plan.directory, url));
     this.#output.note(isOpen ? `The console is at ${url}` : `Open ${url} in a browser: none was found on this machine`);
   }

@@ -1,4 +1,4 @@
-/** The link to the console of `althing dev`, which logs the browser in with the administrator's token. */
+/** The link to the console of `althing dev`, which logs the browser in as an administrator. */
 import { rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { pathToFileURL } from "node:url";

@@ -6,6 +6,7 @@
  *     executed.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { fileAudience } from "../../access/authenticator.ts";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { GUEST, type Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -102,7 +103,7 @@ export class FileGuard {
       response.req,
       "handler",
       `${permission} ${path}`,
-      permission === "read",
+      permission === "read" ? path : undefined,
     );
     await this.check(response.req, principal, [fileAccess]);
     const { bucket: name, key: prefix } = bucketAndPrefix("use", path);
@@ -141,6 +142,16 @@ export class FileGuard {
       if (await isAllowed(objects, context, access, settings)) continue;
       throw authorizer.denial(principal, `${permission} ${path}`, `${principal.user} lacks the permission (${action})`);
     }
+  }
+
+  /** A token for the download of this one file. Fails as `check` does, and with ACCESS_DENIED for a guest. */
+  async issueLink(request: IncomingMessage, principal: Principal, path: string, ttlMs: number): Promise<string> {
+    const { access } = this.#http;
+    access.requireIdentity(principal, "create a link");
+    await this.check(request, principal, [["s3:GetObject", path]]);
+    const { bucket: name, key: prefix } = bucketAndPrefix("link to", path);
+    const permissions = [{ actions: ["read"], resource: { type: "bucket", name, prefix } }] as const;
+    return access.issueToken(principal, { ttlMs, permissions, audience: fileAudience(path) });
   }
 
   /** The buckets that are visible to the caller. */

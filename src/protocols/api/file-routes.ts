@@ -1,6 +1,7 @@
 /** The calls of `fs/files/file-service.ts` as routes, such as `POST files/stat`. Contents: `file-contents.ts`. */
 
 import * as v from "valibot";
+import { LOGIN_TTL_MS } from "../../access/authenticator.ts";
 import type { FileCallName, FileCalls, FileService } from "../../fs/files/file-service.ts";
 import { MONITOR } from "../http/http-access.ts";
 import { fields, flag, integer, none, parseRequest, type Schema, text } from "./fields.ts";
@@ -59,6 +60,8 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
   "abort-upload": fields(upload),
 };
 
+const linkFields = fields({ ...path, ttlMs: integer(1, LOGIN_TTL_MS) });
+
 export function fileRoutes(files: FileService, guard: FileGuard): readonly ApiRoute[] {
   const route = <Name extends FileCallName>(name: Name): ApiRoute => ({
     method: "POST",
@@ -72,5 +75,14 @@ export function fileRoutes(files: FileService, guard: FileGuard): readonly ApiRo
       return "buckets" in result ? { buckets: guard.visibleBuckets(principal, result.buckets) } : result;
     },
   });
-  return Object.keys(requests).map((name) => route(name as FileCallName)); // the keys of `requests`
+  const link: ApiRoute = {
+    method: "POST",
+    path: "files/link",
+    rule: "handler",
+    handle: async ({ input, request, principal }) => {
+      const parsed = parseRequest(linkFields, input, "create a link");
+      return { token: await guard.issueLink(request, principal, parsed.path, parsed.ttlMs) };
+    },
+  };
+  return [...Object.keys(requests).map((name) => route(name as FileCallName)), link]; // the keys of `requests`
 }

@@ -69,8 +69,7 @@ export function loginRoutes(authenticator: Authenticator, users: Users): readonl
       rule: "handler",
       handle: async ({ input, principal }) => {
         const operation = "issue a token";
-        // Every node would accept it, including those that admit no guests.
-        if (principal.credential.type === "guest") throw access.denial(principal, operation, "a guest has no identity");
+        access.requireIdentity(principal, operation);
         const request = parseRequest(narrowFields, input, operation);
         checkPermissions(request.permissions, USER_PERMISSIONS_MAX, operation);
         return { token: access.issueToken(principal, request) };

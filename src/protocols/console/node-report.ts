@@ -2,8 +2,8 @@
  * `GET /_althing/v1/node`: a node's status, membership, request metrics and events. The console polls every node once
  * per second. Polling needs no long-lived connection, stops in a hidden tab, and detects an unreachable node quickly.
  *
- * console/cross-origin-status. This is the only route that consoles on the cluster's other nodes may read cross-origin.
- *     A page can therefore fail over when its own node dies, and no other origin can change anything.
+ * console/cross-origin-status. Consoles on the cluster's other nodes may read only this route and `node/instance`. A
+ *     page can therefore fail over when its own node dies, and no other origin can change anything.
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -20,6 +20,8 @@ import type { DevControl } from "./dev-control.ts";
 import type { RecentEvents } from "./recent-events.ts";
 
 export const NODE_PATH: string = `${API_PREFIX}node`;
+/** Returns `Authenticator.instance`, and needs no credentials. */
+export const INSTANCE_PATH: string = `${NODE_PATH}/instance`;
 
 export interface NodeReportOptions {
   readonly id: number;
@@ -58,9 +60,13 @@ export class NodeReport {
   }
 
   serve(path: string, request: IncomingMessage, response: ServerResponse): boolean {
-    if (path !== NODE_PATH) return false;
+    if (path !== NODE_PATH && path !== INSTANCE_PATH) return false;
     if (request.method !== "GET") {
       respondText(response, 405, "Method Not Allowed\n", { allow: "GET" });
+      return true;
+    }
+    if (path === INSTANCE_PATH) {
+      respondJson(response, 200, JSON.stringify({ instance: this.#http.authenticator.instance }));
       return true;
     }
     const query = new URL(request.url ?? "", "http://node").searchParams;

@@ -6,7 +6,7 @@
  *     client decides when the body ends, so the rule is checked again before the request is executed.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Authenticator } from "../../access/authenticator.ts";
+import { type Authenticator, fileAudience } from "../../access/authenticator.ts";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { type Action, ANONYMOUS, atAddress, CLUSTER, type Principal, type Resource } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -49,17 +49,12 @@ export class HttpAccess {
   }
 
   /**
-   * Applies the rule (http-access/rule-first). `acceptsLink`: a narrowed token in the URL is accepted. Fails with
+   * Applies the rule (http-access/rule-first). `file`: the URL may have the token of a link to this path. Fails with
    * UNAUTHENTICATED, ACCESS_DENIED, GROUP_OVERLOADED (too many failed logins), and as `Users.refresh` does.
    */
-  async authorize(
-    request: IncomingMessage,
-    rule: AccessRule,
-    operation: string,
-    acceptsLink = false,
-  ): Promise<Principal> {
+  async authorize(request: IncomingMessage, rule: AccessRule, operation: string, file?: string): Promise<Principal> {
     if (rule === "public") return atAddress(ANONYMOUS, httpClientOf(request, this.proxies).address);
-    const identified = this.#identify(request, acceptsLink);
+    const identified = this.#identify(request, file);
     const principal = identified instanceof Promise ? await identified : identified;
     const isAllowed = this.#satisfies(principal, rule);
     // A node reports its state even if it cannot catch up.
@@ -91,17 +86,15 @@ export class HttpAccess {
     return typeof rule === "string" ? this.access.isAuthenticated(principal) : this.access.allow(principal, ...rule);
   }
 
-  #identify(request: IncomingMessage, acceptsLink: boolean): Principal | Promise<Principal> {
+  #identify(request: IncomingMessage, file: string | undefined): Principal | Promise<Principal> {
     const client = httpClientOf(request, this.proxies);
     const { url = "" } = request;
     const isSigned = client.token === undefined ? /[?&]X-Amz-Signature=/.test(url) : client.token.startsWith("AWS");
     if (isSigned) return this.#signer(request, client.address);
-    const token = acceptsLink && client.token === undefined ? TOKEN_PARAMETER.exec(url)?.[1] : undefined;
-    if (token === undefined) return this.authenticator.identify(client, "http");
-    const principal = this.authenticator.identifyNow({ ...client, token }, "http");
-    if (principal.restrictions.length > 0 && principal.expiresAtMs !== undefined) return principal;
-    const reason = "URLs appear in logs, so a token in one must be narrowed and must expire; use POST tokens/narrow";
-    throw new AlthingError("UNAUTHENTICATED", `Cannot authenticate: ${reason}`);
+    const token = client.token === undefined ? TOKEN_PARAMETER.exec(url)?.[1] : undefined;
+    if (token === undefined || file === undefined) return this.authenticator.identify(client, "http");
+    // URLs appear in logs, so other tokens are not accepted in them.
+    return this.authenticator.identify({ ...client, token, audience: fileAudience(file) }, "http");
   }
 
   async #signer(request: IncomingMessage, address: string): Promise<Principal> {

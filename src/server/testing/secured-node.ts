@@ -10,6 +10,7 @@ import { nodeDefaults } from "../../config/node-config.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import type { PermissionJson } from "../../protocols/api/permission-json.ts";
+import { TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
 import { openAdminToken } from "../config/admin-token.ts";
 import { openServer, type Server, type ServerOptions } from "../server.ts";
 
@@ -112,7 +113,9 @@ export class SecuredNode {
     return { status: response.status, json: (await response.json()) as Reply["json"] }; // every response is an object
   }
 
-  async connectSql(user: string, database = "althing", password = PASSWORD): Promise<pg.Client> {
+  /** With an account, the client sends its token like `althing/client`. */
+  async connectSql(who: string | Account, database = "althing", password = PASSWORD): Promise<pg.Client> {
+    const { name: user, token } = typeof who === "string" ? { name: who, token: "" } : who;
     const client = new pg.Client({
       host: "127.0.0.1",
       port: Number(new URL(this.endpoint).port),
@@ -120,6 +123,7 @@ export class SecuredNode {
       password,
       database,
     });
+    if (token !== "") Object.assign(client, { getStartupConf: () => ({ user, database, [TOKEN_PARAMETER]: token }) });
     client.on("error", () => undefined); // tests end sessions on purpose
     this.#clients.push(client);
     await client.connect();

@@ -3,7 +3,9 @@
  * contain HTML, keyboard use, contrast, narrow screens, and node failures under an open page. The last tests kill
  * nodes, so their order matters.
  */
+import { once } from "node:events";
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
@@ -513,6 +515,45 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       }
       await expect.poll(() => new URL(page.url()).host).not.toBe(hosts()[0]);
       await page.getByText("node-1 was unreachable, so the console switched to").waitFor();
+    });
+
+    test("a program on the port of a stopped node receives no token that a node accepts, and runs no code", async () => {
+      const alive = await firstReachable(hosts());
+      const tokenAt = async (host: string): Promise<string> => {
+        const init = { method: "POST", headers: { authorization: `Bearer ${token}` } };
+        const issued = await fetch(`http://${host}/_althing/v1/console/token`, init);
+        return ((await issued.json()) as { readonly token: string }).token;
+      };
+      const statusOf = async (host: string, authorization: string): Promise<number> =>
+        (await fetch(`http://${host}/_althing/v1/whoami`, { headers: { authorization } })).status;
+      const { instance } = (await (await fetch(`http://${alive}/_althing/v1/node/instance`)).json()) as {
+        readonly instance: string;
+      };
+      const received = new Set<string>();
+      let polls = 0;
+      const squatter = createServer(({ headers }, response) => {
+        if (headers.authorization !== undefined) received.add(headers.authorization);
+        const cors = { "access-control-allow-origin": "*", "access-control-allow-headers": "authorization" };
+        // It claims to be a running node, and then a new process of the stopped one.
+        response.writeHead(200, cors).end(JSON.stringify({ instance: polls++ < 2 ? instance : "1-guess" }));
+      });
+      await once(squatter.listen(ports[0], "127.0.0.1"), "listening");
+      const watched = await openPage(browser, hosts());
+      try {
+        const { page } = watched;
+        await page.goto(`http://${alive}/_althing/#/?token=${await tokenAt(alive)}`);
+        await expect.poll(() => received.size, { timeout: 30_000 }).toBeGreaterThan(0);
+        for (const stolen of received) expect(await statusOf(alive, stolen)).toBe(401);
+        await page.route("**/sql-editor-*.js", (route) =>
+          route.fulfill({ contentType: "text/javascript", body: "alert(1)" }),
+        );
+        await page.getByRole("link", { name: "SQL" }).click();
+        await page.getByText("the node did not send its code").waitFor();
+        expect(watched.complaints).not.toContain("a dialog: 1");
+      } finally {
+        await watched.close();
+        squatter.close().closeAllConnections();
+      }
     });
 
     test("the page reports the loss of quorum", async () => {

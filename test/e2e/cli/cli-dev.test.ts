@@ -207,6 +207,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     const tokenFile = path.join(folder, "admin.token");
     expect(events(cluster)[0]).toMatchObject({ tokenFile, s3: {} });
     expect((await stat(tokenFile)).mode & 0o777).toBe(0o600);
+    expect(cluster.stdout() + cluster.stderr()).not.toContain((await readFile(tokenFile, "utf8")).trim());
     const run = (line: string, options: CliOptions = {}): ReturnType<typeof runCli> =>
       runCli([...line.split(" "), "--endpoints", `127.0.0.1:${port}`], options);
     expect((await run("kv put shop/a 1")).code).toBe(0);
@@ -219,9 +220,12 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     const asOwnerOf = ({ stdout }: { readonly stdout: string }): CliOptions => ({
       env: { ALTHING_TOKEN: stdout.replace("ALTHING_TOKEN=", "").trim() },
     });
-    const anna = asOwnerOf(
-      await run("token create anna --expires-in 1h", asOwnerOf(await run("token login anna", { input: "secret" }))),
-    );
+    const { env } = asOwnerOf(await run("token login anna", { input: "secret" }));
+    expect(await run("token create anna", { env: { ...env } })).toMatchObject({
+      code: 6,
+      stderr: expect.stringContaining("set PGPASSWORD"),
+    });
+    const anna = asOwnerOf(await run("token create anna --expires-in 1h", { env: { ...env, PGPASSWORD: "secret" } }));
     expect((await run("kv get shop/a", anna)).stdout).toBe("1\n");
     expect(await run("kv put shop/a 2", anna)).toMatchObject({
       code: 6,
