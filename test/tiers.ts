@@ -65,7 +65,7 @@ const slow: readonly string[] = [
   "src/protocols/s3/{bad-input,enforcement,multipart,permission-matrix,request-checks}.test.ts",
   "src/ring/{placements,slot-table}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
-  "src/server/{access-limits,access-matrix,job-saga-access,protocol-server,query-thread}.test.ts",
+  "src/server/{access-limits,access-matrix,access-records,job-saga-access,protocol-server,query-thread}.test.ts",
   "src/sim/replicated-group.test.ts",
   "src/sql/budget/{budget,every-function}.test.ts",
   "src/sql/dml/{batch-boundaries,large-rows,large-writes}.test.ts",

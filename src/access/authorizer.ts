@@ -37,6 +37,13 @@ export interface AuthorizerOptions {
   readonly audit?: AuditLog | undefined;
 }
 
+export interface AccessCounts {
+  /** Calls of `allow`. A request may need several, and one that is false may only select another path. */
+  checks: number;
+  /** Subscriptions that have ended because a permission or a credential was revoked, or has expired. */
+  revocations: number;
+}
+
 interface CompiledUser {
   readonly record: UserRecord;
   readonly roles: readonly RoleRecord[];
@@ -63,6 +70,7 @@ const TIMER_MS_MAX = 3_600_000;
 const compiledRestrictions = new WeakMap<readonly Permission[], Grants>();
 
 export class Authorizer implements AccessControl {
+  readonly counts: AccessCounts = { checks: 0, revocations: 0 };
   readonly #users: StoredUsers | undefined;
   readonly #clock: Clock;
   readonly #options: AuthorizerOptions;
@@ -83,6 +91,7 @@ export class Authorizer implements AccessControl {
   }
 
   allow(principal: Principal, action: Action, resource: Resource): boolean {
+    this.counts.checks++;
     const grants = this.#grantsOf(principal);
     if (grants === undefined || !grants.covers(action, resource)) return false; // access/default-deny
     return this.isWithinRestrictions(principal, action, resource); // access/tokens-only-narrow
@@ -185,6 +194,7 @@ export class Authorizer implements AccessControl {
     };
     const revoke = (): void => {
       unsubscribe();
+      this.counts.revocations++;
       onRevoked();
     };
     const subscription = { principal, isAllowed, revoke, grants: this.#grantsOf(principal) };

@@ -59,7 +59,7 @@ export interface Limits {
   readonly scanThreadsMax: number;
   /** If the disk has less free space than this, writes are rejected. */
   readonly diskReserveBytes: number;
-  /** The size of this node's audit log. Its seven chains share it equally, and each deletes its oldest records. */
+  /** The size of this node's audit log. Its eight chains share it equally, and each deletes its oldest records. */
   readonly auditBytesMax: number;
   /** Failed logins of one name from one address before the rate limit applies. */
   readonly loginFailuresMax: number;
@@ -107,7 +107,7 @@ export const defaultLimits: Limits = {
   queryThreadsMax: 0,
   scanThreadsMax: 0,
   diskReserveBytes: 64 * 1024 * 1024,
-  auditBytesMax: 112 * 1024 * 1024,
+  auditBytesMax: 128 * 1024 * 1024,
   loginFailuresMax: 10,
 };
 

@@ -2,7 +2,7 @@
 import { createHmac } from "node:crypto";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
-import { GetObjectCommand, PutBucketAclCommand, S3Client } from "@aws-sdk/client-s3";
+import { GetObjectCommand, S3Client } from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { RequestSigner } from "../client/request-signer.ts";
 import { encodeKey, encodeSpan } from "../database/database-key.ts";
@@ -369,19 +369,6 @@ describe("files and backups", () => {
     await ended;
     upload.destroy();
     expect(await statusOf(node.root, "files/stat", { path: `big/${key}` })).toBe(status);
-  });
-
-  test("a change of a bucket's ACL is in the audit log", async () => {
-    await node.administer("files/create-bucket", { bucket: "published" });
-    const anna = await addUser("admin");
-    const { id, secret } = await node.users.createKey(anna.name);
-    const credentials = { accessKeyId: id, secretAccessKey: secret };
-    const s3 = new S3Client({ endpoint: node.endpoint, region: "us-east-1", credentials, maxAttempts: 1 });
-    await s3.send(new PutBucketAclCommand({ Bucket: "published", ACL: "public-read" }));
-    s3.destroy();
-    await expect
-      .poll(() => node.server.node.audit.list({ limit: 1, user: anna.name, category: "permission" }))
-      .toMatchObject([{ action: "bucket.put-acl", target: "published", outcome: "success", chain: "activity" }]);
   });
 
   test("authenticate/audience: a URL may carry only a link's token, which downloads one file", async () => {

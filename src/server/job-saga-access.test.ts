@@ -320,6 +320,6 @@ describe("the audit log", () => {
     expect(await cli(dora, "audit", "verify", "--expect", "a".repeat(64))).toMatchObject({ code: 3 });
     expect(await cli(anna, "audit", "list")).toMatchObject({ code: 6 });
     const metrics = await (await node.fetch(node.root, "/metrics")).text();
-    expect(metrics).toMatch(/^althing_logins_throttled_total [1-9]/m);
+    expect(metrics).toMatch(/^althing_logins_total\{.*outcome="throttled"\} [1-9]/m);
   });
 });

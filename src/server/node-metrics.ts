@@ -5,6 +5,7 @@
  */
 
 import type { AuditCounts } from "../access/audit/node-audit.ts";
+import type { AccessCounts } from "../access/authorizer.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import { histogramSamples } from "../host/observers/sampled-metrics.ts";
@@ -271,14 +272,28 @@ export function taskMetrics(tasks: readonly TaskStatus[]): readonly SampledMetri
   ];
 }
 
-export function auditMetrics({ events, dropped, throttledLogins }: AuditCounts): readonly SampledMetric[] {
-  const samples = [...events].map(([key, value]) => {
-    const [category = "", outcome = ""] = key.split(" ");
-    return { labels: { category, outcome }, value };
-  });
+export function accessMetrics(audit: AuditCounts, { checks, revocations }: AccessCounts): readonly SampledMetric[] {
+  const { events, logins, denials, dropped } = audit;
   return [
-    { name: "althing_audit_events_total", type: "counter", help: "Events reported to the audit log.", samples },
+    counters("althing_logins_total", "Presented credentials.", ["protocol", "method", "outcome"], logins),
+    one("althing_access_checks_total", "counter", "Permission checks.", checks),
+    counters("althing_access_denials_total", "Requests denied for lack of a permission.", ["permission"], denials),
+    one("althing_access_revocations_total", "counter", "Sessions and streams ended by a revocation.", revocations),
+    counters("althing_audit_events_total", "Events reported to the audit log.", ["category", "outcome"], events),
     one("althing_audit_dropped_total", "counter", "Audit events that could not be written to the disk.", dropped),
-    one("althing_logins_throttled_total", "counter", "Logins rejected by the rate limit.", throttledLogins),
   ];
+}
+
+/** Each key of `counts` has the values of the labels, separated by spaces. */
+function counters(
+  name: string,
+  help: string,
+  labelNames: readonly string[],
+  counts: ReadonlyMap<string, number>,
+): SampledMetric {
+  const samples = [...counts].map(([key, value]) => {
+    const values = key.split(" ");
+    return { labels: Object.fromEntries(labelNames.map((label, i) => [label, values[i] ?? ""])), value };
+  });
+  return { name, type: "counter", help, samples };
 }

@@ -51,7 +51,7 @@ import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin
 import { createFirstAdministrator, type FirstAdministrator } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import {
-  auditMetrics,
+  accessMetrics,
   catalogLeaseMetrics,
   type EtcdStats,
   etcdMetrics,
@@ -241,7 +241,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => requestMetrics(traffic));
   metrics.addSource(() => certificateMetrics(certificates.report()));
   metrics.addSource(() => taskMetrics(node.tasks.list()));
-  metrics.addSource(() => auditMetrics(node.audit.counts));
+  metrics.addSource(() => accessMetrics(node.audit.counts, node.access.counts));
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));

@@ -15,7 +15,7 @@ import { counters, gauges, histograms } from "../../src/host/observers/metrics.t
 import { Traffic } from "../../src/protocols/request-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
 import {
-  auditMetrics,
+  accessMetrics,
   catalogLeaseMetrics,
   readMetrics,
   requestMetrics,
@@ -74,7 +74,10 @@ describe("undocumentedMetrics()", () => {
     }),
     ...taskMetrics([]),
     ...certificateMetrics({ certificates: [], reloadError: undefined }),
-    ...auditMetrics({ events: new Map(), dropped: 0, throttledLogins: 0 }),
+    ...accessMetrics(
+      { events: new Map(), logins: new Map(), denials: new Map(), dropped: 0 },
+      { checks: 0, revocations: 0 },
+    ),
     ...sqlMetrics(MemoryPool.unlimited(), { synchronous: 0, suspended: 0, fromTemplate: 0 }),
     ...catalogLeaseMetrics({ acquired: 0, returned: 0, lost: 0, expired: 0 }),
   ])

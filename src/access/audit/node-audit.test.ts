@@ -182,7 +182,12 @@ describe("the rate limit of failed logins", () => {
     ]);
     await clock.advance(1_000);
     expect([pass(audit, login), fail(audit, login), fail(audit, login)]).toEqual([false, false, true]);
-    expect(audit.counts.throttledLogins).toBe(4);
+    expect(Object.fromEntries(audit.counts.logins)).toEqual({
+      "postgresql password failure": 4,
+      "postgresql password throttled": 3,
+      "postgresql password success": 1,
+      "etcd password throttled": 1,
+    });
   });
 
   test("authenticate/serial-guesses: a burst costs no more key derivations than the limit allows", async () => {

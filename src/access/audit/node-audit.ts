@@ -21,7 +21,16 @@ import { type AuditEntry, type AuditRecord, entryOf, truncated } from "./audit-r
 import { type AggregatorLimits, EventAggregator } from "./event-aggregator.ts";
 import { LoginLimiter, networkOf } from "./login-limiter.ts";
 
-export const chainNames = ["changes", "credentials", "actions", "activity", "logins", "denials", "failures"] as const;
+export const chainNames = [
+  "changes",
+  "credentials",
+  "actions",
+  "activity",
+  "objects",
+  "logins",
+  "denials",
+  "failures",
+] as const;
 export type ChainName = (typeof chainNames)[number];
 
 export interface AuditPorts extends TaskPorts {
@@ -57,8 +66,11 @@ export interface ChainRecord extends AuditRecord {
 export interface AuditCounts {
   /** Events by `category outcome`, including those that were aggregated. */
   readonly events: Map<string, number>;
+  /** By `protocol method outcome`. The outcome is `success`, `failure` or `throttled`. */
+  readonly logins: Map<string, number>;
+  /** Denied requests by their action, such as `etcd.write`. */
+  readonly denials: Map<string, number>;
   dropped: number;
-  throttledLogins: number;
 }
 
 interface Stream {
@@ -76,7 +88,7 @@ const LOGIN_LIMITS: AggregatorLimits = { windowMs: 600_000, eventsMax: 10_000, s
 
 /** Touches the disk only when it has something to record, or is read. */
 export class NodeAudit implements Audit {
-  readonly counts: AuditCounts = { events: new Map(), dropped: 0, throttledLogins: 0 };
+  readonly counts: AuditCounts = { events: new Map(), logins: new Map(), denials: new Map(), dropped: 0 };
   readonly logins: LoginGuard = {
     check: (attempt) => this.#admit(attempt, undefined),
     succeeded: (attempt, user) => this.#loginSucceeded(attempt, user),
@@ -104,7 +116,7 @@ export class NodeAudit implements Audit {
     });
     this.#streams = {
       ...{ changes: stream("changes"), actions: stream("actions"), logins: stream("logins") },
-      ...{ credentials: stream("credentials"), activity: stream("activity") },
+      ...{ credentials: stream("credentials"), activity: stream("activity"), objects: stream("objects") },
       ...{ denials: stream("denials"), failures: stream("failures") },
     };
     const aggregator = (name: ChainName, bounds: AggregatorLimits): EventAggregator =>
@@ -125,7 +137,8 @@ export class NodeAudit implements Audit {
   record(event: AuditEvent): void {
     if (this.#isClosed) return;
     const { action, outcome, user, address = "", target = "", details } = event;
-    this.#count(`${event.category} ${outcome}`);
+    increment(this.counts.events, `${event.category} ${outcome}`);
+    if (event.category === "access") increment(this.counts.denials, action);
     const name = chainOf(event);
     if (name !== "logins" && name !== "denials" && name !== "failures") return this.#enqueue(name, event, 1);
     const key = JSON.stringify([action, outcome, user, address, truncated(target), details?.["reason"]]);
@@ -172,7 +185,8 @@ export class NodeAudit implements Audit {
     this.#admit(attempt, true);
     this.#limiter.succeeded(attempt);
     if (this.#isClosed) return;
-    this.#count("login success");
+    increment(this.counts.events, "login success");
+    this.#countLogin(attempt, "success");
     const { protocol, method, name, address } = attempt;
     const key = `${protocol} ${method} ${address} ${user} ${name ?? ""}`;
     if (this.#aggregators.logins.repeat(key)) return;
@@ -182,6 +196,7 @@ export class NodeAudit implements Audit {
   #loginFailed(attempt: LoginAttempt, reason: string): void {
     this.#admit(attempt, false);
     this.#limiter.failed(attempt);
+    this.#countLogin(attempt, "failure");
     this.record(loginEvent(attempt, "failure", reason));
   }
 
@@ -189,7 +204,7 @@ export class NodeAudit implements Audit {
   #admit(attempt: LoginAttempt, isValid: boolean | undefined): void {
     const retryAfterMs = Math.ceil(this.#limiter.waitMs(attempt, isValid));
     if (retryAfterMs === 0) return;
-    this.counts.throttledLogins++;
+    this.#countLogin(attempt, "throttled");
     this.record(loginEvent(attempt, "denied", "too many failed logins"));
     const next = `check the credentials, and retry in ${Math.ceil(retryAfterMs / 1_000)} s`;
     throw new AlthingError("GROUP_OVERLOADED", `Cannot log in: too many logins from this address failed; ${next}`, {
@@ -197,8 +212,8 @@ export class NodeAudit implements Audit {
     });
   }
 
-  #count(key: string): void {
-    this.counts.events.set(key, (this.counts.events.get(key) ?? 0) + 1);
+  #countLogin({ protocol, method }: LoginAttempt, outcome: "success" | "failure" | "throttled"): void {
+    increment(this.counts.logins, `${protocol} ${method} ${outcome}`);
   }
 
   #enqueue(name: ChainName, event: AuditEvent, count: number): void {
@@ -230,6 +245,10 @@ export class NodeAudit implements Audit {
   }
 }
 
+function increment(counts: Map<string, number>, key: string): void {
+  counts.set(key, (counts.get(key) ?? 0) + 1);
+}
+
 const DROPPED: AuditEvent = {
   ...{ category: "admin", action: "audit.dropped", outcome: "failure" },
   ...{ user: undefined, address: undefined },
@@ -239,7 +258,11 @@ const DROPPED: AuditEvent = {
 function chainOf({ category, action, outcome, user, details }: AuditEvent): ChainName {
   // A client can cancel its request after the change is proposed. Among the denials, that record could be suppressed.
   const isChange = outcome === "success" || details?.["mayHaveHappened"] === true;
-  if (!isChange) return user === undefined || user === ANONYMOUS.user ? "failures" : "denials";
+  const isAnonymous = user === undefined || user === ANONYMOUS.user;
+  if (!isChange) return isAnonymous ? "failures" : "denials";
+  // A bucket policy can allow these to anyone.
+  if (isAnonymous && /^(?:bucket|object)\./.test(action)) return "failures";
+  if (action.startsWith("object.")) return "objects"; // one for each public upload
   if (/^(?:token|key)\.|^user\.password$/.test(action)) return "credentials";
   if (/^(?:job|saga|snapshot|bucket)\./.test(action)) return "activity";
   if (category === "permission" || category === "membership") return "changes";

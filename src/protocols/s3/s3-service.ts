@@ -256,7 +256,7 @@ export class S3Service {
     checkOwner(bucket, form.headers["x-amz-expected-bucket-owner"]);
     for (const access of accessesOf(operation, form)) await this.#authorize(form, access, bucket?.settings);
     const { body } = revocableRequest({ ...form, body: file }, "write");
-    return postObject(this.#options, form, { file: body, fields }, bucket?.settings);
+    return audited(form, operation, () => postObject(this.#options, form, { file: body, fields }, bucket?.settings));
   }
 
   #deleteObjects(request: S3Request, settings: BucketSettings | undefined): Promise<S3Response> {
@@ -285,8 +285,7 @@ function accessesOf({ name, action, on }: S3Operation, { bucket, key, query, hea
   const accesses: Access[] = [{ action, bucket, key, versionId, listing }];
   if (name === "GetObjectAttributes") accesses.push({ bucket, key, versionId, action: "s3:GetObject" });
   const { "x-amz-acl": acl, "x-amz-tagging": tags = "" } = headers;
-  // Clients send `private` by default. It grants nothing, so it needs no permission.
-  if (acl !== undefined && aclGrants(acl, "READ", false) && creations.has(name)) {
+  if (sharesWithOthers(acl) && creations.has(name)) {
     accesses.push({ action: "s3:PutObjectAcl", bucket, key, isOfUpload: true });
   }
   if (tags !== "" && creations.has(name))
@@ -304,21 +303,30 @@ function checkOwner(bucket: BucketInfo | undefined, expected: string | undefined
   throw new S3Error("AccessDenied", `The bucket ${bucket.name} is not owned by ${expected}; nothing was changed`);
 }
 
-/** The operations that change who may use a bucket, with their names in the audit log. */
+/** The operations that change who may use a bucket or an object, with their names in the audit log. */
 const auditedActions: ReadonlyMap<string, string> = new Map([
   ["PutBucketPolicy", "bucket.put-policy"],
   ["DeleteBucketPolicy", "bucket.delete-policy"],
   ["PutBucketAcl", "bucket.put-acl"],
+  ["PutObjectAcl", "object.put-acl"],
 ]);
 
-function audited(
-  { caller, bucket }: S3Request,
-  { name }: S3Operation,
-  run: () => Promise<S3Response>,
-): Promise<S3Response> {
-  const action = auditedActions.get(name);
+/** Clients send `private` by default, which grants nothing. */
+const sharesWithOthers = (acl: string | undefined): boolean => acl !== undefined && aclGrants(acl, "READ", false);
+
+function auditedAction(name: string, acl: string | undefined): string | undefined {
+  if (name !== "CreateBucket" && !creations.has(name)) return auditedActions.get(name);
+  return sharesWithOthers(acl) ? auditedActions.get(creations.has(name) ? "PutObjectAcl" : "PutBucketAcl") : undefined;
+}
+
+function audited(request: S3Request, { name }: S3Operation, run: () => Promise<S3Response>): Promise<S3Response> {
+  const acl = request.headers["x-amz-acl"];
+  const action = auditedAction(name, acl);
   if (action === undefined) return run();
-  return caller.access.audited(caller.principal, { category: "permission", action, target: bucket }, run);
+  const { caller, bucket, key, query } = request;
+  const details = { operation: name, acl, version: query.get("versionId") };
+  const target = key === "" ? bucket : `${bucket}/${key}`;
+  return caller.access.audited(caller.principal, { category: "permission", action, target, details }, run);
 }
 
 function runnerOf({ name, run }: S3Operation): NonNullable<S3Operation["run"]> {
