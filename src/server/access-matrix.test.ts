@@ -1,28 +1,40 @@
 /**
- * Every RPC, HTTP route and class of SQL statement, for five principals. The routes come from the running node, so a
- * route without a row here fails. `protocols/s3/permission-matrix.test.ts` does the same for the operations of S3.
+ * Every RPC, HTTP route and class of SQL statement, for eight principals. The routes come from the running node and the
+ * classes from the parser, so one without a row here fails. `protocols/s3/permission-matrix.test.ts` does the same for
+ * the operations of S3.
  *
- * A request counts as allowed unless it fails with an authentication or permission error. Administrative samples name
- * objects that do not exist, so they change nothing.
+ * A request counts as allowed unless it fails with an authentication or permission error. A denied one must leave the
+ * whole state unchanged. Stored values are the word "canary", which only those who may read them may receive.
  */
+import { readFile } from "node:fs/promises";
 import { connect } from "node:http2";
-import { afterAll, beforeAll, expect, test } from "vitest";
-import { utf8 } from "../base/bytes.ts";
-import { defaultLimits } from "../config/limits.ts";
+import type pg from "pg";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { readKeyspaceCopy } from "../backup/keyspace-rows.ts";
+import { fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
 import * as auth from "../coordination/auth-messages.ts";
 import * as m from "../coordination/messages.ts";
 import { encodeKey } from "../database/database-key.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import { encodeCall } from "../database/remote/call-wire.ts";
 import { frameMessage } from "../protocols/grpc/message.ts";
-import { statementActions } from "../sql/execution/statement-permissions.ts";
-import { type Account, SecuredNode } from "./testing/secured-node.ts";
+import { tagOf } from "../sql/syntax/node-tag.ts";
+import { loadParser, parseStatements } from "../sql/syntax/parse-statement.ts";
+import { matrixSchema, matrixStatements, nestedTags } from "./testing/matrix-statements.ts";
+import { type Account, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
 
-/** Each principal may do what those before it may. `tenant` has all data permissions, but on other resources. */
-const principals = ["anonymous", "tenant", "reader", "writer", "administrator"] as const;
-type Name = (typeof principals)[number];
-/** The first principal that is allowed, and a request: its body, or its path and body. */
-type Row = Name | readonly [Name, body: object | undefined, path?: string];
+/** Each level may do what those before it may. `tenant` has all data permissions, but on other resources. */
+const levels = ["anonymous", "tenant", "reader", "writer", "administrator"] as const;
+type Level = (typeof levels)[number];
+/** "A as B" is a token of A that is narrowed to the permissions of B. The writer owns the leases, jobs and holds. */
+const levelOf = {
+  ...({ anonymous: "anonymous", tenant: "tenant", "administrator as tenant": "tenant", reader: "reader" } as const),
+  ...({ "writer as reader": "reader", writer: "writer", guest: "writer", administrator: "administrator" } as const),
+};
+type Name = keyof typeof levelOf;
+const principals = Object.keys(levelOf) as readonly Name[]; // its keys
+/** The first level that is allowed, and a request: its body, or its path and body. `{}` in a path becomes 999. */
+type Row = Level | readonly [Level, body: object | undefined, path?: string];
 
 const key = utf8("a/key");
 const name = utf8("a/lock");
@@ -30,6 +42,8 @@ const leader = { name, key, rev: 1 };
 const file = { path: "aaa/file" };
 const upload = { ...file, upload: "none" };
 const bucket = { bucket: "aaa" };
+const grant = { permissions: permissionsOf(["read etcd:canary"]) };
+const [user, role] = ["999", "999"];
 const put = { statements: [{ type: "put", key: { text: "a/key" }, value: { text: "" } }] };
 const read = { type: "read", step: { type: "read", keys: [encodeKey("read", "a/key", 100)] } } as const;
 const call = { handle: new Uint8Array(16), number: 1, isRetry: false, options: { level: "serializable" } } as const;
@@ -76,10 +90,16 @@ const rows: Readonly<Record<string, Row>> = {
     ...under("Cluster/Member", each("administrator", "Add Remove Update Promote")),
     ...under("Maintenance/", each("administrator", "Defragment Hash HashKV Snapshot MoveLeader")),
     "Auth/Authenticate": ["anonymous", auth.AuthenticateRequest.encode({ name: "nobody", password: "wrong" })],
-    "Auth/UserAdd": ["administrator", auth.UserAddRequest.encode({ name: "not/valid" })],
     ...under("Auth/Auth", each("administrator", "Enable Disable")),
-    ...under("Auth/User", each("administrator", "Get List Delete ChangePassword GrantRole RevokeRole")),
-    ...under("Auth/Role", each("administrator", "Add Get List Delete GrantPermission RevokePermission")),
+    ...under("Auth/", {
+      ...each(["administrator", auth.NameRequest.encode({ name: "added" })], "UserAdd RoleAdd"),
+      ...each("administrator", "UserList RoleList"),
+      UserChangePassword: ["administrator", auth.UserChangePasswordRequest.encode({ name: user, password: "new" })],
+      ...each(["administrator", auth.UserGrantRoleRequest.encode({ user, role })], "UserGrantRole UserRevokeRole"),
+      RoleGrantPermission: ["administrator", auth.RoleGrantPermissionRequest.encode({ name: role, perm: { key } })],
+      RoleRevokePermission: ["administrator", auth.RoleRevokePermissionRequest.encode({ role, key: utf8("canary") })],
+      ...each(["administrator", auth.NameRequest.encode({ name: user })], "UserGet RoleGet UserDelete RoleDelete"),
+    }),
     "Lease/LeaseGrant": ["tenant", m.LeaseGrantRequest.encode({ ttl: 60 })],
   }),
   ...under("RPC /v3", {
@@ -112,7 +132,8 @@ const rows: Readonly<Record<string, Row>> = {
     ...each("tenant", "limits whoami"),
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     // These omit what the principal may not read. See `job-saga-access.test.ts`.
-    ...each("tenant", "jobs console/jobs console/sagas console/sagas/{}"),
+    ...each("tenant", "jobs console/jobs console/sagas"),
+    "console/sagas/{}": ["tenant", undefined, "console/sagas/run"],
     "jobs/{}": ["reader", undefined, "jobs/job"],
     "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
     "console/jobs/{}": ["reader", undefined, "console/jobs/job"],
@@ -127,9 +148,12 @@ const rows: Readonly<Record<string, Row>> = {
     ...under("transactions/", each("tenant", "begin {}/run {}/commit {}/rollback")), // see `access-limits.test.ts`
     ...under("tablets/{}/", each("administrator", "split merge move unpin")),
     ...each("administrator", "nodes/{}/drain nodes/{}/place transactions/{}/resolve console/dev"),
-    ...each("administrator", "users roles access-keys/{}/remove auth/enable auth/disable"),
-    ...under("users/{}/", each("administrator", "remove grant revoke password access-keys tokens tokens/{}/remove")),
-    ...under("roles/{}/", each("administrator", "remove grant revoke")),
+    ...each("administrator", "access-keys/{}/remove auth/enable auth/disable roles/{}/remove"),
+    ...each(["administrator", { name: "created" }], "users roles"),
+    ...under("users/{}/", each("administrator", "remove access-keys tokens tokens/{}/remove")),
+    "users/{}/password": ["administrator", { password: "new" }],
+    ...each(["administrator", { permissions: permissionsOf(["users cluster"]) }], "users/{}/grant roles/{}/grant"),
+    ...each(["administrator", grant], "users/{}/revoke roles/{}/revoke"),
     "console/sql": ["reader", { text: "select 1" }],
     "console/versions": ["reader", file],
     "job-uploads": ["writer", staging],
@@ -140,7 +164,7 @@ const rows: Readonly<Record<string, Row>> = {
     jobs: ["writer", { header: job }],
     "jobs/{}/cancel": ["writer", {}, "jobs/job/cancel"],
     ...under("snapshots/", {
-      hold: ["reader", { id: "reader", input: "table:t" }],
+      hold: ["reader", { id: "OWN", input: "table:t" }],
       heartbeat: ["writer", { id: "held", beat: 1 }],
       release: ["writer", { id: "released" }],
       parts: ["reader", { from: { text: "a/a" }, to: { text: "a/b" }, at: 1 }],
@@ -149,7 +173,9 @@ const rows: Readonly<Record<string, Row>> = {
       start: ["writer", run],
       send: ["writer", { run: "run", id: "1", type: "signal", name: "go", sentMs: 0 }],
       resume: ["writer", { run: "run", reason: "operator" }],
-      ...each("tenant", "views entries list deployed access"),
+      views: ["tenant", { runs: ["run"], isBrief: false }],
+      entries: ["tenant", { run: "run" }],
+      ...each("tenant", "list deployed access"),
     }),
     ...under("console/sagas/{}/", {
       ...each("tenant", "retry resume pause skip"), // they first read the run, and then use `send` or `resume`
@@ -172,158 +198,240 @@ const rows: Readonly<Record<string, Row>> = {
   }),
 };
 
-/** A lease needs the permission to write some key, which the reader lacks and the tenant has. */
-const exceptions: Readonly<Record<string, readonly Name[]>> = {
-  "RPC /etcdserverpb.Lease/LeaseGrant": ["tenant", "writer", "administrator"],
-  // The first allowed principal owns the hold.
-  [`POST ${API_PREFIX}snapshots/hold`]: ["reader", "administrator"],
+const posts = (paths: string): readonly string[] => paths.split(" ").map((path) => `POST ${API_PREFIX}${path}`);
+const LEASE_GRANT = "RPC /etcdserverpb.Lease/LeaseGrant";
+
+/** The routes for which a principal has the opposite outcome of its level. */
+const exceptions: Partial<Readonly<Record<Name, readonly string[]>>> = {
+  // A lease needs the permission to write some key.
+  reader: [LEASE_GRANT],
+  "writer as reader": [LEASE_GRANT],
+  guest: [
+    // It has all data, but no identity and no jobs.
+    ...["RPC /etcdserverpb.KV/Compact", `GET ${API_PREFIX}console/leases`],
+    ...posts("files/create-bucket files/remove-bucket files/make-snapshot files/remove-snapshot"),
+    ...posts("tokens/narrow console/token files/link jobs jobs/{}/cancel"),
+  ],
 };
 
-/** By the tag of the parse tree. */
-const statements: Readonly<Record<string, readonly (readonly [Name, string])[]>> = {
-  TransactionStmt: [["reader", "begin"]],
-  VariableSetStmt: [["reader", "set transaction_read_only = off"]],
-  VariableShowStmt: [["reader", "show all"]],
-  DiscardStmt: [["reader", "discard all"]],
-  DeallocateStmt: [["reader", "deallocate all"]],
-  ClosePortalStmt: [["reader", "close all"]],
-  UnlistenStmt: [["reader", "unlisten *"]],
-  ConstraintsSetStmt: [["reader", "set constraints all immediate"]],
-  CheckPointStmt: [["reader", "checkpoint"]],
-  SelectStmt: [
-    ["reader", "select * from t where n = 1"],
-    ["writer", "select * from t for update"],
-    ["writer", "select * from (select * from t for share) s"],
-    ["writer", "with gone as (delete from t where n = 9 returning n) select 1"],
-    ["writer", "select nextval('s')"],
-    ["writer", "select setval('s', 5)"],
-    ["writer", "select * from counting"],
-    ["writer", "select pg_notify('c', '')"],
-    ["administrator", "select * into copied from t"],
-  ],
-  PrepareStmt: [["reader", "prepare q as select * from t"]],
-  ExecuteStmt: [["writer", "prepare d as delete from t where n = 9; execute d"]],
-  DeclareCursorStmt: [["writer", "begin; declare c cursor for select * from t for update; fetch c"]],
-  FetchStmt: [["reader", "begin; declare c cursor for select * from t; fetch c"]],
-  CopyStmt: [
-    ["reader", "copy t to stdout"],
-    ["writer", "copy t from stdin"],
-    ["writer", "copy (delete from t where n = 9 returning n) to stdout"],
-  ],
-  ExplainStmt: [
-    ["reader", "explain delete from t"],
-    ["writer", "explain analyze delete from t where n = 9"],
-    ["writer", "explain analyze with gone as (delete from t where n = 9 returning n) select 1"],
-    ["administrator", "explain analyze create table explained as select 1"],
-  ],
-  ListenStmt: [["reader", "listen c"]],
-  LockStmt: [
-    ["reader", "begin; lock t in access share mode"],
-    ["writer", "begin; lock t"],
-  ],
-  InsertStmt: [["writer", "insert into t values (2) on conflict do nothing"]],
-  UpdateStmt: [["writer", "update t set n = n"]],
-  DeleteStmt: [["writer", "delete from t where n = 9"]],
-  MergeStmt: [["writer", "merge into t using (select 9 as n) s on s.n = t.n when matched then delete"]],
-  NotifyStmt: [["writer", "notify c"]],
-  VacuumStmt: [["writer", "analyze t"]],
-  "all others": [
-    ...["create table u (n int)", "create table v as select 1", "create index concurrently on t (n)", "truncate u"],
-    ...["alter table t add m int", "comment on table t is ''", "reindex table t", "create extension pgcrypto"],
-    ...["drop table u", "create schema x", "create database made", "drop database made", "grant all on t to public"],
-  ].map((text) => ["administrator", text]),
-};
+const ETCD_DENIAL = /permission denied|user name is empty|invalid auth token/;
+const WITHOUT_SQL: readonly Name[] = ["anonymous", "tenant", "administrator as tenant"];
+const CANARY = new RegExp(`canary|${btoa("canary")}`);
 
 let node: SecuredNode;
-const accounts = new Map<Name, Account>([["anonymous", { name: "nobody", token: "" }]]);
+const accounts = new Map<Name, Account>([
+  ["anonymous", { name: "nobody", token: "" }],
+  ["guest", { name: "guest", token: "" }],
+]);
+const sessions = new Map<Name, pg.Client>();
+const accountOf = (who: Name): Account => accounts.get(who) ?? expect.unreachable();
 
 beforeAll(async () => {
   const dev = { around: <T>(network: T): T => network, states: {}, request: () => undefined };
-  node = await SecuredNode.open({ dev }, { ...defaultLimits, loginFailuresMax: 1_000 }); // every statement fails one login
+  node = await SecuredNode.open({ dev, guestAccess: "data" });
   const reads = ["read etcd:a/*", "read keyspace:a/*", "connect,read database:althing", "read,list bucket:aaa"];
   reads.push("read saga:*", "read queue:*", "monitor cluster");
   const writes = ["write etcd:a/*", "write keyspace:a/*", "write database:althing", "write,delete bucket:aaa"];
   writes.push("start,signal,work saga:*", "submit,cancel queue:*");
-  const others = ["etcd:b/*", "keyspace:b/*", "database:bbb", "bucket:bbb", "saga:bbb", "queue:bbb"];
-  accounts.set("tenant", await node.addUser("tenant", ...others.map((resource) => `all ${resource}`)));
-  accounts.set("reader", await node.addUser("reader", ...reads));
+  const others = ["etcd:b/*", "keyspace:b/*", "database:bbb", "bucket:bbb", "saga:bbb", "queue:bbb"].map(
+    (resource) => `all ${resource}`,
+  );
+  const narrow = async (account: Account, grants: readonly string[]): Promise<Account> => {
+    const { json } = await node.post(account, "tokens/narrow", {
+      ttlMs: 3_600_000,
+      permissions: permissionsOf(grants),
+    });
+    return { ...account, token: String(json["token"]) };
+  };
   const writer = await node.addUser("writer", ...reads, ...writes);
-  accounts.set("writer", writer).set("administrator", await node.addUser("administrator", "admin"));
+  const administrator = await node.addUser("administrator", "admin");
+  accounts.set("tenant", await node.addUser("tenant", ...others)).set("reader", await node.addUser("reader", ...reads));
+  accounts.set("writer", writer).set("writer as reader", await narrow(writer, reads));
+  accounts.set("administrator", administrator).set("administrator as tenant", await narrow(administrator, others));
+  await node.addUser("999", "read etcd:canary");
+  await node.administer("roles", { name: "999", ...grant });
+  await node.administer("/v3/kv/put", { key: btoa("a/key"), value: btoa("canary") });
+  await node.administer("transactions/run", { statements: [{ ...put.statements[0], value: { text: "canary" } }] });
   for (const ID of [1, 2]) await node.post(writer, "/v3/lease/grant", { ID, TTL: 3_600 });
-  await node.post(writer, "/v3/election/campaign", { name: btoa("a/lock"), lease: 1 });
+  await node.post(writer, "/v3/election/campaign", { name: btoa("a/lock"), lease: 1, value: btoa("canary") });
   await node.administer("files/create-bucket", bucket);
-  await node.fetch(node.root, "files/aaa/file", { method: "PUT", body: "contents" });
+  for (const path of ["file", "none", "canary"])
+    await node.fetch(node.root, `files/aaa/${path}`, { method: "PUT", body: "canary" });
   for (const body of [staging, { id: "staged", staging: "aaa/.althing-job-staged" }])
     await node.post(writer, "job-uploads", body);
-  await node.post(writer, "jobs", { header: job });
-  await node.post(writer, "sagas/start", run);
+  await node.post(writer, "jobs", { header: { ...job, name: "canary" } });
+  await node.post(writer, "sagas/start", { ...run, input: '"canary"' });
   for (const id of ["held", "released"]) await node.post(writer, "snapshots/hold", { id, input: "table:t" });
-  const sql = await node.connectSql("administrator");
-  await sql.query("create table t (n int primary key); insert into t values (1); create sequence s");
-  await sql.query("create view counting as select nextval('s')");
+  for (const who of principals)
+    if (!WITHOUT_SQL.includes(who)) sessions.set(who, await node.connectSql(accountOf(who)));
+  for (const text of matrixSchema) await sessions.get("administrator")?.query(text);
 });
 afterAll(() => node.close());
 
+interface Outcome {
+  readonly isAllowed: boolean;
+  /** What the client has received. */
+  readonly text: string;
+}
+
+/** A forwarded request is never a guest's. */
+function headersOf(who: Name): Readonly<Record<string, string>> {
+  const { token } = accountOf(who);
+  return who === "anonymous" ? { "x-forwarded-for": "192.0.2.1" } : token === "" ? {} : { authorization: token };
+}
+
 /** Resolves at the first message or the status, whichever comes first. */
-function isRpcAllowed({ token }: Account, path: string, request: Uint8Array): Promise<boolean> {
+function callRpc(who: Name, path: string, request: Uint8Array): Promise<Outcome> {
   const session = connect(node.endpoint);
-  const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc" };
-  const stream = session.request(token === "" ? headers : { ...headers, token });
+  const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc", ...headersOf(who) };
+  const stream = session.request(headers);
   stream.write(frameMessage(request));
-  return new Promise<boolean>((resolve, reject) => {
+  return new Promise<Outcome>((resolve, reject) => {
+    const onText = (text: string): void => resolve({ isAllowed: !ETCD_DENIAL.test(text), text });
     const onHeaders = (fields: Readonly<Record<string, unknown>>): void => {
-      if (fields["grpc-status"] === undefined) return;
-      resolve(!/permission denied|user name is empty|invalid auth token/.test(String(fields["grpc-message"])));
+      if (fields["grpc-status"] !== undefined) onText(JSON.stringify(fields));
     };
     stream.on("response", onHeaders).on("trailers", onHeaders).on("error", reject);
-    stream.on("data", (message: Buffer) => resolve(!message.includes("permission denied")));
+    stream.on("data", (message: Buffer) => onText(message.toString("latin1")));
   }).finally(() => session.destroy());
 }
 
-async function isAllowed(account: Account, route: string, row: Row): Promise<boolean> {
+async function callRoute(who: Name, route: string, row: Row): Promise<Outcome> {
   const [kind = "", template = ""] = route.split(" ");
   const [, body, path = template.replaceAll("{}", "999")] = typeof row === "string" ? [] : row;
-  if (kind === "RPC") return await isRpcAllowed(account, path, body instanceof Uint8Array ? body : new Uint8Array(0));
-  const sent = body instanceof Uint8Array ? Buffer.from(body) : JSON.stringify(body ?? {});
-  const isPost = kind === "POST" || body !== undefined;
-  const response = await node.fetch(account, path, isPost ? { method: "POST", body: sent } : {});
-  if (path.startsWith("/v3") && response.status === 400) return !(await response.text()).includes("user name is empty");
-  await response.body?.cancel();
-  return response.status !== 401 && response.status !== 403;
+  if (kind === "RPC") return await callRpc(who, path, body instanceof Uint8Array ? body : new Uint8Array(0));
+  const sent =
+    body instanceof Uint8Array
+      ? Buffer.from(body)
+      : JSON.stringify(body ?? {}).replace("OWN", who.replaceAll(" ", "-"));
+  const init = kind === "POST" || body !== undefined ? { method: "POST", body: sent } : {};
+  const response = await node.fetch(accountOf(who), path, {
+    ...init,
+    headers: { accept: "text/html", ...headersOf(who) },
+  });
+  const isEndless = response.ok && path === "blobs/hold";
+  const text = isEndless ? String(await response.body?.cancel()) : await response.text();
+  expect(text).not.toContain('"INTERNAL"');
+  return { isAllowed: response.status !== 401 && response.status !== 403 && !ETCD_DENIAL.test(text), text };
 }
 
-async function isStatementAllowed(user: string, text: string): Promise<boolean> {
+async function runStatement(who: Name, text: string): Promise<Outcome> {
+  const session = sessions.get(who) ?? expect.unreachable();
   try {
-    const client = await node.connectSql(user);
-    try {
-      await client.query(text);
-    } finally {
-      await client.end();
-    }
-    return true;
+    return { isAllowed: true, text: JSON.stringify([await session.query(text)].flat().map(({ rows: all }) => all)) };
   } catch (error) {
-    return !["42501", "28P01"].includes(String((error as { readonly code?: unknown }).code));
+    const { code, message } = error as pg.DatabaseError;
+    expect(code, message).toMatch(/^(?!57|XX)\w{5}$/); // the session is intact
+    return { isAllowed: code !== "42501", text: JSON.stringify([message, error]) };
+  } finally {
+    for (const reset of ["rollback", "discard all"]) await session.query(reset);
   }
 }
 
-async function allowedOf(check: (account: Account) => Promise<boolean>): Promise<readonly Name[]> {
-  const allowed: Name[] = [];
-  for (const [principal, account] of accounts) if (await check(account)) allowed.push(principal);
-  return allowed;
+/** All that a request could change: etcd's keys and leases, members, tablets, users, and every row. */
+async function stateOf(): Promise<readonly string[]> {
+  const state = [node.users.list({ limit: 100 }), node.users.roles.list(), node.users.isAuthEnabled].map((one) =>
+    JSON.stringify(one),
+  );
+  const { directory } = node.server.node.coordination;
+  for (const { name: entry, version } of directory.list("")) state.push(`${entry} ${version}`);
+  for (const path of ["lease/leases", "cluster/member/list", "maintenance/alarm"])
+    state.push(JSON.stringify(await node.administer(`/v3/${path}`, {}))); // the header has the revision
+  const copy = (await node.fetch(node.root, "keyspace/copy")).body ?? expect.unreachable();
+  await readKeyspaceCopy(copy, (page) => {
+    for (const row of page) state.push(`${fromUtf8(row.key)} ${hexOf(row.value)}`);
+  });
+  return state;
 }
 
-const from = (first: Name): readonly Name[] => principals.slice(principals.indexOf(first));
+interface Case {
+  readonly title: string;
+  readonly callers: readonly Name[];
+  readonly allowed: readonly Name[];
+  readonly call: (who: Name) => Promise<Outcome>;
+}
 
-test("every route and class of statement has a row, and every row a route", () => {
+const from = (first: Level): readonly Name[] =>
+  principals.filter((who) => levels.indexOf(levelOf[who]) >= levels.indexOf(first));
+
+const cases: readonly Case[] = [
+  ...Object.entries(rows).map(([title, row]): Case => {
+    const usual = from(typeof row === "string" ? row : row[0]);
+    const isException = (who: Name): boolean => exceptions[who]?.includes(title) === true;
+    const allowed = principals.filter((who) => usual.includes(who) !== isException(who));
+    return { title, callers: principals, allowed, call: (who) => callRoute(who, title, row) };
+  }),
+  ...[...matrixStatements.values()].flat().map(([first, title]): Case => {
+    const callers = principals.filter((who) => !WITHOUT_SQL.includes(who));
+    const allowed = callers.filter((who) => who === "guest" || from(first).includes(who));
+    return { title, callers, allowed, call: (who) => runStatement(who, title) };
+  }),
+];
+
+test("every route has a row, and every row and exception a route", () => {
   expect(Object.keys(rows).sort()).toEqual([...node.server.routes].sort());
-  expect(Object.keys(statements)).toEqual(expect.arrayContaining([...statementActions.keys()]));
+  expect(Object.keys(rows)).toEqual(expect.arrayContaining(Object.values(exceptions).flat()));
 });
 
-test.each(Object.entries(rows))("%s", async (route, row) => {
-  const expected = exceptions[route] ?? from(typeof row === "string" ? row : row[0]);
-  expect(await allowedOf((account) => isAllowed(account, route, row))).toEqual(expected);
+test("every class of statement that the parser knows has samples of that class", async () => {
+  const types = await readFile(new URL("types.d.ts", import.meta.resolve("@pgsql/types")), "utf8");
+  const tags = Array.from(types.matchAll(/^export interface (\w+Stmt) /gm), ([, tag]) => tag);
+  expect([...matrixStatements.keys(), ...nestedTags].sort()).toEqual(tags.sort());
+  await loadParser();
+  for (const [tag, samples] of matrixStatements)
+    for (const [, text] of samples) expect(parseStatements(text).map((one) => tagOf(one.node))).toContain(tag);
 });
 
-test.each(Object.values(statements).flat())("from %s on: %s", async (first, text) => {
-  expect(await allowedOf(({ name: user }) => isStatementAllowed(user, text))).toEqual(from(first));
+test("the other principals get no session, and so run no statement", async () => {
+  await expect(node.connectSql("reader", "althing", "wrong")).rejects.toMatchObject({ code: "28P01" });
+  for (const who of WITHOUT_SQL.slice(1))
+    await expect(node.connectSql(accountOf(who))).rejects.toMatchObject({ code: "42501" });
+});
+
+test("the checks can fail: a reader sees the secret values, and each kind of change alters the state", async () => {
+  const reads = ["RPC /etcdserverpb.KV/Range", "MOUNT /v3", "select * from t where n = 1"];
+  reads.push(...["calls", "files/"].map((path) => `MOUNT ${API_PREFIX}${path}`), `GET ${API_PREFIX}jobs`);
+  for (const title of reads)
+    expect((await cases.find((one) => one.title === title)?.call("reader"))?.text, title).toMatch(CANARY);
+  const changes = [
+    () => node.administer("/v3/kv/put", { key: btoa("probe") }),
+    () => node.administer("roles", { name: "probe" }),
+    () => node.fetch(node.root, "files/aaa/probe", { method: "PUT", body: "" }),
+    () => runStatement("writer", "insert into spare values (2)"),
+  ];
+  for (const change of changes) {
+    const before = await stateOf();
+    await change();
+    expect(await stateOf()).not.toEqual(before);
+  }
+});
+
+// These run first, while the objects that the samples name still exist.
+describe("is denied, changes nothing and discloses nothing", () => {
+  let state: readonly string[] | undefined;
+  test.each(cases)("$title", async ({ callers, allowed, call: send }) => {
+    const denied = callers.filter((who) => !allowed.includes(who));
+    const before = state ?? (await stateOf());
+    const outcomes = await Promise.all(denied.map(send));
+    state = await stateOf();
+    expect(denied.filter((_, i) => outcomes[i]?.isAllowed)).toEqual([]);
+    expect(outcomes.filter(({ text }) => CANARY.test(text))).toEqual([]);
+    expect(state).toEqual(before);
+  });
+});
+
+describe("is allowed, and discloses nothing to another tenant", () => {
+  test.each(cases)("$title", async ({ allowed, call: send }) => {
+    const denied: Name[] = [];
+    for (const who of allowed) {
+      const { isAllowed, text } = await send(who);
+      if (!isAllowed) denied.push(who);
+      if (!from("reader").includes(who)) expect(text, who).not.toMatch(CANARY);
+    }
+    if (node.users.isAuthEnabled) {
+      await node.users.setAuthEnabled(false);
+      sessions.set("guest", await node.connectSql("guest"));
+    }
+    expect(denied).toEqual([]);
+  });
 });
