@@ -5,6 +5,7 @@ import os from "node:os";
 import path from "node:path";
 import { messageOf } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
+import { readLocalAuthority } from "../../host/tls/local-authority.ts";
 import { sleep } from "../../ports/clock.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken } from "../../server/config/admin-token.ts";
 import { type DemoSystem, demoSystems } from "../choices.ts";
@@ -17,7 +18,7 @@ import { consistentHashing, fileSystem, mapReduce } from "../demo/storage.ts";
 import { sagas, twoPhaseCommit } from "../demo/transactions.ts";
 import { DevCluster } from "../dev/cluster.ts";
 import type { NodeCommand } from "../dev/node-process.ts";
-import { type ClusterPlan, endpointOf, nodeFlags, planCluster } from "../dev/plan.ts";
+import { type ClusterPlan, endpointOf, nodeFlags, planCluster, secureEndpointOf } from "../dev/plan.ts";
 import { freePorts } from "../dev/port-check.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { hint, mainFile } from "../invocation.ts";
@@ -67,7 +68,14 @@ const BAR_WIDTH = 20;
 export async function demo(context: CommandContext, options: DemoOptions): Promise<ExitName> {
   return await runDemo(context, options, (plan) => (node) => ({
     file: process.execPath,
-    args: [...nodeV8Flags, mainFile(), ...nodeFlags(plan, node), "--job-slots", node.id <= WORKERS ? "1" : "0"],
+    args: [
+      ...nodeV8Flags,
+      mainFile(),
+      ...nodeFlags(plan, node),
+      "--local-tls",
+      "--job-slots",
+      node.id <= WORKERS ? "1" : "0",
+    ],
     env: { ALTHING_ADMIN_TOKEN_FILE: path.join(path.dirname(plan.directory), ADMIN_TOKEN_FILE) },
   }));
 }
@@ -84,10 +92,12 @@ export async function runDemo(context: CommandContext, options: DemoOptions, nod
   const results: Result[] = [];
   try {
     const token = await openAdminToken(path.join(directory, ADMIN_TOKEN_FILE));
+    const credentials = { token, ca: readLocalAuthority().certificate.toString() };
     for (const [engine, systems] of Map.groupBy(selected, (system) => (system === "paxos" ? "paxos" : "raft"))) {
       const port = options.port ?? (await freePorts(NODES[engine]));
       const data = path.join(directory, engine);
       const plan = planCluster({ directory: data, nodes: NODES[engine], port, consensus: engine }, undefined);
+      const admin = { endpoints: plan.nodes.map(secureEndpointOf), credentials };
       const cluster = new DevCluster({ plan, command: nodes(plan), onEvent: () => undefined });
       try {
         output.note(output.noteStyle.dim(`\nStarting ${plan.nodes.length} nodes with ${scenarios[engine][0]}`));
@@ -95,7 +105,7 @@ export async function runDemo(context: CommandContext, options: DemoOptions, nod
         for (const system of systems) {
           const [title, workload] = scenarios[system];
           output.note(`\n[${results.length + 1}/${selected.length}] ${output.noteStyle.strong(title)}: ${workload}`);
-          const result = await runScenario(system, { context, cluster, input, token }, options);
+          const result = await runScenario(system, { context, cluster, input, admin }, options);
           report(output, result);
           results.push(result);
         }
@@ -113,7 +123,7 @@ export async function runDemo(context: CommandContext, options: DemoOptions, nod
 /** An error or a timeout fails the scenario, and the demo continues with the next one. */
 async function runScenario(
   system: DemoSystem,
-  { context, cluster, input, token }: Pick<Stage, "context" | "cluster" | "input" | "token">,
+  { context, cluster, input, admin }: Pick<Stage, "context" | "cluster" | "input" | "admin">,
   options: DemoOptions,
 ): Promise<Result> {
   const { output } = context;
@@ -125,8 +135,8 @@ async function runScenario(
   const killed: number[] = [];
   const stage: Stage = {
     // The user's own profile and credentials belong to another cluster.
-    context: { ...context, signal, env: { ALTHING_TOKEN: token } },
-    token,
+    context: { ...context, signal, env: {} },
+    admin,
     cluster,
     endpoints: cluster.plan.nodes.map(endpointOf),
     input,

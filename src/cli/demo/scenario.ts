@@ -5,8 +5,10 @@
 import { constantDelay } from "../../base/backoff.ts";
 import { messageOf } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
+import type { Credentials } from "../../client/credentials.ts";
+import { ApiClient } from "../../client/http/api-client.ts";
 import { retry } from "../../ports/retry.ts";
-import type { CommandContext } from "../context.ts";
+import { type CommandContext, DEFAULT_TIMEOUT_MS } from "../context.ts";
 import type { DevCluster } from "../dev/cluster.ts";
 import { CliFailure } from "../failure.ts";
 import type { DemoInput } from "./input.ts";
@@ -17,8 +19,8 @@ export interface Stage {
   readonly cluster: DevCluster;
   /** The URL of node `id` is at index `id - 1`. */
   readonly endpoints: readonly string[];
-  /** The administrator's token. */
-  readonly token: string;
+  /** The administrator's token, and endpoints with TLS: another user may take the port of a killed node. */
+  readonly admin: { readonly endpoints: readonly string[]; readonly credentials: Credentials };
   readonly input: DemoInput;
   /** True if the scenario must change a stored value before it verifies, to show that its check can fail. */
   readonly corrupt: boolean;
@@ -26,6 +28,10 @@ export interface Stage {
   /** Sends SIGKILL. `role` says why the node matters. The node stays down until `restart`, or the scenario's end. */
   kill(id: number, role: string): Promise<void>;
   restart(): Promise<void>;
+}
+
+export function adminClient({ admin: { endpoints, credentials }, context: { signal } }: Stage): ApiClient {
+  return new ApiClient(endpoints, { timeoutMs: DEFAULT_TIMEOUT_MS, signal, credentials });
 }
 
 export interface ScenarioOutcome {

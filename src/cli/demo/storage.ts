@@ -6,12 +6,20 @@ import { hasCode } from "../../base/errors.ts";
 import type { Files } from "../../fs/files/files.ts";
 import { runJobFile } from "../../jobs/run-job.ts";
 import { OPEN_BYTES } from "../../mapreduce/master/plan-splits.ts";
-import { apiClient } from "../api-client.ts";
 import { withFiles } from "../files/connection.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import { showBytes } from "../parse.ts";
 import { countWords, type InputFile } from "./input.ts";
-import { count, differences, runWorkload, type ScenarioOutcome, type Stage, until, withRetry } from "./scenario.ts";
+import {
+  adminClient,
+  count,
+  differences,
+  runWorkload,
+  type ScenarioOutcome,
+  type Stage,
+  until,
+  withRetry,
+} from "./scenario.ts";
 
 const OBJECTS = 60;
 /** Above the size up to which a file is stored in its metadata row, and so has no placement of its own. */
@@ -52,7 +60,7 @@ export function consistentHashing(stage: Stage): Promise<ScenarioOutcome> {
   }));
   const added = stage.endpoints.length;
   return withBucket(stage, "ring", async (files) => {
-    const api = await apiClient(stage.context, { endpoints: stage.endpoints.join() });
+    const api = adminClient(stage);
     const placement = (): Promise<(readonly number[])[]> =>
       Promise.all(objects.map(async ({ name }) => (await files.blockLocations(`ring/${name}`))[0]?.nodes ?? []));
     const setDrained = (drained: boolean): Promise<unknown> =>
@@ -85,7 +93,7 @@ export const splitBytesFor = (bytes: number, files: number): number =>
   Math.ceil((bytes + (files - 1) * OPEN_BYTES) / MAP_TASKS);
 
 export function mapReduce(stage: Stage): Promise<ScenarioOutcome> {
-  const { input, endpoints, context } = stage;
+  const { input, admin, context } = stage;
   return withBucket(stage, "jobs", async (files) => {
     // One numbered file for each input file: a job would skip names that begin with `_` or `.`.
     const numbered = input.files.map(({ text }, index) => ({ name: `${index}.txt`, text }));
@@ -97,8 +105,7 @@ export function mapReduce(stage: Stage): Promise<ScenarioOutcome> {
     await runJobFile(program, {
       input: "jobs/input",
       output: "jobs/counts",
-      endpoints,
-      credentials: { token: stage.token },
+      ...admin,
       where: "nodes",
       partitions: 2,
       splitMb: splitBytesFor(input.bytes, input.files.length) / 2 ** 20,

@@ -7,11 +7,18 @@ import { type Database, openDatabase } from "../../database/database.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { SagaAbort } from "../../saga/failure.ts";
 import { saga } from "../../saga/saga.ts";
-import { apiClient } from "../api-client.ts";
 import { splitResponse, tabletsResponse } from "../keyspace/responses.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { countWords } from "./input.ts";
-import { differences, runWorkload, type ScenarioOutcome, type Stage, until, withRetry } from "./scenario.ts";
+import {
+  adminClient,
+  differences,
+  runWorkload,
+  type ScenarioOutcome,
+  type Stage,
+  until,
+  withRetry,
+} from "./scenario.ts";
 
 const ACCOUNTS = 40;
 const TRANSFERS = 120;
@@ -69,7 +76,7 @@ export async function twoPhaseCommit(stage: Stage): Promise<ScenarioOutcome> {
 
 /** Splits the tablet that contains the key. A split of any other tablet is rejected, so each one is tried. */
 async function splitAt(stage: Stage, tuple: readonly (string | number)[]): Promise<void> {
-  const api = await apiClient(stage.context, { endpoints: stage.endpoints.join() });
+  const api = adminClient(stage);
   await until(stage, "the accounts are not split into two tablets", async () => {
     const { tablets } = await api.get("tablets", tabletsResponse);
     if (tablets.some(({ from }) => JSON.stringify(from) === JSON.stringify({ tuple }))) return true;

@@ -8,7 +8,7 @@ import type { CommandContext } from "../context.ts";
 import { toFailure } from "../failure.ts";
 import type { ProfileNode } from "../profile.ts";
 import { type Credentials, firstUserKey } from "./first-user.ts";
-import { type ClusterPlan, endpointOf, HOST } from "./plan.ts";
+import { type ClusterPlan, endpointOf, secureEndpointOf } from "./plan.ts";
 
 export interface S3Access extends Credentials {
   readonly endpoint: string;
@@ -58,7 +58,7 @@ export class Administrator {
     work: (client: ApiClient) => Promise<T>,
   ): Promise<T | undefined> {
     const { output, signal } = this.#context;
-    const endpoints = nodes.map(({ port }) => `https://${HOST}:${port}`);
+    const endpoints = nodes.map(secureEndpointOf);
     try {
       return await work(new ApiClient(endpoints, { timeoutMs: REQUEST_MS, signal, credentials: this.#credentials }));
     } catch (error) {

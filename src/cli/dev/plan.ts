@@ -136,6 +136,11 @@ export function endpointOf(node: ProfileNode): string {
   return `http://${HOST}:${node.port}`;
 }
 
+/** The same port with TLS, for requests that carry the administrator's token. */
+export function secureEndpointOf(node: ProfileNode): string {
+  return `https://${HOST}:${node.port}`;
+}
+
 export function directoryOf(plan: ClusterPlan, node: ProfileNode): string {
   return path.join(plan.directory, node.dir);
 }
