@@ -49,8 +49,8 @@ export const HOLD_TTL_MS: number = 4 * 60_000;
 const HEARTBEAT_MS = 30_000;
 const PAGE_ROWS_MAX = 1_000;
 
-/** `user`: the client for which a node has created the hold. */
-type HoldRows = SessionRows<{ readonly at: Timestamp; readonly user?: string }>;
+/** `user`: the client for which a node has created the hold. `scope` identifies the restrictions of its token. */
+type HoldRows = SessionRows<{ readonly at: Timestamp; readonly user?: string; readonly scope?: string }>;
 
 /** Where a holder keeps its sessions: `holdRows`, or the calls of a node. */
 export interface HoldStore extends SessionStore {
@@ -58,9 +58,10 @@ export interface HoldStore extends SessionStore {
 }
 
 export const holdRows = (db: Pick<Database, "withValues">): HoldRows =>
-  new SessionRows(db, ["althing history"], ({ at, user }) =>
-    isCount(at) ? { at: timestamp(at), ...(typeof user === "string" ? { user } : {}) } : undefined,
-  );
+  new SessionRows(db, ["althing history"], ({ at, user, scope }) => {
+    const owner = { ...(typeof user === "string" ? { user } : {}), ...(typeof scope === "string" ? { scope } : {}) };
+    return isCount(at) ? { at: timestamp(at), ...owner } : undefined;
+  });
 
 /** No transaction that begins afterwards has an older snapshot. Fails as reads do. */
 export async function newSnapshot(service: TransactionService): Promise<Timestamp> {

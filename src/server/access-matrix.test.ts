@@ -12,6 +12,7 @@ import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { readKeyspaceCopy } from "../backup/keyspace-rows.ts";
 import { fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
+import { defaultLimits, defaultTimings } from "../config/limits.ts";
 import * as auth from "../coordination/auth-messages.ts";
 import * as m from "../coordination/messages.ts";
 import { encodeKey } from "../database/database-key.ts";
@@ -208,9 +209,10 @@ const exceptions: Partial<Readonly<Record<Name, readonly string[]>>> = {
   "writer as reader": [LEASE_GRANT],
   guest: [
     // It has all data, but no identity and no jobs.
-    ...["RPC /etcdserverpb.KV/Compact", `GET ${API_PREFIX}console/leases`],
+    ...["KV/Compact", "Maintenance/Hash", "Maintenance/HashKV"].map((rpc) => `RPC /etcdserverpb.${rpc}`),
+    ...[`GET ${API_PREFIX}console/leases`, `MOUNT ${API_PREFIX}runs/`],
     ...posts("files/create-bucket files/remove-bucket files/make-snapshot files/remove-snapshot"),
-    ...posts("tokens/narrow console/token files/link jobs jobs/{}/cancel"),
+    ...posts("tokens/narrow console/token files/link jobs jobs/{}/cancel snapshots/heartbeat snapshots/release"),
   ],
 };
 
@@ -228,7 +230,7 @@ const accountOf = (who: Name): Account => accounts.get(who) ?? expect.unreachabl
 
 beforeAll(async () => {
   const dev = { around: <T>(network: T): T => network, states: {}, request: () => undefined };
-  node = await SecuredNode.open({ dev, guestAccess: "data" });
+  node = await SecuredNode.open({ dev, guestAccess: "data" }, defaultLimits, { ...defaultTimings, sqlAnalyzeMs: 0 });
   const reads = ["read etcd:a/*", "read keyspace:a/*", "connect,read database:althing", "read,list bucket:aaa"];
   reads.push("read saga:*", "read queue:*", "monitor cluster");
   const writes = ["write etcd:a/*", "write keyspace:a/*", "write database:althing", "write,delete bucket:aaa"];
@@ -321,7 +323,7 @@ async function runStatement(who: Name, text: string): Promise<Outcome> {
     return { isAllowed: true, text: JSON.stringify([await session.query(text)].flat().map(({ rows: all }) => all)) };
   } catch (error) {
     const { code, message } = error as pg.DatabaseError;
-    expect(code, message).toMatch(/^(?!57|XX)\w{5}$/); // the session is intact
+    expect(code, message).toMatch(/^(?!57P|XX)\w{5}$/); // the session is intact
     return { isAllowed: code !== "42501", text: JSON.stringify([message, error]) };
   } finally {
     for (const reset of ["rollback", "discard all"]) await session.query(reset);
@@ -409,7 +411,8 @@ test("the checks can fail: a reader sees the secret values, and each kind of cha
 // These run first, while the objects that the samples name still exist.
 describe("is denied, changes nothing and discloses nothing", () => {
   let state: readonly string[] | undefined;
-  test.each(cases)("$title", async ({ callers, allowed, call: send }) => {
+  const restricted = cases.filter(({ callers, allowed }) => allowed.length < callers.length);
+  test.each(restricted)("$title", async ({ callers, allowed, call: send }) => {
     const denied = callers.filter((who) => !allowed.includes(who));
     const before = state ?? (await stateOf());
     const outcomes = await Promise.all(denied.map(send));

@@ -6,7 +6,7 @@
  */
 import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
-import type { Principal } from "../../access/principal.ts";
+import { isWholeUser, type Principal } from "../../access/principal.ts";
 import { toBase64 } from "../../base/base64.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { timestamp } from "../../base/timestamp.ts";
@@ -48,8 +48,10 @@ export function snapshotRoutes({
   /** held-snapshot/owned. Returns the timestamp, or undefined if there is no such hold. */
   const requireOwn = async (principal: Principal, hold: string): Promise<number | undefined> => {
     const data = (await rows.get(hold))?.data;
-    if (data === undefined || data.user === principal.user || access.isAdministrator(principal)) return data?.at;
-    throw access.denial(principal, "use the held snapshot", "it belongs to another user");
+    if (data === undefined || access.isAdministrator(principal)) return data?.at;
+    // A narrowed token, such as that of a task, has only the holds that it has created.
+    if (isWholeUser(principal, data.user) || data.scope === access.sessionOwnerOf(principal)) return data.at;
+    throw access.denial(principal, "use the held snapshot", "it belongs to another user, or to another token");
   };
   const route = (name: string, handle: ApiRoute["handle"]): ApiRoute => ({
     ...{ method: "POST", path: `snapshots/${name}`, rule: "handler", handle },
@@ -69,7 +71,7 @@ export function snapshotRoutes({
         throw new AlthingError("GROUP_OVERLOADED", `Cannot ${operation}: ${reason}`);
       }
       const at = given === undefined ? await newSnapshot(keyspace.service) : timestamp(given);
-      await rows.create(hold, { at, user });
+      await rows.create(hold, { at, user, scope: access.sessionOwnerOf(principal) });
       access.record(principal, {
         category: "admin",
         action: "snapshot.hold",

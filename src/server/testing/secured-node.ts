@@ -42,7 +42,11 @@ export class SecuredNode {
   readonly root: Account;
   readonly #clients: pg.Client[] = [];
 
-  static async open(options: Partial<ServerOptions> = {}, limits = defaultLimits): Promise<SecuredNode> {
+  static async open(
+    options: Partial<ServerOptions> = {},
+    limits = defaultLimits,
+    timings = defaultTimings,
+  ): Promise<SecuredNode> {
     const directory = await mkdtemp(join(tmpdir(), "althing-secured-"));
     try {
       const adminTokenFile = join(directory, "admin.token");
@@ -50,7 +54,7 @@ export class SecuredNode {
       const member = { id: 1, name: "node-1", clientUrls: [] };
       const server = await openServer({
         node: {
-          ...{ ...nodeDefaults, ...member, limits, timings: defaultTimings },
+          ...{ ...nodeDefaults, ...member, limits, timings },
           peerListen: "127.0.0.1:0",
           initialMembers: [{ ...member, address: "127.0.0.1:0" }],
         },
