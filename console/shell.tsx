@@ -27,21 +27,23 @@ interface Page {
   readonly name: IconName;
   readonly title: string;
   readonly Content: () => JSX.Element;
+  /** The action on the cluster without which the page has nothing to show. */
+  readonly needs?: string;
 }
 
 const pages: readonly Page[] = [
-  { name: "overview", title: "Overview", Content: Overview },
+  { name: "overview", title: "Overview", Content: Overview, needs: "monitor" },
   { name: "data", title: "Data", Content: Data },
   { name: "sql", title: "SQL", Content: Sql },
   { name: "files", title: "Files", Content: Files },
   { name: "jobs", title: "Jobs", Content: Jobs },
   { name: "sagas", title: "Sagas", Content: Sagas },
-  { name: "users", title: "Users", Content: Users },
-  { name: "audit", title: "Audit", Content: Audit },
+  { name: "users", title: "Users", Content: Users, needs: "users" },
+  { name: "audit", title: "Audit", Content: Audit, needs: "audit" },
 ];
 
 /** Reached from the overview's node table, so it has no entry in the navigation. */
-const nodePage = { title: "Node", Content: NodePage };
+const nodePage = { title: "Node", Content: NodePage, needs: "monitor" };
 const loginPage = { title: "Log in", Content: Login };
 
 export function Shell(): JSX.Element {
@@ -81,9 +83,28 @@ export function Shell(): JSX.Element {
       <main id="main" tabIndex={-1}>
         {!needsLogin && <Notices view={view} />}
         <ErrorBoundary key={current}>
-          {page === undefined ? <NotFound name={current} /> : <page.Content />}
+          {page === undefined ? <NotFound name={current} /> : <Permitted page={page} />}
         </ErrorBoundary>
       </main>
+    </>
+  );
+}
+
+function Permitted({ page: { title, Content, needs } }: { readonly page: Omit<Page, "name"> }): JSX.Element {
+  const now = useObservable(session);
+  if (now.type !== "active" || needs === undefined || mayAdminister(needs)) return <Content />;
+  const { user, credential } = now.identity;
+  return (
+    <>
+      <header>
+        <h1>{title}</h1>
+      </header>
+      <p class="notice" role="status">
+        <span>
+          {credential === "guest" ? "A guest" : user} lacks the permission <code>{needs}</code> on the cluster, which
+          this page needs. <a href={hrefOf("login")}>{credential === "guest" ? "Log in" : "Switch user"}</a>
+        </span>
+      </p>
     </>
   );
 }
@@ -101,16 +122,17 @@ function Account(): JSX.Element | null {
   const now = useObservable(session);
   if (now.type !== "active") return null;
   const { user, credential } = now.identity;
+  const name = credential === "node" ? "(admin)" : user;
   if (!hasToken()) {
     return (
-      <a href={hrefOf("login")}>
+      <a class="account" href={hrefOf("login")}>
         <Icon name="login" /> <span>{credential === "guest" ? "Log in" : user}</span>
       </a>
     );
   }
   return (
-    <button type="button" title={`Logged in as ${user}`} onClick={logOut}>
-      <Icon name="login" /> <span>Log out</span>
+    <button type="button" class="account" title={`Logged in as ${name}`} onClick={logOut}>
+      <Icon name="login" /> <span>Log out {name}</span>
     </button>
   );
 }
@@ -128,10 +150,7 @@ function Notices({ view }: { readonly view: ClusterView }): JSX.Element | null {
   const [isClosed, setClosed] = useState(false);
   const from = query.get("from");
   const nameOf = (id: number): string => view.nodes.find((node) => node.id === id)?.member.name ?? `node ${id}`;
-  if (!mayAdminister("monitor")) {
-    const needsIt = page === "overview" || page === "nodes";
-    return needsIt ? <Alert>This page needs the permission monitor on the cluster.</Alert> : null;
-  }
+  if (!mayAdminister("monitor")) return null;
   if (view.isLost) {
     return (
       <Alert>

@@ -23,20 +23,30 @@ interface Verification extends Unavailable {
 
 /** A filter that matches few records makes each node read its whole log. */
 const POLL_MS = 10_000;
+const RECORDS_MAX = 200;
 const tones: Readonly<Record<AuditOutcome, Tone>> = { success: "good", failure: "warn", denied: "bad" };
 
 export function Audit(): JSX.Element {
   const [category, setCategory] = useState("");
   const [outcome, setOutcome] = useState("");
+  const [user, setUser] = useState("");
   const [verification, setVerification] = useState<Verification>();
-  const query = new URLSearchParams(Object.entries({ category, outcome }).filter(([, value]) => value !== ""));
-  const { value, error } = usePolling<Listing>(`audit?${query.toString()}`, { intervalMs: POLL_MS });
+  const query = new URLSearchParams(Object.entries({ category, outcome, user }).filter(([, value]) => value !== ""));
+  const { value, error } = usePolling<Listing>(`audit?limit=${RECORDS_MAX}&${query.toString()}`, {
+    intervalMs: POLL_MS,
+  });
   const { isBusy, error: failure, run } = useAction();
   const verify = (): void => run(async () => setVerification(await request<Verification>("audit/verify")));
   return (
     <section aria-label="Audit log">
       <header>
         <h1>Audit log</h1>
+        <input
+          type="search"
+          aria-label="User"
+          placeholder="user, then Enter"
+          onChange={({ currentTarget }) => setUser(currentTarget.value.trim())}
+        />
         <Filter label="Category" choices={auditCategories} value={category} onChange={setCategory} />
         <Filter label="Outcome" choices={auditOutcomes} value={outcome} onChange={setOutcome} />
         <button type="button" disabled={isBusy} onClick={verify}>
@@ -48,6 +58,11 @@ export function Audit(): JSX.Element {
       {value !== undefined && problemsOf(value).map((problem) => <Alert key={problem}>{problem}</Alert>)}
       {value?.records.length === 0 && <p class="empty">No records.</p>}
       {value !== undefined && value.records.length > 0 && <Records records={value.records} />}
+      {value?.records.length === RECORDS_MAX && (
+        <p class="quiet">
+          These are the newest {RECORDS_MAX} records. For older ones, use <code>althing audit list --until TIME</code>.
+        </p>
+      )}
     </section>
   );
 }
@@ -111,7 +126,7 @@ function Records({ records }: Pick<Listing, "records">): JSX.Element {
               <td>{record.user ?? "–"}</td>
               <td>{record.address ?? "–"}</td>
               <th scope="row">{record.action}</th>
-              <td class="key">{record.target ?? "–"}</td>
+              <td class="wrap">{record.target ?? "–"}</td>
               <td>
                 <State tone={tones[record.outcome]}>{record.outcome}</State>
               </td>

@@ -1,6 +1,6 @@
 /** The login with a password or a token. */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { Alert } from "../components/basics.tsx";
 import { useAction } from "../data/hooks.ts";
 import { logIn } from "../data/login.ts";
@@ -13,10 +13,12 @@ export function Login(): JSX.Element {
   const { isBusy, error, run } = useAction();
   const [name, setName] = useState("");
   const [secret, setSecret] = useState("");
+  const nameInput = useRef<HTMLInputElement>(null);
+  useEffect(() => nameInput.current?.focus(), []);
   const submit = (event: Event): void => {
     event.preventDefault();
     run(async () => {
-      await logIn(name, secret);
+      await logIn(name.trim(), secret);
       if (route.value.page === "login") navigate("overview");
     });
   };
@@ -28,7 +30,12 @@ export function Login(): JSX.Element {
       <form onSubmit={submit}>
         <label>
           User
-          <input autocomplete="username" value={name} onInput={(event) => setName(event.currentTarget.value)} />
+          <input
+            ref={nameInput}
+            autocomplete="username"
+            value={name}
+            onInput={(event) => setName(event.currentTarget.value)}
+          />
         </label>
         <label>
           Password or token
@@ -45,7 +52,7 @@ export function Login(): JSX.Element {
       </form>
       <p class="quiet">
         For a token, leave the user empty. The administrator’s token is in <code>admin.token</code> in the node’s data
-        directory.
+        directory. With <code>althing dev</code>, press <kbd>c</kbd> in its terminal instead.
       </p>
     </section>
   );

@@ -13,7 +13,7 @@ import { roleOf, statusOf } from "../data/node-status.ts";
 import { useObservable } from "../data/observable.ts";
 import { request } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
-import { linkTo } from "../data/session.ts";
+import { linkTo, mayAdminister } from "../data/session.ts";
 import { summaryOf } from "../data/timeline.ts";
 
 export function Overview(): JSX.Element {
@@ -85,7 +85,7 @@ function NodeTable({ view }: { readonly view: ClusterView }): JSX.Element {
             <th class="number">Data size</th>
             <th class="number">Log lag</th>
             <th class="number">Uptime</th>
-            {view.latest?.dev !== null && <th>Fault injection</th>}
+            {hasControls(view) && <th>Fault injection</th>}
           </tr>
         </thead>
         <tbody>
@@ -97,6 +97,8 @@ function NodeTable({ view }: { readonly view: ClusterView }): JSX.Element {
     </div>
   );
 }
+
+const hasControls = ({ latest }: ClusterView): boolean => latest?.dev !== null && mayAdminister("operate");
 
 interface NodeRowProps {
   readonly node: NodeView;
@@ -130,7 +132,7 @@ function NodeRow({ node, view, committed }: NodeRowProps): JSX.Element {
       <td class="number">{live(({ rowBytes, fileBytes }) => formatBytes(rowBytes + fileBytes))}</td>
       <td class="number">{live(({ status }) => formatCount(Math.max(0, committed - status.raftAppliedIndex)))}</td>
       <td class="number">{live(({ upMs }) => formatDuration(upMs))}</td>
-      {view.latest?.dev !== null && <NodeButtons id={id} name={member.name} state={view.latest?.dev[id] ?? ""} />}
+      {hasControls(view) && <NodeButtons id={id} name={member.name} state={view.latest?.dev?.[id] ?? ""} />}
     </tr>
   );
 }

@@ -125,7 +125,7 @@ function HolderTable({
             <th>Name</th>
             <th>Permissions</th>
             {kind === "user" && <th>Credentials</th>}
-            <th>Grant</th>
+            <th>Add</th>
             <th />
           </tr>
         </thead>
@@ -149,12 +149,13 @@ function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow
   ];
   const grant = (event: Event): void => {
     event.preventDefault();
-    post(`${path}/grant`, changeOf(text), () => setText(""));
+    post(`${path}/grant`, changeOf(text.trim()), () => setText(""));
   };
   return (
     <tr>
       <th scope="row">{row.name}</th>
       <td class="wrap">
+        {grants.length === 0 && <span class="quiet">none</span>}
         {grants.map((one) => (
           <div key={one}>
             <code>{one}</code>{" "}
@@ -168,13 +169,16 @@ function HolderRow({ kind, row, post }: Props & { readonly row: Holder | UserRow
       </td>
       {"password" in row && <td>{credentialsOf(row)}</td>}
       <td>
-        <form onSubmit={grant}>
+        <form class="grant" onSubmit={grant}>
           <input
             aria-label={`Grant to ${row.name}`}
             placeholder="read etcd:/app/*"
             value={text}
             onInput={(event) => setText(event.currentTarget.value)}
           />
+          <button type="submit" disabled={text.trim() === ""}>
+            Grant
+          </button>
         </form>
       </td>
       <td class="number">

@@ -320,7 +320,10 @@ async function callRoute(who: Name, route: string, row: Row): Promise<Outcome> {
 async function runStatement(who: Name, text: string): Promise<Outcome> {
   const session = sessions.get(who) ?? expect.unreachable();
   try {
-    return { isAllowed: true, text: JSON.stringify([await session.query(text)].flat().map(({ rows: all }) => all)) };
+    return {
+      isAllowed: true,
+      text: JSON.stringify([await session.query(text)].flat().map(({ rows: all }): unknown => all)),
+    };
   } catch (error) {
     const { code, message } = error as pg.DatabaseError;
     expect(code, message).toMatch(/^(?!57P|XX)\w{5}$/); // the session is intact
@@ -377,7 +380,7 @@ test("every route has a row, and every row and exception a route", () => {
 
 test("every class of statement that the parser knows has samples of that class", async () => {
   const types = await readFile(new URL("types.d.ts", import.meta.resolve("@pgsql/types")), "utf8");
-  const tags = Array.from(types.matchAll(/^export interface (\w+Stmt) /gm), ([, tag]) => tag);
+  const tags = Array.from(types.matchAll(/^export interface (\w+Stmt) /gm), ([, tag = ""]) => tag);
   expect([...matrixStatements.keys(), ...nestedTags].sort()).toEqual(tags.sort());
   await loadParser();
   for (const [tag, samples] of matrixStatements)

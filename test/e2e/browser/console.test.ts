@@ -106,12 +106,12 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await open.page.goto(`http://${hosts()[0]}/`);
       const { page } = open;
       await page.getByText("All 3 nodes are healthy").waitFor();
-      await page
-        .getByRole("row", { name: `node-${leader}` })
-        .getByText("leader")
-        .waitFor();
-      const node = (await api("/_althing/v1/node")) as { readonly status: { readonly raftTerm: number } };
-      await page.getByText(`, term ${node.status.raftTerm}.`).waitFor();
+      // On a busy machine the leader changes.
+      await until("the page shows the leader and its term", 30_000, async () => {
+        const { status } = (await api("/_althing/v1/node")) as { status: { leader: string; raftTerm: number } };
+        const role = page.getByRole("row", { name: `node-${status.leader}` }).getByText("leader");
+        return (await role.count()) * (await page.getByText(`, term ${status.raftTerm}.`).count()) || undefined;
+      });
       expect(await page.locator(".chart canvas").count()).toBe(3);
       await page.getByRole("link", { name: "node-2" }).click();
       await page.getByRole("heading", { name: "Nodes / node-2" }).waitFor();
@@ -374,6 +374,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const page = await at("audit");
       await page.getByLabel("Category").selectOption("admin");
       await page.getByRole("row", { name: "order-2" }).getByText("success").first().waitFor();
+      await page.getByLabel("User", { exact: true }).fill("nobody");
+      await page.keyboard.press("Enter");
+      await page.getByText("No records.").waitFor();
       await page.getByRole("button", { name: "Verify" }).click();
       await page.getByText("All chains are intact").waitFor();
     });
@@ -440,7 +443,10 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       }
       await page.getByRole("link", { name: "Overview" }).click();
       await page.getByRole("button", { name: "Log out" }).click();
-      await page.getByRole("link", { name: "Log in" }).click();
+      await page.getByText("All 3 nodes are healthy").waitFor();
+      expect(await page.getByRole("button", { name: "Kill" }).count()).toBe(0);
+      await page.getByRole("link", { name: "Audit" }).click();
+      await page.getByRole("status").getByRole("link", { name: "Log in" }).click();
       await page.getByLabel("User", { exact: true }).fill("anna");
       await page.getByLabel("Password or token").fill("pässword");
       await page.getByRole("button", { name: "Log in" }).click();
@@ -448,10 +454,11 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       expect([open?.complaints, await page.context().cookies()]).toEqual([[], []]); // console/token-in-header
       await page.getByRole("link", { name: "Users" }).click();
       await page.getByText("anna lacks the permission users").waitFor();
+      await page.getByRole("button", { name: "Log out anna" }).waitFor();
       const init = { method: "POST", headers: { authorization: `Bearer ${token}` } };
       await fetch(`http://${hosts()[0]}/_althing/v1/users/anna/remove`, init);
       await page.getByRole("heading", { name: "Log in" }).waitFor();
-      await open?.close(); // the browser has reported the statuses 403 and 401
+      await open?.close(); // the browser has reported the status 401
       open = undefined;
     });
 
@@ -468,7 +475,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
 
     if (wantsScreenshots) {
       test("pictures for the documentation", async () => {
-        await takeScreenshots(browser, hosts(), client);
+        await takeScreenshots(browser, hosts(), client, token);
       }, 180_000);
     }
 
@@ -646,11 +653,20 @@ where o.status <> 'new'
 group by c.country order by revenue desc;`;
 
 /** Writes the screenshots in `docs/images/` while clients run and the leader is killed and restarted. */
-async function takeScreenshots(browser: Browser, hosts: readonly string[], { db }: Client): Promise<void> {
+async function takeScreenshots(
+  browser: Browser,
+  hosts: readonly string[],
+  { db }: Client,
+  token: string,
+): Promise<void> {
   const folder = join(import.meta.dirname, "../../../docs/images");
   await mkdir(folder, { recursive: true });
   const send = async (host: string | undefined, path: string, body: object): Promise<void> => {
-    await fetch(`http://${host}${path}`, { method: "POST", body: JSON.stringify(body) }).catch(() => undefined);
+    await fetch(`http://${host}${path}`, {
+      method: "POST",
+      headers: { authorization: token },
+      body: JSON.stringify(body),
+    }).catch(() => undefined);
   };
   let isOver = false;
   const work = async (host: string, n: number): Promise<void> => {
@@ -673,7 +689,7 @@ async function takeScreenshots(browser: Browser, hosts: readonly string[], { db 
   await send(other, "/_althing/v1/console/dev", { action: "start", node: leader });
   await sleep(25_000);
   const open = await openPage(browser, hosts, { viewport: { width: 1280, height: 740 }, colorScheme: "light" });
-  await open.page.goto(`http://${other}/_althing/`);
+  await open.page.goto(`http://${other}/_althing/#/?token=${token}`);
   await open.page.getByRole("button", { name: "2 min" }).click();
   await open.page.getByText("All 3 nodes are healthy").waitFor();
   await open.page.getByRole("heading", { name: "Nodes", exact: true }).click(); // the pointer leaves the button
