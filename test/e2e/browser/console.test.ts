@@ -539,6 +539,8 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const received = new Set<string>();
       let polls = 0;
       const squatter = createServer(({ headers }, response) => {
+        // The saga worker of these tests connects here too, but sends no Origin.
+        if (headers.origin === undefined) return void response.destroy();
         if (headers.authorization !== undefined) received.add(headers.authorization);
         const cors = { "access-control-allow-origin": "*", "access-control-allow-headers": "authorization" };
         // It claims to be a running node, and then a new process of the stopped one.
