@@ -226,7 +226,8 @@ export class Authorizer implements AccessControl {
   issueToken(principal: Principal, { ttlMs, permissions, audience }: TokenOptions): string {
     const expiresAtMs = Math.min(this.#clock.wallMs() + ttlMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY);
     const restrictions = permissions === undefined ? principal.restrictions : [...principal.restrictions, permissions];
-    return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions, audience }); // access/tokens-only-narrow
+    // access/tokens-only-narrow
+    return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions, audience });
   }
 
   delegate(principal: Principal): Uint8Array {

@@ -85,7 +85,7 @@ export interface TokenOptions {
   readonly ttlMs: number;
   /** Restricts the token to these permissions. Default: those of the issuer. */
   readonly permissions?: readonly Permission[] | undefined;
-  /** The token is accepted only by this `Authenticator.instance`, or for this `Client.audience`. Default: everywhere. */
+  /** The token is accepted only by this `Authenticator.instance`, or for this `Client.audience`. Default: any. */
   readonly audience?: string | undefined;
 }
 

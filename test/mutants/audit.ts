@@ -21,7 +21,7 @@ export const auditMutants: readonly Mutant[] = [
     "audit-strangers-share-a-chain",
     "audit/separate-chains",
     "node-audit.ts",
-    'user === undefined || user === ANONYMOUS.user ? "failures" : "denials"',
+    'isAnonymous ? "failures" : "denials"',
     '"denials"',
     "failed logins displace the records of what users were denied",
   ),

@@ -3,7 +3,7 @@
  * Without TLS a browser cannot tell a node from another user's program that has taken its port.
  *
  * console/token-ends-with-node. The token for an origin is valid only while the node of that origin holds its port. The
- *     instance comes from whoever listens there, and may be that of another node. So it must have the member's id.
+ *     instance comes from the program on that port, and may be another node's. So it must have the member's id.
  */
 import * as v from "valibot";
 import { type Authenticator, LOGIN_TTL_MS } from "../../access/authenticator.ts";

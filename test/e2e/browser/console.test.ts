@@ -98,7 +98,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await engine?.close().catch(() => undefined); // perhaps no majority is left
       await client?.close();
       await cluster?.done;
-      await rm(folder, { recursive: true, force: true });
+      await rm(folder, { recursive: true, force: true, maxRetries: 20 }); // the nodes may still be closing
     }, 60_000);
 
     test("/ leads to the overview, which shows the nodes, their leader and their requests", async () => {
