@@ -22,6 +22,7 @@ interface Login {
   readonly seen?: Buffer;
   readonly served?: Buffer;
   readonly password?: string;
+  readonly proofBytes?: number;
 }
 
 /** Returns `ok`, or the code and the message of the error. */
@@ -37,7 +38,7 @@ function login(how: Login): string {
     const key = hmac(pbkdf2Sync(password, salt, 1, 32, "sha256"), "Client Key");
     const signature = hmac(createHash("sha256").update(key).digest(), `n=,r=abc,${first},${final}`);
     const proof = Buffer.from(key.map((byte, i) => byte ^ (signature[i] ?? 0)));
-    exchange.final(utf8(`${final},p=${proof.toString("base64")}`));
+    exchange.final(utf8(`${final},p=${proof.subarray(0, how.proofBytes).toString("base64")}`));
     return "ok";
   } catch (error) {
     if (!(error instanceof SqlError)) throw error;
@@ -59,4 +60,9 @@ test.each<readonly [string, Login, RegExp]>([
   ["another type of binding", { ...PLUS, header: "p=tls-unique,,", seen: ours, served: ours }, /^08P01 malformed/],
 ])("%s (scram/channel-bound)", (_, how, expected) => {
   expect(login(how)).toMatch(expected);
+});
+
+test("a short proof gets the same error whether or not the verifier matches, so it reveals no user", () => {
+  expect(login({ proofBytes: 31 })).toMatch(/^08P01/);
+  expect(login({ proofBytes: 31, password: "of a mock verifier" })).toBe(login({ proofBytes: 31 }));
 });
