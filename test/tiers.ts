@@ -58,6 +58,7 @@ const slow: readonly string[] = [
   "src/keyspace/tablet-store.test.ts",
   "src/mapreduce/inline.test.ts",
   "src/node/files/local-blobs.test.ts",
+  "src/node/removal-recorder.test.ts",
   "src/protocols/api/{response-limits,transactions}.test.ts",
   "src/protocols/grpc/grpc-js.test.ts",
   "src/protocols/http2/{conformance,floods,interop}.test.ts",

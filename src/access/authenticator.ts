@@ -12,7 +12,7 @@
  *     the rate limit before its first failure, and each of its attempts would cost a key derivation.
  */
 import { utf8 } from "../base/bytes.ts";
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, isCoreError } from "../base/errors.ts";
 import type { GuestAccess } from "../config/node-config.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
@@ -20,10 +20,20 @@ import type { LoginAttempt, LoginGuard } from "./audit/audit-log.ts";
 import { networkOf } from "./audit/login-limiter.ts";
 import type { Authorizer } from "./authorizer.ts";
 import { equalSecrets } from "./equal-secrets.ts";
-import { ANONYMOUS, atAddress, type Credential, GUEST, NODE, type Principal, UNRESTRICTED_GUEST } from "./principal.ts";
+import type { Claim, MemberVerdicts } from "./member-verdicts.ts";
+import {
+  ANONYMOUS,
+  atAddress,
+  type Credential,
+  GUEST,
+  isUser,
+  NODE,
+  type Principal,
+  UNRESTRICTED_GUEST,
+} from "./principal.ts";
 import { matchesVerifier, mockVerifier } from "./scram-verifier.ts";
 import type { StoredUsers } from "./stored-users.ts";
-import type { TokenSigner } from "./token-signer.ts";
+import { principalIn, type TokenSigner } from "./token-signer.ts";
 import { PASSWORD_MAX } from "./user-rows.ts";
 import type { Users } from "./users.ts";
 
@@ -31,6 +41,8 @@ export interface AuthenticatorOptions {
   readonly access: Authorizer;
   /** Undefined on an acceptor. */
   readonly users: StoredUsers | undefined;
+  /** Only on an acceptor. */
+  readonly verdicts?: MemberVerdicts | undefined;
   readonly signer: TokenSigner;
   readonly ports: { readonly kernels: Kernels; readonly random: Random };
   readonly guestAccess: GuestAccess;
@@ -71,7 +83,10 @@ export const fileAudience = (path: string): string => `file ${path}`;
 
 /** By `details.reason`: the cause and the next step. */
 const rejections = {
-  "unknown-token": ["the token was not issued by this cluster", "check the token and the endpoint"],
+  "unknown-token": [
+    "the token was not issued by this cluster, or its key was rotated",
+    "check the token and the endpoint",
+  ],
   "revoked-token": ["the token has expired or was revoked", "log in again, or use another token"],
   "other-instance": [
     "the console's session is for another node, or has ended with a restart",
@@ -133,12 +148,41 @@ export class Authenticator {
    * another node may know the user or token already, and this node has to catch up.
    */
   identify(client: Client, protocol: Origin["protocol"]): Principal | Promise<Principal> {
-    const { users } = this;
     const claimed = this.#claimed(client);
-    if (claimed === undefined || users === undefined || this.access.isAuthenticated(claimed))
-      return this.#conclude(client, protocol, claimed);
-    const catchingUp = this.access.whenCurrent(claimed, false) ?? Promise.resolve();
+    const catchingUp = this.#catchUp(client, claimed);
+    if (catchingUp === undefined) return this.#conclude(client, protocol, claimed);
     return catchingUp.then(() => this.identifyNow(client, protocol));
+  }
+
+  /** Undefined: this node can decide now. */
+  #catchUp({ token, certificate }: Client, claimed: Principal | undefined): Promise<void> | undefined {
+    const { users, verdicts, signer } = this.#options;
+    if (users === undefined) {
+      const isOwn =
+        token === undefined ? certificate === undefined && this.guestAccess === "none" : this.#isAdmin(token);
+      return isOwn ? undefined : verdicts?.refresh({ token, user: certificate?.commonName });
+    }
+    if (claimed !== undefined)
+      return this.access.isAuthenticated(claimed) ? undefined : this.access.whenCurrent(claimed, false);
+    if (token === undefined || !signer.isAhead(token)) return undefined;
+    return users.refresh().catch((error: unknown) => {
+      if (!isCoreError(error)) throw error; // without a leader, the token stays unknown
+    });
+  }
+
+  /** For an acceptor (acceptor-access/asks-members). It is not a login here, so it is not recorded. */
+  async vouchesFor({ token, user }: Claim): Promise<boolean> {
+    if (token === undefined && user === undefined) return this.access.isAuthenticated(GUEST);
+    const certificate = user === undefined ? undefined : { commonName: user, expiresAtMs: Number.POSITIVE_INFINITY };
+    const client = { token, certificate, address: "", isForwarded: false };
+    // The acceptor checks the audience.
+    const claim = (): Principal | undefined => (token === undefined ? this.#claimed(client) : this.#ofToken(token));
+    await this.#catchUp(client, claim());
+    const claimed = claim();
+    if (claimed === undefined || !this.access.isAuthenticated(claimed)) return false;
+    // Only tokens without a user have permissions on an acceptor, so those must not rest on a stale key.
+    if (!isUser(claimed)) await this.access.whenCurrent(claimed, true);
+    return this.access.isAuthenticated(claimed);
   }
 
   /** As `identify`, with the users that this node knows now. */
@@ -149,6 +193,13 @@ export class Authenticator {
   /** Whether this cluster has issued the token. It may have expired. */
   isToken(text: string): boolean {
     return this.#ofToken(text) !== undefined;
+  }
+
+  /** Also true for a token that only `identify` can verify, because this node lacks its key. */
+  mayBeToken(text: string): boolean {
+    if (this.isToken(text)) return true;
+    const { users, signer } = this.#options;
+    return (users === undefined || signer.isAhead(text)) && principalIn(text) !== undefined;
   }
 
   /** The caller must have refreshed the users. Fails as `LoginGuard.check` does. */
@@ -234,6 +285,7 @@ export class Authenticator {
     }
     if (certificate === undefined) return undefined;
     const { commonName, expiresAtMs } = certificate;
+    if (this.#options.verdicts?.isValid({ user: commonName }) === false) return undefined;
     const credential = { type: "certificate", serial: this.#options.users?.record(commonName)?.serial ?? -1 } as const;
     return { user: commonName, credential, address, expiresAtMs, restrictions: NO_RESTRICTIONS };
   }
@@ -266,14 +318,18 @@ export class Authenticator {
   #ofToken(token: string): Principal | undefined {
     const cached = this.#verified.get(token);
     if (cached !== undefined) return cached;
-    const { adminToken, signer } = this.#options;
-    const isAdmin = adminToken !== undefined && equalSecrets(utf8(adminToken), utf8(token));
-    const principal = isAdmin ? NODE : signer.verify(token);
-    if (principal === undefined) return undefined;
+    const { signer, verdicts } = this.#options;
+    const principal = this.#isAdmin(token) ? NODE : signer.verify(token);
+    if (principal === undefined) return verdicts?.isValid({ token }) === true ? principalIn(token) : undefined;
     const [oldest] = this.#verified.keys();
     if (oldest !== undefined && this.#verified.size >= VERIFIED_TOKENS_MAX) this.#verified.delete(oldest);
     this.#verified.set(token, principal);
     return principal;
+  }
+
+  #isAdmin(token: string): boolean {
+    const { adminToken } = this.#options;
+    return adminToken !== undefined && equalSecrets(utf8(adminToken), utf8(token));
   }
 }
 

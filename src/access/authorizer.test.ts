@@ -239,3 +239,49 @@ describe("Authenticator", () => {
     ]);
   });
 });
+
+describe("token/current-key", () => {
+  test("a rotation ends all earlier tokens and their sessions, except those of this process", async () => {
+    const { users, access, authenticator, addUser } = memoryAccess();
+    const identify = (token: string) => authenticator.identifyNow(clientWith({ token }), "http");
+    const anna = await addUser("anna", readShop);
+    const [signed, local] = [false, true].map((isLocal) => access.issueToken(NODE, { ttlMs: 60_000, isLocal }));
+    const unused = access.issueToken(anna.principal, { ttlMs: 60_000 });
+    const revoked = vi.fn<() => void>();
+    access.watch(identify(signed ?? ""), () => true, revoked);
+    const job = access.resume(access.delegate(anna.principal));
+    const { verifier } = authenticator.beginLogin("nobody", origin);
+    await users.rotateTokenKey();
+    expect(revoked).toHaveBeenCalledOnce();
+    for (const token of [anna.token, unused, signed ?? ""]) expect(() => identify(token)).toThrow(UNAUTHENTICATED);
+    for (const token of [local ?? "", TEST_ADMIN_TOKEN]) expect(identify(token).user).toBe("(node)");
+    expect([access.allow(anna.principal, "read", shop), access.allow(job, "read", shop)]).toEqual([false, true]);
+    expect(users.tokens("anna")).toMatchObject([{ isUsable: false }]);
+    expect(authenticator.beginLogin("nobody", origin).verifier, "authenticate/unknown-user").toBe(verifier);
+    expect((await addUser("bert")).principal.user).toBe("bert");
+  });
+
+  test("the cluster secret and the version of the key do not suffice to sign a token", async () => {
+    const [cluster, thief] = [memoryAccess(), memoryAccess()];
+    const identify = (isLocal: boolean) => () => {
+      const token = thief.access.issueToken(NODE, { ttlMs: 60_000, isLocal });
+      return cluster.authenticator.identifyNow(clientWith({ token }), "http");
+    };
+    expect(identify(false)).not.toThrow();
+    cluster.access.issueToken(NODE, { ttlMs: 1, isLocal: true });
+    expect(identify(true)).toThrow(UNAUTHENTICATED);
+    for (const { users } of [cluster, thief]) await users.rotateTokenKey();
+    expect(identify(false)).toThrow(UNAUTHENTICATED);
+  });
+
+  test("a node that is behind catches up before it decides about a token of another key", async () => {
+    const [ahead, behind] = [new MapDirectory(), new MapDirectory()];
+    const [issuer, node] = [memoryAccess({ directory: ahead }), memoryAccess({ directory: behind })];
+    await issuer.users.rotateTokenKey();
+    await node.users.refresh();
+    behind.refresh = async () => void (await behind.update({ expect: [], changes: ahead.list("") }));
+    const token = issuer.access.issueToken(NODE, { ttlMs: 60_000 });
+    expect(node.authenticator.mayBeToken(token)).toBe(true);
+    expect((await node.authenticator.identify(clientWith({ token }), "http")).user).toBe("(node)");
+  });
+});

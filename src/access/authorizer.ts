@@ -13,6 +13,7 @@ import { AlthingError, isCoreError } from "../base/errors.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { AuditEvent, AuditLog } from "./audit/audit-log.ts";
 import { Grants } from "./grants.ts";
+import type { MemberVerdicts } from "./member-verdicts.ts";
 import {
   type AccessControl,
   type Action,
@@ -30,8 +31,10 @@ import { decodePrincipal, encodePrincipal, type TokenSigner } from "./token-sign
 import type { RoleRecord, UserRecord } from "./user-rows.ts";
 
 export interface AuthorizerOptions {
-  /** Undefined on an acceptor. There a signed token proves an identity, but a user has no permissions. */
+  /** Undefined on an acceptor. There a user has no permissions. */
   readonly users: StoredUsers | undefined;
+  /** Only on an acceptor. */
+  readonly verdicts?: MemberVerdicts | undefined;
   readonly signer: TokenSigner;
   readonly clock: Clock;
   readonly audit?: AuditLog | undefined;
@@ -178,7 +181,9 @@ export class Authorizer implements AccessControl {
   whenCurrent(principal: Principal, isAllowed: boolean): Promise<void> | undefined {
     const users = this.#users;
     const { type } = principal.credential;
-    if (users === undefined || type === "node" || type === "none") return undefined;
+    // A signed token of a node is as good as its key, which may have been rotated (token/current-key).
+    if (users === undefined || (type === "node" && principal.tokenKey === undefined) || type === "none")
+      return undefined;
     if (!users.isCurrent) return users.refresh();
     if (isAllowed || type === "guest") return undefined;
     return users.refresh().catch((error: unknown) => {
@@ -223,11 +228,11 @@ export class Authorizer implements AccessControl {
     return this.watch(principal, retainsAll, onRevoked);
   }
 
-  issueToken(principal: Principal, { ttlMs, permissions, audience }: TokenOptions): string {
+  issueToken(principal: Principal, { ttlMs, permissions, audience, isLocal }: TokenOptions): string {
     const expiresAtMs = Math.min(this.#clock.wallMs() + ttlMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY);
     const restrictions = permissions === undefined ? principal.restrictions : [...principal.restrictions, permissions];
     // access/tokens-only-narrow
-    return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions, audience });
+    return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions, audience }, isLocal);
   }
 
   delegate(principal: Principal): Uint8Array {
@@ -260,7 +265,8 @@ export class Authorizer implements AccessControl {
   }
 
   /** access/current-permissions. Undefined: the credential is not valid. */
-  #grantsOf({ user, credential, expiresAtMs }: Principal): Grants | undefined {
+  #grantsOf({ user, credential, expiresAtMs, tokenKey }: Principal): Grants | undefined {
+    if (tokenKey !== undefined && tokenKey !== this.#options.signer.version) return undefined; // token/current-key
     if (expiresAtMs !== undefined && expiresAtMs <= this.#clock.wallMs()) return undefined;
     if (credential.type === "none") return undefined;
     if (credential.type === "node") return EVERYTHING;
@@ -277,7 +283,8 @@ export class Authorizer implements AccessControl {
 
   #admitsGuests(): boolean {
     const users = this.#users;
-    if (users !== undefined && this.#guests.version !== users.version)
+    if (users === undefined) return this.#options.verdicts?.isValid({}) ?? true;
+    if (this.#guests.version !== users.version)
       this.#guests = { version: users.version, areAdmitted: !users.isAuthEnabled };
     return this.#guests.areAdmitted;
   }

@@ -71,7 +71,7 @@ export class JoinTokens {
     const used = denied("it was already used", node.toString(16));
     if (sealed.length === 0) throw used;
     if (expiresAtMs <= ports.clock.wallMs()) throw denied("it has expired", node.toString(16));
-    // Nodes accept every certificate of the CA, also that of a removed member.
+    // A node that does not know of the removal yet would accept the certificate.
     if (!this.#options.isMember(node)) throw denied("its member was removed", "ID");
     const content = this.#box().open(sealed, { id: name, user: OWNER });
     if (content === undefined) throw denied("it belongs to an earlier cluster", node.toString(16));

@@ -76,6 +76,8 @@ export interface Principal {
   readonly expiresAtMs: number | undefined;
   /** Each list comes from a narrowed token. An action must also be covered by every one of them. */
   readonly restrictions: readonly (readonly Permission[])[];
+  /** The version of the cluster's key that has signed the client's token (token/current-key). Undefined: none has. */
+  readonly tokenKey?: number | undefined;
   /** Only inside a token: as in `TokenOptions`. */
   readonly audience?: string | undefined;
 }
@@ -85,7 +87,9 @@ export interface TokenOptions {
   readonly ttlMs: number;
   /** Restricts the token to these permissions. Default: those of the issuer. */
   readonly permissions?: readonly Permission[] | undefined;
-  /** The token is accepted only by this `Authenticator.instance`, or for this `Client.audience`. Default: any. */
+  /** Only this process accepts the token, and a rotation of the cluster's key does not affect it. Default false. */
+  readonly isLocal?: boolean;
+  /** It is accepted only by this `Authenticator.instance`, or for this `Client.audience`. Default: everywhere. */
   readonly audience?: string | undefined;
 }
 
@@ -149,8 +153,9 @@ export const UNRESTRICTED_GUEST: Principal = builtIn("(guest)", { type: "guest" 
 export const NODE: Principal = builtIn("(node)", { type: "node" });
 
 /** The principal as a client at this address. Faster than a spread, for every request. */
-export function atAddress({ user, credential, expiresAtMs, restrictions }: Principal, address: string): Principal {
-  return { user, credential, address, expiresAtMs, restrictions };
+export function atAddress(principal: Principal, address: string): Principal {
+  const { user, credential, expiresAtMs, restrictions, tokenKey } = principal;
+  return { user, credential, address, expiresAtMs, restrictions, tokenKey };
 }
 
 /** False for the built-in principals. */

@@ -76,7 +76,7 @@ export class StoredUsers implements Users {
 
   constructor(options: StoredUsersOptions) {
     this.#options = options;
-    this.#signer = new TokenSigner(options.ports.kernels, options.clusterSecret);
+    this.#signer = new TokenSigner(options);
     this.roles = new StoredRoles(options.directory, options.ports.random, () =>
       this.list({ limit: Number.POSITIVE_INFINITY }).some(({ isAdmin }) => isAdmin),
     );
@@ -313,6 +313,10 @@ export class StoredUsers implements Users {
       if (tokens.length < record.tokens.length) return this.#replace(user, { ...record, tokens });
       throw new AlthingError("NOT_FOUND", `Cannot ${operation}: ${user} has no such token`);
     });
+  }
+
+  async rotateTokenKey(): Promise<void> {
+    await this.#options.directory.update(this.#signer.rotation());
   }
 
   async setAuthEnabled(isEnabled: boolean): Promise<void> {

@@ -2,15 +2,21 @@
  * Tokens: a principal with a signature that every node of the cluster can verify without a lookup.
  * Source  RFC 2104 (HMAC); RFC 6750, section 2.1 (the characters of a bearer token).
  *
- *     alt_BASE64URL( principal, HMAC-SHA-256(key, principal) )        the key is derived from the cluster secret
+ *     alt_BASE64URL( the key's version, principal, HMAC-SHA-256(key, both) )
+ *
+ * The key is derived from the cluster secret and a random salt in the directory, which a rotation replaces (ADR 112).
  *
  * token/signed. A token is decoded only after its signature was verified. It cannot be made without the cluster secret,
  *     which is in no backup or snapshot.
+ * token/current-key. Once a node has applied a rotation, it accepts no token of an earlier key, and ends the sessions
+ *     that such tokens have opened. The new key cannot be computed from an older copy of a data directory.
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { ByteReader, BytesError, ByteWriter, concatBytes, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
 import type { Kernels } from "../ports/kernels.ts";
+import type { Random } from "../ports/random.ts";
 import { equalSecrets } from "./equal-secrets.ts";
 import { readList, readPermissions, unlessEmpty, writePermissions } from "./permissions.ts";
 import type { Credential, Principal } from "./principal.ts";
@@ -20,41 +26,70 @@ export const TOKEN_PREFIX = "alt_";
 /** A token must fit into the headers of a request, which have 16 KiB. */
 export const TOKEN_LENGTH_MAX = 8_192;
 const SIGNATURE_BYTES = 32;
+const KEY_BYTES = 32;
 const VERSION = 1;
+const SALT_ROW = "token-key";
+/** Versions of keys: that of one process, and the cluster's before the first rotation. */
+const LOCAL_KEY = 0;
+const FIRST_KEY = 1;
 
 /** The position of a type is its tag: append only. */
 const credentialTypes = ["none", "guest", "node", "password", "certificate", "access-key", "token"] as const;
 
-export class TokenSigner {
-  readonly #kernels: Kernels;
-  readonly #clusterSecret: () => Uint8Array | undefined;
-  #derived: Uint8Array | undefined;
+export interface TokenSignerOptions {
+  readonly ports: { readonly kernels: Kernels; readonly random: Random };
+  /** Undefined on an acceptor, which therefore has no key. */
+  readonly directory: Directory | undefined;
+  /** Undefined: this node has not received the secret yet. */
+  readonly clusterSecret: () => Uint8Array | undefined;
+}
 
-  constructor(kernels: Kernels, clusterSecret: () => Uint8Array | undefined) {
-    this.#kernels = kernels;
-    this.#clusterSecret = clusterSecret;
+/** The parts of a token. None of them is verified. */
+interface ParsedToken {
+  readonly keyVersion: number;
+  readonly signed: Uint8Array;
+  readonly principal: Uint8Array;
+  readonly signature: Uint8Array;
+}
+
+export class TokenSigner {
+  readonly #options: TokenSignerOptions;
+  readonly #kernels: Kernels;
+  #salt: { readonly readAt: number; readonly entry: DirectoryEntry | undefined } = { readAt: -1, entry: undefined };
+  #derived: { readonly version: number; readonly key: Uint8Array } | undefined;
+  #localKey: Uint8Array | undefined;
+
+  constructor(options: TokenSignerOptions) {
+    this.#options = options;
+    this.#kernels = options.ports.kernels;
+  }
+
+  /** Increases with each rotation that this node has applied. */
+  get version(): number {
+    return FIRST_KEY + (this.#saltEntry()?.version ?? 0);
   }
 
   /** Identifies the key. Undefined: this node does not have the cluster secret yet. */
   get id(): number | undefined {
-    const digest = this.digest("id");
-    return digest && new ByteReader(digest).u32();
+    const key = this.#key();
+    return key && new ByteReader(this.#kernels.hmacSha256(key, utf8("\0id"))).u32(); // this key signs no zero version
   }
 
-  /** 32 bytes that only the nodes of this cluster can compute from the text. Undefined: as for `id`. */
+  /** 32 bytes that only the nodes of this cluster can compute. A rotation does not change them. Undefined: see `id`. */
   digest(text: string): Uint8Array | undefined {
-    const key = this.#key();
-    return key && this.#kernels.hmacSha256(key, utf8(`\0${text}`)); // no encoded principal begins with a zero byte
+    const secret = this.#options.clusterSecret();
+    return secret && this.#kernels.hmacSha256(secret, utf8(`althing digest\0${text}`));
   }
 
-  /** The address is not part of a token. Fails with CONFLICT, REQUEST_TOO_LARGE. */
-  sign(principal: Principal): string {
-    const key = this.#key();
+  /** The address is not part of a token. `isLocal`: see `TokenOptions`. Fails with CONFLICT, REQUEST_TOO_LARGE. */
+  sign(principal: Principal, isLocal = false): string {
+    const key = isLocal ? (this.#localKey ??= this.#options.ports.random.bytes(KEY_BYTES)) : this.#key();
     if (key === undefined) {
       const reason = "this node does not have the cluster secret yet; retry when it has joined";
       throw new AlthingError("CONFLICT", `Cannot issue a token: ${reason}`);
     }
-    const body = encodePrincipal({ ...principal, address: "" });
+    const out = new ByteWriter().varint(isLocal ? LOCAL_KEY : this.version);
+    const body = out.raw(encodePrincipal({ ...principal, address: "" })).finish();
     const text = toBase64(concatBytes([body, this.#kernels.hmacSha256(key, body)]));
     const token = TOKEN_PREFIX + text.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
     if (token.length <= TOKEN_LENGTH_MAX) return token;
@@ -62,27 +97,71 @@ export class TokenSigner {
     throw new AlthingError("REQUEST_TOO_LARGE", `Cannot issue a token: ${reason}`);
   }
 
-  /** Undefined: this cluster did not sign the token. The principal may have expired, or may have been revoked. */
+  /** Undefined: the current key did not sign the token. The principal may have expired, or may have been revoked. */
   verify(token: string): Principal | undefined {
-    const key = this.#key();
-    if (key === undefined || !token.startsWith(TOKEN_PREFIX) || token.length > TOKEN_LENGTH_MAX) return undefined;
-    const text = token.slice(TOKEN_PREFIX.length).replaceAll("-", "+").replaceAll("_", "/");
-    try {
-      const bytes = fromBase64(text.padEnd(Math.ceil(text.length / 4) * 4, "="));
-      const body = bytes.subarray(0, Math.max(0, bytes.length - SIGNATURE_BYTES));
-      const isSigned = equalSecrets(this.#kernels.hmacSha256(key, body), bytes.subarray(body.length));
-      return isSigned ? decodePrincipal(body) : undefined; // token/signed
-    } catch (error) {
-      if (error instanceof BytesError) return undefined;
-      throw error;
-    }
+    const parsed = parse(token);
+    if (parsed === undefined) return undefined;
+    const isLocal = parsed.keyVersion === LOCAL_KEY;
+    const key = isLocal ? this.#localKey : this.#key();
+    if (key === undefined) return undefined;
+    const isSigned = equalSecrets(this.#kernels.hmacSha256(key, parsed.signed), parsed.signature);
+    const tokenKey = isLocal ? undefined : this.version; // token/current-key
+    const decode = (): Principal => ({ ...decodePrincipal(parsed.principal), tokenKey });
+    return isSigned ? unlessMalformed(decode) : undefined; // token/signed
   }
 
-  /** A cluster gets its secret only once. */
+  /** Whether the token claims a key from a rotation that this node has not applied yet. */
+  isAhead(token: string): boolean {
+    return (parse(token)?.keyVersion ?? 0) > this.version;
+  }
+
+  /** The update that replaces the key (token/current-key). */
+  rotation(): DirectoryUpdate {
+    return { expect: [], changes: [{ name: SALT_ROW, bytes: this.#options.ports.random.bytes(KEY_BYTES) }] };
+  }
+
+  #saltEntry(): DirectoryEntry | undefined {
+    const { directory } = this.#options;
+    if (directory !== undefined && this.#salt.readAt !== directory.version)
+      this.#salt = { readAt: directory.version, entry: directory.get(SALT_ROW) };
+    return this.#salt.entry;
+  }
+
   #key(): Uint8Array | undefined {
-    const secret = this.#derived === undefined ? this.#clusterSecret() : undefined;
-    if (secret !== undefined) this.#derived = this.#kernels.hmacSha256(secret, utf8("althing tokens"));
-    return this.#derived;
+    const { version } = this;
+    if (this.#derived?.version === version) return this.#derived.key;
+    const secret = this.#options.clusterSecret();
+    if (secret === undefined || this.#options.directory === undefined) return undefined;
+    const salt = this.#saltEntry()?.bytes ?? new Uint8Array(0);
+    this.#derived = { version, key: this.#kernels.hmacSha256(secret, concatBytes([utf8("althing tokens"), salt])) };
+    return this.#derived.key;
+  }
+}
+
+/** The principal of a token that another node has verified. Undefined: the token is malformed. */
+export function principalIn(verified: string): Principal | undefined {
+  const parsed = parse(verified);
+  return parsed && unlessMalformed(() => decodePrincipal(parsed.principal));
+}
+
+function parse(token: string): ParsedToken | undefined {
+  if (!token.startsWith(TOKEN_PREFIX) || token.length > TOKEN_LENGTH_MAX) return undefined;
+  const text = token.slice(TOKEN_PREFIX.length).replaceAll("-", "+").replaceAll("_", "/");
+  return unlessMalformed(() => {
+    const bytes = fromBase64(text.padEnd(Math.ceil(text.length / 4) * 4, "="));
+    const signed = bytes.subarray(0, Math.max(0, bytes.length - SIGNATURE_BYTES));
+    const input = new ByteReader(signed);
+    const [keyVersion, principal] = [input.varint(), input.raw(input.remaining)];
+    return { keyVersion, signed, principal, signature: bytes.subarray(signed.length) };
+  });
+}
+
+function unlessMalformed<T>(decode: () => T): T | undefined {
+  try {
+    return decode();
+  } catch (error) {
+    if (error instanceof BytesError) return undefined;
+    throw error;
   }
 }
 

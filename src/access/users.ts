@@ -45,7 +45,7 @@ export interface TokenInfo {
   readonly expiresAtMs: number | undefined;
   /** Undefined: all of the user's permissions. */
   readonly permissions: readonly Permission[] | undefined;
-  /** False: it was signed by another cluster, from whose backup this one was restored. */
+  /** False: its key was rotated, or it was signed by another cluster, from whose backup this one was restored. */
   readonly isUsable: boolean;
 }
 
@@ -112,6 +112,8 @@ export interface Users {
     options: Omit<TokenInfo, "id" | "isUsable">,
   ): Promise<{ readonly id: string; readonly token: string }>;
   removeToken(user: string, id: string): Promise<void>;
+  /** Invalidates all tokens that the cluster has issued so far, including those of logins. */
+  rotateTokenKey(): Promise<void>;
   setAuthEnabled(isEnabled: boolean): Promise<void>;
 }
 

@@ -9,6 +9,7 @@ import { formatQuorums } from "../consensus/quorum/spec-text.ts";
 import type { CallOptions, ChangeOptions } from "../group/handle.ts";
 import { EtcdError } from "./etcd-error.ts";
 import { decodeLeaderReply, encodeLeaderCall } from "./leader-call.ts";
+import { markLeaving } from "./leaving-members.ts";
 import type {
   Member,
   MemberAddRequest,
@@ -24,7 +25,7 @@ import type {
 } from "./messages.ts";
 import { quorumsText, requestedQuorums } from "./quorums-text.ts";
 import { etcdErrorOf, type ReplicatedStore, resultOf } from "./replicated-store.ts";
-import { CommandTag, command, MemberIdRequest } from "./store/command.ts";
+import { CommandTag, command, encodeDirectoryUpdate, MemberIdRequest } from "./store/command.ts";
 
 /** A learner may become a voter when it has this share of the leader's log, as in etcd. */
 const READY_SHARE = 0.9;
@@ -107,11 +108,15 @@ export class ClusterService {
     const quorums = requestedQuorums(request.quorums);
     const leaving = this.#store.handle.members.find((member) => BigInt(member.id) === request.id);
     if (leaving !== undefined) {
+      const mark = markLeaving({ id: leaving.id, listedAt: this.#store.handle.status().configurationIndex });
       if (!request.force) await this.#mayLeave?.(leaving.id);
       // Marks the id as used before the member is removed. The store never allocated the ids of the initial members, so
       // without this the next new member could get the id of a removed one.
       const bytes = command(CommandTag.memberId, MemberIdRequest, { used: leaving.id });
       await this.#store.propose(bytes, { ...options, urgent: true }); // a member with a full disk can be replaced
+      // removal-recorder/marked-first
+      const marked = await this.#store.propose(encodeDirectoryUpdate(mark), { ...options, urgent: true });
+      if (resultOf(marked, "directory").outcome === "full") throw new EtcdError("NO_SPACE");
     }
     await this.#change(request.id, (members, member) => members.filter((one) => one.id !== member.id), {
       ...options,

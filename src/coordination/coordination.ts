@@ -61,6 +61,8 @@ export interface CoordinationOptions {
   readonly smallChangesMax?: number;
   /** Called before a member is removed. Rejects, with an error for the operator, if data would be lost with it. */
   readonly mayLeave?: (member: NodeId) => Promise<void>;
+  /** Responds to `askMember` of an acceptor. Default: false. */
+  readonly vouch?: (claim: Uint8Array) => Promise<boolean>;
 }
 
 export class Coordination {
@@ -76,6 +78,7 @@ export class Coordination {
   readonly timestamps: TimestampRequests;
   /** The cluster's own records, such as where the tablets are. They are not part of etcd's protocol either. */
   readonly directory: ReplicatedDirectory;
+  readonly #vouch: CoordinationOptions["vouch"];
   readonly #lessor: Lessor;
   readonly #autoCompaction: AutoCompaction;
   /** This node's oracle. It issues timestamps only while the node leads. */
@@ -88,6 +91,7 @@ export class Coordination {
   constructor(options: CoordinationOptions) {
     const { handle, store, ports, limits, callTimeoutMs, readLevel = "linearizable" } = options;
     const { clock, observer, random, kernels } = ports;
+    this.#vouch = options.vouch;
     this.#lane = store.lane;
     this.#readers = store.readers;
     const replicated = new ReplicatedStore({
@@ -171,6 +175,8 @@ export class Coordination {
             return await this.oracle.take(call.count, { ...caller, term: call.term });
           case "learner-ready":
             return this.cluster.learnerReady(call.member) ? 1 : 0;
+          case "vouch":
+            return (await this.#vouch?.(call.claim)) === true ? 1 : 0;
           default:
             return await this.leases.handleCall(call);
         }

@@ -14,9 +14,11 @@ export type LeaderCall =
   /** Asks whether a learner has caught up. */
   | { readonly type: "learner-ready"; readonly member: number }
   /** Requests `count` consecutive timestamps. `term`: the caller's term at the time of sending. */
-  | { readonly type: "timestamps"; readonly count: number; readonly term: number };
+  | { readonly type: "timestamps"; readonly count: number; readonly term: number }
+  /** An acceptor asks whether a client's credentials are valid. Any member with state responds. */
+  | { readonly type: "vouch"; readonly claim: Uint8Array };
 
-/** Leases: seconds, or −1 if there is no such lease. `learner-ready`: 1 or 0. `timestamps`: the first one. */
+/** Leases: seconds, or −1 if there is no such lease. `learner-ready`, `vouch`: 1 or 0. `timestamps`: the first. */
 export type LeaderReply = number;
 
 const Lease = message({ id: field(1, "int64") });
@@ -37,6 +39,8 @@ export function encodeLeaderCall(call: LeaderCall): Uint8Array {
       return tagged(3, Learner.encode(call, 1));
     case "timestamps":
       return tagged(4, Count.encode(call, 1));
+    case "vouch":
+      return concatBytes([Uint8Array.of(5), call.claim]);
   }
 }
 
@@ -55,6 +59,8 @@ export function decodeLeaderCall(bytes: Uint8Array): LeaderCall {
       if (!isCount(count)) throw new BytesError(`a request for ${count} timestamps`);
       return { type: "timestamps", count, term };
     }
+    case 5:
+      return { type: "vouch", claim: body };
     default:
       throw new BytesError(`unknown call ${bytes[0]}`);
   }

@@ -87,6 +87,7 @@ export class AcceptorGroup<Result, Query, QueryResult> implements GroupHandle<Re
       connected: () => void (group.#driver.closed || group.#members.noteReplaced()),
       disconnected: (peer) => group.#peerLost(peer),
       foreign: () => undefined,
+      removed: (asOf) => group.#removal.onExcluded(asOf),
     });
     group.#members.begin({ start: recovered.start, leaving: [] }, recovered.configurations);
     group.#housekeeping();

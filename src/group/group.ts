@@ -174,6 +174,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       connected: (peer) => this.#peerConnected(peer),
       disconnected: (peer) => this.#peerLost(peer),
       foreign: (peer, actual) => this.#members.noteForeign(peer, actual),
+      removed: (asOf) => this.#removal.onExcluded(asOf),
     });
     this.#members.begin(head, configurations);
     this.#quiescence.begin();

@@ -21,9 +21,10 @@
 import { assert } from "../base/assert.ts";
 import { BytesError, fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
-import { type Incarnation, incarnation } from "../base/ids.ts";
+import { type Incarnation, incarnation, logIndex, nodeId as nodeIdOf } from "../base/ids.ts";
 import { type ConsensusEngine, consensusEngines } from "../config/node-config.ts";
 import { type ClusterKey, fromHex, IDENTITY_BYTES, SECRET_BYTES } from "../group/peers/cluster-key.ts";
+import type { RemovedList } from "../group/peers/removed-nodes.ts";
 import type { Disk, DiskLock } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
 import { readSmallFile, replaceFile } from "./small-files.ts";
@@ -31,7 +32,7 @@ import { readSmallFile, replaceFile } from "./small-files.ts";
 /** The format of everything in the directory, including keyspace rows. Formats 1 to 3 were never released. */
 export const DATA_FORMAT = 6;
 const FILE = "identity";
-const FILE_BYTES_MAX = 64 * 1024;
+const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface Identity {
   readonly nodeId: number;
@@ -47,6 +48,8 @@ export interface Identity {
   readonly joined: boolean;
   /** Absent: the node has not been enrolled yet (`group/peers/enrolment.ts`). */
   readonly key?: ClusterKey;
+  /** Other nodes that were removed from the cluster (`removal-recorder.ts`). Absent: none. */
+  readonly removed?: RemovedList;
 }
 
 /** The identity of an open data directory. Changes are written sequentially, so that none undoes another. */
@@ -71,6 +74,14 @@ export class StoredIdentity {
   /** data-directory/key-written-once */
   storeKey(key: ClusterKey): Promise<void> {
     return this.#change((identity) => storeKey(this.#disk, identity, key));
+  }
+
+  storeRemoved(removed: RemovedList): Promise<void> {
+    return this.#change(async (identity) => {
+      const changed: Identity = { ...identity, removed };
+      await writeIdentity(this.#disk, changed);
+      return changed;
+    });
   }
 
   #change(write: (identity: Identity) => Promise<Identity>): Promise<void> {
@@ -227,7 +238,20 @@ function parseIdentity(text: string): Identity {
     ...(field("acceptor") === true ? { acceptor: true } : {}),
     ...(field("programGroup") === true ? { programGroup: true } : {}),
     ...parseKey(field("clusterIdentity"), field("clusterSecret")),
+    ...parseRemoved(field("removedNodes")),
   };
+}
+
+function parseRemoved(value: unknown): { readonly removed?: RemovedList } {
+  if (value === undefined) return {};
+  const isCount = (one: unknown): one is number => Number.isSafeInteger(one) && Number(one) >= 0;
+  const entries: readonly [string, unknown][] =
+    typeof value === "object" && value !== null ? Object.entries(value) : [];
+  const valid = entries.flatMap(([id, asOf]) =>
+    /^[1-9]\d{0,14}$/.test(id) && isCount(asOf) ? [[nodeIdOf(Number(id)), logIndex(asOf)] as const] : [],
+  );
+  if (valid.length > 0 && valid.length === entries.length) return { removed: new Map(valid) };
+  throw new AlthingError("DATA_CORRUPT", "Cannot read the data directory: its identity file has invalid removedNodes");
 }
 
 function parseKey(identity: unknown, secret: unknown): { readonly key?: ClusterKey } {
@@ -245,6 +269,17 @@ function parseKey(identity: unknown, secret: unknown): { readonly key?: ClusterK
 async function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
   const { nodeId, cluster, consensus, incarnation: data, joined, acceptor, programGroup, key } = identity;
   const keys = key === undefined ? {} : { clusterIdentity: hexOf(key.identity), clusterSecret: hexOf(key.secret) };
-  const fields = { nodeId, cluster, consensus, incarnation: data, joined, acceptor, programGroup, ...keys };
+  const removedNodes = identity.removed && Object.fromEntries(identity.removed);
+  const fields = {
+    nodeId,
+    cluster,
+    consensus,
+    incarnation: data,
+    joined,
+    acceptor,
+    programGroup,
+    ...keys,
+    removedNodes,
+  };
   await replaceFile(disk, FILE, utf8(`${JSON.stringify({ format: DATA_FORMAT, ...fields }, null, 2)}\n`));
 }

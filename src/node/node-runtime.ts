@@ -177,6 +177,7 @@ export class NodeRuntime {
         isFounder: bootstrap !== undefined,
         keep: (key) => stored.storeKey(key),
       },
+      removed: identity.removed,
       bootstrap: () => (groups.some(hasBootstrapped) ? undefined : bootstrap),
       heartbeats: { everyMs: 2 * config.timings.heartbeatMs, failAfterMs: 2 * config.timings.electionMs },
     });
@@ -200,6 +201,11 @@ export class NodeRuntime {
 
   get identity(): Identity {
     return this.#identity.current;
+  }
+
+  /** Makes `peers.removed` durable. Fails with DISK_FULL, DISK_FAILED. */
+  async storeRemoved(): Promise<void> {
+    await this.#identity.storeRemoved(new Map(this.peers.removed));
   }
 
   get nodeId(): NodeId {

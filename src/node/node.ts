@@ -22,9 +22,11 @@ import { noMajorityText } from "../group/members/majority.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
+import { askMember } from "./ask-member.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
 import { clusterId, NodeRuntime } from "./node-runtime.ts";
+import { RemovalRecorder } from "./removal-recorder.ts";
 import { sampleResources } from "./resource-sampler.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
@@ -119,6 +121,10 @@ export class AlthingNode {
     await using scope = new Scope();
     const runtime = scope.own(await NodeRuntime.open(ports, config));
     const audit = scope.own(new NodeAudit(ports, config.limits));
+    runtime.peers.onDenied = (reason, address) => {
+      const event = { category: "login", action: "peer.login", outcome: "failure", user: undefined } as const;
+      audit.record({ ...event, address, details: { method: "certificate", reason } });
+    };
     const { engine, store, group } = await openMeta(runtime, engines);
     scope.own(engine);
     scope.own(group);
@@ -143,6 +149,7 @@ export class AlthingNode {
           await keyspace?.checkRemovable(member);
           await files?.checkRemovable(member);
         },
+        vouch: (claim): Promise<boolean> => access.vouchesFor(claim),
       }),
     );
     let isClosing = false; // then the node stops anyway, and closing the tablets may take a while
@@ -162,11 +169,13 @@ export class AlthingNode {
     const access = scope.own(
       new NodeAccess({
         directory: config.acceptor === true ? undefined : directory,
+        askMember: config.acceptor === true ? (claim) => askMember(group, runtime.peers, claim) : undefined,
         ports,
         audit,
         clusterSecret: () => runtime.identity.key?.secret,
       }),
     );
+    scope.own(new RemovalRecorder({ runtime, group, directory }));
     let files: NodeFiles | undefined;
     let jobRuns: JobRuns | undefined;
     if (config.acceptor !== true) {

@@ -20,6 +20,8 @@ export interface NodeIdentity {
 export interface Connection {
   /** The node that the other end has proven to be. Undefined: it is anonymous. */
   readonly certified?: NodeIdentity | undefined;
+  /** The IP address of the other end, for the audit log. */
+  readonly remoteAddress?: string | undefined;
   /** Queues one frame. All frames of an event-loop iteration are written together at its end. Ignored after close. */
   send(frame: ChecksummedFrame): void;
   /** The bytes that were queued and not yet passed to the operating system: for flow control. */
@@ -49,8 +51,8 @@ export interface Listener {
 export interface ListenOptions {
   /** This end authenticates as that node, and connections are encrypted. Default: anonymous and unencrypted. */
   readonly as?: NodeIdentity;
-  /** Called when a connection is rejected because of a certificate. */
-  readonly onRejected?: (why: string) => void;
+  /** Called when a connection is rejected because of a certificate. `address`: as `remoteAddress`. */
+  readonly onRejected?: (why: string, address?: string) => void;
 }
 
 export interface DialOptions extends ListenOptions {

@@ -148,7 +148,7 @@ export const accessMutants: readonly Mutant[] = [
       {
         file: "src/access/token-signer.ts",
         find: "return isSigned ?",
-        replace: "return isSigned || body.length > 0 ?",
+        replace: "return isSigned || token.length > 0 ?",
       },
     ],
     why: "any client can write an administrator's token",

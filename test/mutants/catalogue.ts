@@ -28,6 +28,7 @@ import { raftLog } from "./raft-log.ts";
 import { raftMembers } from "./raft-members.ts";
 import { raftReads } from "./raft-reads.ts";
 import { readMutants } from "./reads.ts";
+import { removalMutants } from "./removal.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
@@ -68,6 +69,7 @@ export const mutants: readonly Mutant[] = [
   ...fileSnapshotMutants,
   ...accessMutants,
   ...tlsMutants,
+  ...removalMutants,
   ...mapreduceMutants,
   ...auditMutants,
   ...confinementMutants,

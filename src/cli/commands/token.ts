@@ -1,4 +1,4 @@
-/** `althing token create | login | list | delete`: bearer tokens for the command line, clients and the HTTP API. */
+/** `althing token create | login | list | delete | rotate-key`: bearer tokens for the CLI, clients and the HTTP API. */
 import * as v from "valibot";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -71,7 +71,7 @@ export async function list(context: CommandContext, user: string | undefined, op
 }
 
 function expiryOf({ usable, expiresAtMs }: TokenJson): string {
-  if (!usable) return "not usable: signed by another cluster";
+  if (!usable) return "not usable: signed with an earlier key";
   return expiresAtMs === null ? "never" : showTime(expiresAtMs);
 }
 
@@ -81,4 +81,12 @@ export async function remove(context: CommandContext, user: string, id: string, 
   await (await apiClient(context, options)).post(path, {}, anyResponse);
   output.record({ id, deleted: true });
   output.line(`deleted ${id}`);
+}
+
+export async function rotateKey(context: CommandContext, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  await (await apiClient(context, options)).post("tokens/rotate-key", {}, anyResponse);
+  output.record({ rotated: true });
+  output.line("rotated the key: all earlier tokens are invalid");
+  output.note("Passwords, access keys, client certificates and each node's admin.token still work");
 }

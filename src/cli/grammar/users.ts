@@ -96,6 +96,9 @@ export function defineToken(program: Command): void {
     .argument("<user>", "the user who owns the token")
     .argument("<id>", "the token's id, as `token list` prints it")
     .action(oneShot(async () => (await import("../commands/token.ts")).remove));
+  clientCommand(token.command("rotate-key"))
+    .description("replace the key that signs tokens; all tokens and logins of all users become invalid")
+    .action(oneShot(async () => (await import("../commands/token.ts")).rotateKey));
 }
 
 export function defineAuth(program: Command): void {

@@ -8,6 +8,7 @@
  *
  * A removed node keeps listening, and rejoins if a later configuration contains it again. (An etcd member exits when it
  * is removed. Here the data directory may be added again, and an embedding application must not be stopped.)
+ * The removal from a cluster is final, because its ids are never reused (peers/removed-stay-out).
  *
  * removal/only-when-committed. A node sends "you were removed" only if its active configuration is committed and not
  *     joint, and includes the commit index as of which this holds.
@@ -44,6 +45,7 @@ export class Removal {
   #asOf: LogIndex | undefined;
   /** True if a consensus message has arrived since the last check. */
   #hasReceived = false;
+  #isFinal = false;
   #idleSinceMs: number;
   #queryAtMs = 0;
 
@@ -85,12 +87,23 @@ export class Removal {
   /** removal/receiver-checks-log. */
   onNotMember(from: NodeId, { index, term }: { readonly index: LogIndex; readonly term: Term }): void {
     if (this.#asOf !== undefined || !isPlausible(this.#driver, from, { index, term })) return;
-    const { core, nodeId, ports, settings } = this.#driver;
+    const { core, nodeId } = this.#driver;
     const status = core.status();
     const isHeld = index <= status.commit || core.startAt(index)?.term === term;
     if (isHeld && (status.configurationIndex > index || isMember(status.configuration, nodeId))) return;
+    this.#leave(index);
+  }
+
+  /** A member has rejected this node's handshake (peers/removed-stay-out). */
+  onExcluded(asOf: LogIndex): void {
+    this.#isFinal = true;
+    if (this.#asOf === undefined && !this.#driver.closed) this.#leave(asOf);
+  }
+
+  #leave(index: LogIndex): void {
+    const { core, ports, settings } = this.#driver;
     this.#asOf = index;
-    this.#updateTicks(status.configuration);
+    this.#updateTicks(core.status().configuration);
     ports.observer.observe({
       type: "removed-from-group",
       // Tablets move between nodes all the time, and the node that hosts the group drops its replica.
@@ -144,7 +157,7 @@ export class Removal {
   }
 
   #checkReturn(): void {
-    if (this.#asOf === undefined) return;
+    if (this.#asOf === undefined || this.#isFinal) return;
     const { core, nodeId, ports, settings } = this.#driver;
     const { configuration, configurationIndex } = core.status();
     if (configurationIndex <= this.#asOf || !isMember(configuration, nodeId)) return;
@@ -160,11 +173,11 @@ export class Removal {
   }
 }
 
-function isMember(configuration: Configuration, id: NodeId): boolean {
+export function isMember(configuration: Configuration, id: NodeId): boolean {
   return configuration.outgoing.includes(id) || configuration.members.some((m) => m.id === id);
 }
 
 /** True if the active configuration is committed, not joint, and not empty as on a node waiting to be added. */
-function isSettled({ configuration, configurationIndex, commit }: CoreStatus): boolean {
+export function isSettled({ configuration, configurationIndex, commit }: CoreStatus): boolean {
   return configurationIndex <= commit && configuration.members.length > 0 && !isJoint(configuration);
 }

@@ -25,6 +25,7 @@ function side(
     membership,
     certified: certified ?? undefined,
     knownAs: () => 0,
+    removedAsOf: () => undefined,
     send: (frame) => void sent.push(frame),
   });
   const next = (): Uint8Array => sent.shift() ?? new Uint8Array(0);

@@ -17,7 +17,7 @@
  * handshake/key-required. A node without a key completes no handshake, so it receives no frames.
  */
 import { equalBytes } from "../../base/bytes.ts";
-import type { NodeId } from "../../base/ids.ts";
+import type { LogIndex, NodeId } from "../../base/ids.ts";
 import type { NodeIdentity } from "../../ports/network.ts";
 import { type ClusterKey, shortIdentity } from "./cluster-key.ts";
 import {
@@ -34,6 +34,7 @@ import {
   readHello,
   readRejection,
 } from "./hello.ts";
+import { decodeRemoved, encodeRemoved, REMOVED_NODES } from "./removed-nodes.ts";
 
 /** This node's view of its cluster. It changes at run time. */
 export interface PeerMembership {
@@ -54,6 +55,8 @@ export interface HandshakeParts {
   readonly certified: NodeIdentity | undefined;
   /** The data directory that this node has on record for the other one; 0: none. */
   readonly knownAs: (id: NodeId) => number;
+  /** `RemovedNodes.asOf`. */
+  readonly removedAsOf: (id: NodeId) => LogIndex | undefined;
   readonly send: (frame: Uint8Array) => void;
 }
 
@@ -66,6 +69,8 @@ export type HandshakeResult =
       readonly isBulk: boolean;
     }
   | ({ readonly type: "rejected" } & PeerRejection)
+  /** `node`, which is this node or the other one, was removed from the cluster (peers/removed-stay-out). */
+  | { readonly type: "removed"; readonly node: NodeId; readonly asOf: LogIndex }
   /** One of the two has no key yet. The one that has a key, or will generate it, invites the other. */
   | { readonly type: "not-enrolled" }
   /** More frames are needed. */
@@ -76,7 +81,7 @@ const READY = 252;
 type State =
   | { readonly type: "accepting" }
   /** `key`: the one that our hello names, because this node may get its key meanwhile. */
-  | { readonly type: "dialling"; readonly key: ClusterKey | undefined }
+  | { readonly type: "dialling"; readonly to: NodeId; readonly key: ClusterKey | undefined }
   /** The acceptor has responded, and the dialler may still reject it. */
   | { readonly type: "responded"; readonly hello: Hello };
 
@@ -91,7 +96,7 @@ export class Handshake {
   /** Starts the handshake at the dialler. */
   begin(to: NodeId, isBulk = false): void {
     const { membership } = this.#parts;
-    this.#state = { type: "dialling", key: membership.key };
+    this.#state = { type: "dialling", to, key: membership.key };
     this.#sendHello(to, membership.cookieFor(to), isBulk);
   }
 
@@ -99,7 +104,8 @@ export class Handshake {
   receive(bytes: Uint8Array): HandshakeResult {
     const state = this.#state;
     if (state.type === "accepting") return this.#onHello(bytes, this.#parts.membership.key, false);
-    if (state.type === "dialling") return this.#onHello(bytes, state.key, true);
+    if (state.type === "dialling")
+      return bytes[0] === REMOVED_NODES ? this.#onRemoved(bytes, state.to) : this.#onHello(bytes, state.key, true);
     const rejection = readRejection(bytes);
     if (rejection !== undefined)
       return { type: "rejected", code: rejection.code, why: `the peer rejected the connection: ${rejection.why}` };
@@ -128,6 +134,12 @@ export class Handshake {
         "foreign-cluster",
       );
     }
+    // peers/removed-stay-out. After the check above, because the same id is still a member of another cluster.
+    const asOf = this.#parts.removedAsOf(process.id);
+    if (asOf !== undefined) {
+      this.#parts.send(encodeRemoved(new Map([[process.id, asOf]])));
+      return { type: "removed", node: process.id, asOf };
+    }
     if (isDialled) {
       this.#parts.send(Uint8Array.of(READY));
       return accepted(hello);
@@ -135,6 +147,16 @@ export class Handshake {
     this.#sendHello(process.id);
     this.#state = { type: "responded", hello };
     return undefined;
+  }
+
+  /** Only the member that this node has dialled is believed. Otherwise a removed node could stop all the others. */
+  #onRemoved(bytes: Uint8Array, dialled: NodeId): HandshakeResult {
+    const { self, certified, removedAsOf } = this.#parts;
+    const mismatch = certificateMismatch(certified, dialled, self);
+    if (mismatch !== undefined) return this.#reject(mismatch, "certificate");
+    const asOf = decodeRemoved(bytes).get(self.nodeId);
+    if (asOf === undefined || removedAsOf(dialled) !== undefined) return undefined;
+    return { type: "removed", node: self.nodeId, asOf };
   }
 
   #sendHello(to: NodeId, cookie: Uint8Array = new Uint8Array(COOKIE_BYTES), isBulk = false): void {

@@ -5,7 +5,7 @@
  *         streams to `streams/peer-streams.ts`; the frames themselves to `peers.ts`.
  */
 import { BytesError } from "../../base/bytes.ts";
-import type { GroupId, NodeId } from "../../base/ids.ts";
+import type { GroupId, LogIndex, NodeId } from "../../base/ids.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Connection } from "../../ports/network.ts";
 import { PeerStreams } from "../streams/peer-streams.ts";
@@ -34,6 +34,8 @@ export interface PeerLinkListener {
   accepted(from: RemoteProcess, knownAs: number): void;
   /** The handshake was rejected. */
   rejected(why: string, code: RejectionCode): void;
+  /** The handshake has ended because `node`, which is this node or the peer, was removed from the cluster. */
+  removed(node: NodeId, asOf: LogIndex): void;
   frame(from: RemoteProcess, bytes: Uint8Array): void;
   /** The peer has opened a stream. Returns false if no handler accepts it. */
   stream(from: RemoteProcess, group: GroupId, reader: StreamReader): boolean;
@@ -153,6 +155,7 @@ export class PeerLink {
       return this.#listener.accepted(result.process, result.knownAs);
     }
     if (result.type === "rejected") this.#listener.rejected(result.why, result.code);
+    if (result.type === "removed") this.#listener.removed(result.node, result.asOf);
     this.connection.close();
   }
 

@@ -16,6 +16,7 @@ import { enrolled } from "../testing/test-enrolment.ts";
 import type { EnrolmentOptions } from "./enrolment.ts";
 import { encodePeerFrame, type PeerFrame } from "./frames.ts";
 import { type PeerListener, Peers } from "./peers.ts";
+import { encodeRemoved, REMOVED_GRACE_MS } from "./removed-nodes.ts";
 
 const GROUP = groupId(1);
 
@@ -65,6 +66,7 @@ class World {
       connected: (peer, actual) => tell(`connected ${peer} (${actual})`),
       disconnected: (peer) => tell(`lost ${peer}`),
       foreign: (peer, actual) => tell(`stranger ${peer} (${actual})`),
+      removed: (asOf) => tell(`removed as of ${asOf}`),
     };
     peers.register(GROUP, listener);
     await peers.listen(options.address ?? `n${node}`);
@@ -580,4 +582,38 @@ test("Peers.close() ends every connection and timer", async () => {
 
 test("a connection carries the bytes of encodePeerFrame()", () => {
   expect(encodePeerFrame(GROUP, beat)).toEqual(new ByteWriter(8).u8(4).varint(1).varint(5).finish());
+});
+
+describe("removed nodes", () => {
+  const removed = (node: number) => new Map([[nodeId(node), logIndex(50)]]);
+
+  test("peers/removed-unless-listed and peers/removed-stay-out only the meta group can keep a removed node", async () => {
+    const world = new World();
+    const [one, two] = [await world.start(1), await world.start(2)];
+    for (const peers of [one, two]) peers.setPeers([member(1), member(2)]);
+    one.setPeers([member(1), member(2)], groupId(7));
+    one.exclude(removed(2));
+    await world.clock.advance(2 * REMOVED_GRACE_MS);
+    expect(one.isConnected(nodeId(2))).toBe(true);
+    one.setPeers([member(1)]);
+    await world.clock.advance(2 * REMOVED_GRACE_MS);
+    expect([one.isConnected(nodeId(2)), two.isConnected(nodeId(1))]).toEqual([false, false]);
+    expect(world.of(2)).toContain("removed as of 50");
+    expect(world.clock.timerCount, "neither dials again").toBe(0);
+  });
+
+  test("a removed node cannot make a member believe that it was removed itself", async () => {
+    const world = new World();
+    const one = await world.start(1);
+    one.exclude(removed(2));
+    const connection = await world.network.dial("n1", { as: { cluster: "orders", nodeId: 2 } });
+    connection.send(encodeRemoved(removed(1)));
+    // It also listens at the address of a member.
+    await world.network.listen("n3", (other) => (other.onFrame = () => other.send(encodeRemoved(removed(1)))), {
+      as: { cluster: "orders", nodeId: 2 },
+    });
+    one.setPeers([member(1), member(3)]);
+    await world.clock.advance(100);
+    expect([world.of(1), [...one.removed.keys()]]).toEqual([[], [2]]);
+  });
 });

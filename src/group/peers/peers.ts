@@ -4,7 +4,7 @@
  * Leaves  the meaning of frames to the groups; authentication, framing and write batching to the Network port; the
  *         handshake to `handshake.ts`, and distributing the cluster key to `enrolment.ts`; each group's view of a node
  *         to `peer-references.ts`; unresponsive connections to `connection-heartbeats.ts`; connections for file data to
- *         `bulk-connections.ts`.
+ *         `bulk-connections.ts`; the list of removed nodes to `removed-nodes.ts`.
  *
  * Every node dials every other one. A frame is sent on the connection that this node dialled, or else on the one that
  * the peer dialled. Frames for an unreachable peer are dropped, because every protocol above retries what matters.
@@ -31,7 +31,14 @@
  *   3. n1 drops the frame, because it belongs to an older process of n2.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
-import { type GroupId, type Incarnation, isReplacement, META_GROUP, type NodeId } from "../../base/ids.ts";
+import {
+  type GroupId,
+  type Incarnation,
+  isReplacement,
+  type LogIndex,
+  META_GROUP,
+  type NodeId,
+} from "../../base/ids.ts";
 import type { ConsensusEngine } from "../../config/node-config.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Connection, DialOptions, Listener } from "../../ports/network.ts";
@@ -56,6 +63,14 @@ import {
 import type { PeerAddress } from "./peer-address.ts";
 import { PeerLink, type PeerLinkParts } from "./peer-link.ts";
 import { PeerReferences } from "./peer-references.ts";
+import {
+  decodeRemoved,
+  encodeRemoved,
+  REMOVED_GRACE_MS,
+  REMOVED_NODES,
+  type RemovedList,
+  RemovedNodes,
+} from "./removed-nodes.ts";
 
 export interface PeerIdentity extends HandshakeIdentity {
   /**
@@ -67,6 +82,8 @@ export interface PeerIdentity extends HandshakeIdentity {
   readonly enrolment: EnrolmentOptions;
   /** If absent, unresponsive connections are never closed. */
   readonly heartbeats?: HeartbeatTiming;
+  /** The removed nodes that the data directory lists. Default: none. */
+  readonly removed?: RemovedList | undefined;
 }
 
 export interface PeerListener {
@@ -77,6 +94,8 @@ export interface PeerListener {
   disconnected(peer: NodeId): void;
   /** A peer connected with a data directory that the group's configuration does not name. */
   foreign(peer: NodeId, incarnation: Incarnation): void;
+  /** For the meta group: this node was removed from the cluster for good (peers/removed-stay-out). */
+  removed?(asOf: LogIndex): void;
 }
 
 /** Accepts a stream that another node has opened, and sets the reader's listeners. */
@@ -132,6 +151,13 @@ export class Peers {
   readonly bulk: BulkConnections;
   /** Called when a frame arrives for a group that is not on this node. */
   onUnknown: ((group: GroupId, from: NodeId) => void) | undefined;
+  /** Called when `removed` has grown. */
+  onRemoved: (() => void) | undefined;
+  /** Called each time that a peer fails to authenticate, or was removed. `address`: its IP address, if known. */
+  onDenied: ((why: string, address: string | undefined) => void) | undefined;
+  readonly #removed: RemovedNodes;
+  #graceTimer: Timer | undefined;
+  #isRemoved = false;
   #listener: Listener | undefined;
   #isReplaced = false;
   #closed = false;
@@ -140,10 +166,11 @@ export class Peers {
     this.#ports = ports;
     this.#self = self;
     this.#bootId = 1 + ports.random.below(0x1_0000_0000);
-    const onRejected = (why: string): void => this.#reportFailure(why, "certificate");
+    this.#removed = new RemovedNodes(self.removed);
+    const onRejected = (why: string, address?: string): void => this.#reportFailure(why, "certificate", address);
     this.#dialOptions = { as: identityOf(self), onRejected, signal: this.#abort.signal, timeoutMs: DIAL_MS };
     this.#enrolment = new Enrolment(ports, self, self.enrolment, {
-      members: () => [...this.#peers.values()].filter(({ references }) => references.isRequired),
+      members: () => [...this.#peers.values()].filter((peer) => this.#isWanted(peer)),
       isListed: () => this.#listedIn.size > 0,
       enrolled: () => this.#enrolled(),
       failed: (why, code) => this.#reportFailure(why, code),
@@ -152,7 +179,7 @@ export class Peers {
     this.#linkParts = {
       clock: ports.clock,
       enrolment: this.#enrolment,
-      handshake: { self, bootId: this.#bootId, knownAs },
+      handshake: { self, bootId: this.#bootId, knownAs, removedAsOf: (id) => this.#removed.asOf(id) },
     };
     this.bulk = new BulkConnections(ports, {
       regularLink: (id) => this.#linkTo(id),
@@ -191,6 +218,18 @@ export class Peers {
     return waitsFor === undefined ? failures : [{ code: "bootstrap-pending", why: waitsFor }, ...failures];
   }
 
+  get removed(): RemovedList {
+    return this.#removed.list;
+  }
+
+  /** peers/removed-stay-out. The removal of these nodes must be committed, and their ids must never be used again. */
+  exclude(nodes: RemovedList): void {
+    if (!this.#removed.merge(nodes)) return;
+    for (const id of this.#peers.keys()) this.#sendRemoved(id);
+    this.#closeRemovedSoon();
+    this.onRemoved?.();
+  }
+
   async listen(address: string): Promise<void> {
     this.#listener = await this.#ports.network.listen(
       address,
@@ -216,6 +255,10 @@ export class Peers {
     const required = new Set(addresses.map((a) => a.id));
     if (required.has(this.#self.nodeId)) this.#listedIn.add(group);
     else this.#listedIn.delete(group);
+    if (group === META_GROUP) {
+      this.#removed.follow(required);
+      this.#closeRemovedSoon();
+    }
     for (const peer of this.#peers.values()) if (!required.has(peer.id)) peer.references.leave(group);
     for (const { id, address: groupAddress, incarnation: bound } of addresses) {
       if (id === this.#self.nodeId) continue;
@@ -297,6 +340,7 @@ export class Peers {
     this.#closed = true;
     this.#abort.abort(new Error("closing"));
     this.#heartbeats?.close();
+    this.#graceTimer?.cancel();
     this.#enrolment.close();
     this.bulk.stop();
     for (const peer of this.#peers.values()) peer.retry?.cancel();
@@ -307,13 +351,7 @@ export class Peers {
   // ---------------------------------------------------------------- dialling
 
   #dial(peer: Peer): void {
-    if (
-      this.#closed ||
-      !peer.references.isRequired ||
-      peer.dialling ||
-      peer.dialled !== undefined ||
-      peer.address === ""
-    )
+    if (this.#closed || !this.#isWanted(peer) || peer.dialling || peer.dialled !== undefined || peer.address === "")
       return;
     peer.retry?.cancel();
     peer.retry = undefined;
@@ -360,8 +398,13 @@ export class Peers {
     );
   }
 
+  /** A tablet may still list a node that was removed by force. */
+  #isWanted({ id, references }: Peer): boolean {
+    return references.isRequired && !this.#isRemoved && this.#removed.asOf(id) === undefined;
+  }
+
   #retry(peer: Peer): void {
-    if (this.#closed || !peer.references.isRequired || peer.retry !== undefined) return;
+    if (this.#closed || !this.#isWanted(peer) || peer.retry !== undefined) return;
     const delayMs = backoffMs(REDIAL_BACKOFF, ++peer.failures, this.#ports.random.unit());
     peer.retry = this.#ports.clock.timer(delayMs, () => {
       peer.retry = undefined;
@@ -395,8 +438,11 @@ export class Peers {
         onHandshake(from);
         this.#heartbeats?.begin();
       },
-      rejected: (why, code) =>
-        this.#reportFailure(called === undefined ? why : `${why}; ${this.#describeDial(called)}`, code),
+      rejected: (why, code) => {
+        const described = called === undefined ? why : `${why}; ${this.#describeDial(called)}`;
+        this.#reportFailure(described, code, connection.remoteAddress);
+      },
+      removed: (node, asOf) => this.#noteRemoved(node, asOf, connection),
       frame: (from, bytes) => this.#deliver(from, bytes, link),
       stream: (from, group, reader) => {
         const handler = this.#streamHandlers.get(group)?.get(reader.kind);
@@ -457,6 +503,7 @@ export class Peers {
 
   #connected(peer: Peer, actual: Incarnation): void {
     this.#ports.observer.observe({ type: "peer-connected", peer: peer.id });
+    this.#sendRemoved(peer.id);
     for (const [group, listener] of this.#groups) {
       const directory = peer.references.directoryFor(group);
       if (directory !== 0 && directory !== actual) listener.foreign(peer.id, actual);
@@ -467,6 +514,7 @@ export class Peers {
   #deliver(from: RemoteProcess, bytes: Uint8Array, link: PeerLink): void {
     if (bytes.length === 1 && bytes[0] === PING[0]) return link.connection.send(PONG);
     if (bytes.length === 1 && bytes[0] === PONG[0]) return; // it only signals liveness
+    if (bytes[0] === REMOVED_NODES) return this.exclude(decodeRemoved(bytes));
     const decoded = decodePeerFrame(bytes);
     if (decoded === undefined) {
       this.#ports.observer.observe({ type: "peer-frame-unknown", from: from.id, kind: bytes[0] });
@@ -533,6 +581,34 @@ export class Peers {
     return peer;
   }
 
+  // ---------------------------------------------------------------- removed nodes
+
+  /** peers/removed-list-spreads */
+  #sendRemoved(to: NodeId): void {
+    if (this.removed.size > 0) this.#linkTo(to)?.connection.send(encodeRemoved(this.removed));
+  }
+
+  /** peers/removed-stay-out. By certificate, so that it includes the connections whose handshake has not ended. */
+  #closeRemovedSoon(): void {
+    const linksOfRemoved = (): readonly PeerLink[] =>
+      [...this.#links].filter(({ connection: { certified } }) => {
+        return certified !== undefined && this.#removed.asOf(certified.nodeId as NodeId) !== undefined; // only a key
+      });
+    if (this.#closed || this.#graceTimer !== undefined || linksOfRemoved().length === 0) return;
+    this.#graceTimer = this.#ports.clock.timer(REMOVED_GRACE_MS, () => {
+      this.#graceTimer = undefined;
+      for (const link of linksOfRemoved()) this.#abandon(link, "the peer was removed from the cluster");
+    });
+  }
+
+  /** No failure in `rejections`, because the operator has nothing to repair. */
+  #noteRemoved(node: NodeId, asOf: LogIndex, { remoteAddress }: Connection): void {
+    if (node !== this.#self.nodeId) return this.onDenied?.(`node ${node} was removed from the cluster`, remoteAddress);
+    const meta = this.#groups.get(META_GROUP);
+    this.#isRemoved = meta !== undefined; // until the group is open, this node dials again
+    meta?.removed?.(asOf);
+  }
+
   // ---------------------------------------------------------------- handshake
 
   /** This node has the cluster's key now, so its handshakes can succeed. */
@@ -557,7 +633,8 @@ export class Peers {
     return `node ${self.nodeId}${name} at ${this.address ?? "an unknown address"} has called ${address}`;
   }
 
-  #reportFailure(why: string, code: RejectionCode = "other"): void {
+  #reportFailure(why: string, code: RejectionCode = "other", address?: string): void {
+    if (code === "certificate" || code === "foreign-cluster") this.onDenied?.(why, address);
     if (!this.#handshakeFailures.note(why, this.#ports.clock.monotonicMs(), code)) return;
     this.#ports.observer.observe({ type: "peer-rejected", level: "warn", why });
   }

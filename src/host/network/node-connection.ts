@@ -31,6 +31,7 @@ export interface ConnectionOptions {
 
 export class NodeConnection implements Connection {
   readonly certified: NodeIdentity | undefined;
+  readonly remoteAddress: string | undefined;
   readonly #socket: Socket;
   readonly #iteration: EventLoopIteration;
   readonly #observer: Observer;
@@ -57,6 +58,7 @@ export class NodeConnection implements Connection {
     options: ConnectionOptions,
   ) {
     this.certified = parts.certified;
+    this.remoteAddress = socket.remoteAddress;
     this.#socket = socket;
     this.#iteration = parts.iteration;
     this.#observer = parts.observer;

@@ -92,9 +92,10 @@ export class NodeNetwork implements Network {
     const socket = connect({ host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS });
     await established(socket, "connect", { address, timeoutMs, signal });
     if (as === undefined) return this.#connection(socket);
+    const { remoteAddress } = socket;
     const reject = (why: string): AlthingError => {
       socket.destroy();
-      onRejected?.(why);
+      onRejected?.(why, remoteAddress);
       return unreachable(address, why);
     };
     let secureContext: SecureContext;

@@ -27,7 +27,7 @@ export interface PeerAcceptorOptions {
   readonly observer: Observer;
   readonly accepted: (socket: Socket, node: NodeIdentity) => void;
   /** As in `ListenOptions`. */
-  readonly rejected: (why: string) => void;
+  readonly rejected: (why: string, address?: string) => void;
 }
 
 /** The handshakes on one listener. */
@@ -65,7 +65,7 @@ export class PeerAcceptor {
     const { certificates, accepted, rejected } = this.#options;
     const from = socket.remoteAddress;
     const reject = (why: string): undefined => {
-      rejected(`a peer at ${from} was rejected: ${why}`);
+      rejected(`a peer at ${from} was rejected: ${why}`, from);
     };
     const established = (secure: Socket, certificate: X509Certificate | undefined): void => {
       const node = certificate && nodeOf(certificate);

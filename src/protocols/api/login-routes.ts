@@ -75,6 +75,17 @@ export function loginRoutes(authenticator: Authenticator, users: Users): readonl
         return { token: access.issueToken(principal, request) };
       },
     },
+    {
+      method: "POST",
+      path: "tokens/rotate-key",
+      rule: MANAGE_USERS,
+      handle: async ({ input, principal }) => {
+        parseRequest(none, input, "rotate the key of the tokens");
+        const event = { category: "permission", action: "token-key.rotate" } as const;
+        await access.audited(principal, event, () => users.rotateTokenKey());
+        return { rotated: true };
+      },
+    },
     setAuth("enable", () => users.setAuthEnabled(true)),
     setAuth("disable", () => authenticator.disableAuth()),
   ];

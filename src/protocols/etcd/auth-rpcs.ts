@@ -100,7 +100,7 @@ async function logIn(context: AuthContext, caller: EtcdCaller, name: string, pas
   const { authenticator } = context;
   const { address } = caller.principal;
   try {
-    if (authenticator.isToken(password)) {
+    if (authenticator.mayBeToken(password)) {
       await authenticator.identify({ address, token: password, certificate: undefined, isForwarded: false }, "etcd");
       return password;
     }

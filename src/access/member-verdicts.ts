@@ -1,0 +1,69 @@
+/**
+ * Authentication on an acceptor, which stores neither the users nor the key of the tokens. It asks the other members.
+ *
+ * acceptor-access/asks-members. An acceptor admits a token, a client certificate or a guest only if a member does. A
+ *     verdict is reused for `FRESH_MS`, and while no member responds.
+ *
+ * Without any verdict, a token is rejected, because nothing proves it. A certificate or a guest is admitted then, so
+ * that an operator can read the status of an isolated acceptor.
+ */
+import { BytesError, fromUtf8, utf8 } from "../base/bytes.ts";
+import type { Clock } from "../ports/clock.ts";
+
+/** Without either field: a client without credentials. */
+export interface Claim {
+  readonly token?: string | undefined;
+  /** The common name of a verified certificate. */
+  readonly user?: string | undefined;
+}
+
+/** Sends an encoded claim to a member with state. Undefined: none has responded. */
+export type AskMember = (claim: Uint8Array) => Promise<boolean | undefined>;
+
+const FRESH_MS = 1_000;
+const VERDICTS_MAX = 1_000;
+
+export class MemberVerdicts {
+  readonly #clock: Clock;
+  readonly #ask: AskMember;
+  /** By `textOf`, the oldest first. */
+  readonly #verdicts = new Map<string, { readonly isValid: boolean; readonly atMs: number }>();
+
+  constructor(clock: Clock, ask: AskMember) {
+    this.#clock = clock;
+    this.#ask = ask;
+  }
+
+  /** The last verdict. False: there is none. */
+  isValid(claim: Claim): boolean {
+    return this.#verdicts.get(textOf(claim))?.isValid === true;
+  }
+
+  /** acceptor-access/asks-members. Undefined: the last verdict is fresh. */
+  refresh(claim: Claim): Promise<void> | undefined {
+    const text = textOf(claim);
+    const known = this.#verdicts.get(text);
+    if (known !== undefined && this.#clock.monotonicMs() - known.atMs < FRESH_MS) return undefined;
+    return this.#ask(utf8(text)).then((verdict) => {
+      const isValid = verdict ?? this.#verdicts.get(text)?.isValid ?? claim.token === undefined;
+      this.#verdicts.delete(text);
+      // Anyone can invent tokens, which must not displace other verdicts.
+      if (!isValid && claim.token !== undefined) return;
+      const [oldest] = this.#verdicts.keys();
+      if (oldest !== undefined && this.#verdicts.size >= VERDICTS_MAX) this.#verdicts.delete(oldest);
+      this.#verdicts.set(text, { isValid, atMs: this.#clock.monotonicMs() });
+    });
+  }
+}
+
+const textOf = ({ token, user }: Claim): string =>
+  token === undefined ? (user === undefined ? "g" : `u${user}`) : `t${token}`;
+
+/** Throws `BytesError`. */
+export function decodeClaim(bytes: Uint8Array): Claim {
+  const text = fromUtf8(bytes);
+  if (text.startsWith("t")) return { token: text.slice(1) };
+  if (text.startsWith("u")) return { user: text.slice(1) };
+  if (text === "g") return {};
+  throw new BytesError("a claim of an unknown type");
+}

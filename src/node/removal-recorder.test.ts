@@ -1,0 +1,191 @@
+/** Removed members and the credentials of acceptors, between complete nodes on a network that delivers immediately. */
+import { describe, expect, onTestFinished, test } from "vitest";
+import type { Client } from "../access/authenticator.ts";
+import { NODE } from "../access/principal.ts";
+import { assert } from "../base/assert.ts";
+import { fromUtf8 } from "../base/bytes.ts";
+import { logIndex, nodeId } from "../base/ids.ts";
+import { type ConsensusEngine, consensusEngines } from "../config/node-config.ts";
+import { markLeaving } from "../coordination/leaving-members.ts";
+import { MemberAddRequest, MemberRemoveRequest } from "../coordination/messages.ts";
+import { REMOVED_GRACE_MS } from "../group/peers/removed-nodes.ts";
+import { FakeDisk, FakeNetwork, fakePorts, fakeRandom } from "../sim/testing/fake-ports.ts";
+import { configOf } from "../sim/testing/group-scenario.ts";
+import { ManualClock } from "../sim/testing/manual-clock.ts";
+import type { EngineOpener } from "../storage/engine/engine.ts";
+import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
+import { AlthingNode } from "./node.ts";
+import { readSmallFile } from "./small-files.ts";
+
+class Cluster {
+  readonly clock = new ManualClock();
+  readonly network = new FakeNetwork();
+  readonly #sites = new Map<number, { readonly disk: FakeDisk; readonly engines: EngineOpener }>();
+  readonly #nodes = new Map<number, AlthingNode>();
+  readonly #settings: { readonly consensus: ConsensusEngine; readonly acceptors: readonly number[] };
+  #starts = 0;
+
+  static async open(consensus: ConsensusEngine, acceptors: readonly number[] = []): Promise<Cluster> {
+    const cluster = new Cluster(consensus, acceptors);
+    onTestFinished(() => cluster.stop(...cluster.#nodes.keys()));
+    for (const id of [1, 2, 3]) await cluster.start(id);
+    await cluster.clock.advance(2_000);
+    return cluster;
+  }
+
+  private constructor(consensus: ConsensusEngine, acceptors: readonly number[]) {
+    this.#settings = { consensus, acceptors };
+  }
+
+  node(id: number): AlthingNode {
+    const node = this.#nodes.get(id);
+    assert(node !== undefined, "the node runs", { id });
+    return node;
+  }
+
+  async start(id: number): Promise<void> {
+    const { clock, network } = this;
+    const disk = this.#sites.get(id)?.disk ?? new FakeDisk();
+    disk.spaceBytes = 1e12;
+    const ports = fakePorts({ clock, network, disk, random: fakeRandom(++this.#starts) });
+    const engines = this.#sites.get(id)?.engines ?? memoryEngineOpener(ports);
+    this.#sites.set(id, { disk, engines });
+    this.#nodes.set(id, await this.until(AlthingNode.open(ports, engines, configOf(id, 3, this.#settings))));
+  }
+
+  async stop(...ids: readonly number[]): Promise<void> {
+    await this.until(Promise.all(ids.map((id) => this.node(id).close())));
+    for (const id of ids) this.#nodes.delete(id);
+  }
+
+  async until<T>(work: T | Promise<T>): Promise<T> {
+    const state = { isDone: false };
+    const settled = Promise.allSettled([work]).then(() => (state.isDone = true));
+    for (let ms = 0; !state.isDone && ms < 30_000; ms += 10) await this.clock.advance(10);
+    await settled;
+    return await work;
+  }
+
+  async remove(id: number, via: number): Promise<void> {
+    await this.until(this.node(via).coordination.cluster.remove(MemberRemoveRequest.make({ id: BigInt(id) })));
+    await this.clock.advance(REMOVED_GRACE_MS + 500);
+  }
+
+  /** The open connections that this node has dialled or accepted. */
+  connectionsOf(id: number): number {
+    return this.network.dialled.filter(({ connection: one }) => {
+      return one.isOpen && [one.certified?.nodeId, one.other?.certified?.nodeId].includes(id);
+    }).length;
+  }
+
+  async stored(id: number): Promise<readonly number[]> {
+    const disk = this.#sites.get(id)?.disk ?? new FakeDisk();
+    const json = fromUtf8((await readSmallFile(disk, "identity", 10_000)) ?? new Uint8Array(0));
+    return Object.keys((JSON.parse(json) as { readonly removedNodes?: object }).removedNodes ?? {}).map(Number);
+  }
+}
+
+describe.each(consensusEngines)("on %s", (consensus) => {
+  test("peers/removed-stay-out a leader that removes itself gets its response, and then has no connection", async () => {
+    const cluster = await Cluster.open(consensus);
+    const leader = cluster.node(1).group.leader ?? 0;
+    const other = (leader % 3) + 1;
+    expect(cluster.connectionsOf(leader)).toBeGreaterThan(0);
+    await cluster.remove(leader, leader);
+    expect(cluster.node(leader).unreadiness()).toEqual(["this node was removed from the cluster"]);
+    expect([cluster.connectionsOf(leader), await cluster.stored(other)]).toEqual([0, [leader]]);
+    const dials = cluster.network.dialled.length;
+    await cluster.clock.advance(2_000);
+    expect(cluster.network.dialled.length, "nobody dials again").toBe(dials);
+    expect([cluster.node(other).unreadiness(), cluster.node(other).group.status().rejections]).toEqual([[], []]);
+  });
+
+  test("a node that was removed while it was stopped learns of it, also from a restarted member without a leader", async () => {
+    const cluster = await Cluster.open(consensus);
+    await cluster.stop(3);
+    await cluster.clock.advance(2_000);
+    await cluster.remove(3, 1);
+    await cluster.stop(1, 2);
+    await cluster.start(1);
+    await cluster.start(3);
+    await cluster.clock.advance(1_500);
+    expect(cluster.node(3).unreadiness()).toEqual(["this node was removed from the cluster"]);
+    expect(cluster.connectionsOf(3)).toBe(0);
+    expect(await cluster.until(cluster.node(1).audit.list({ limit: 10 }))).toMatchObject([
+      { action: "peer.login", chain: "failures", details: { reason: "node 3 was removed from the cluster" } },
+    ]);
+  });
+});
+
+test("removal-recorder/only-when-committed a removal that fails excludes no node", async () => {
+  const cluster = await Cluster.open("raft");
+  const leader = cluster.node(cluster.node(1).group.leader ?? 0);
+  const [kept = 0, stopped = 0] = [1, 2, 3].filter((id) => id !== leader.config.id);
+  const { directory } = leader.coordination;
+  await cluster.until(directory.update(markLeaving({ id: nodeId(kept), listedAt: leader.group.applied })));
+  // As on a node whose configuration is older than its directory, and than the addition of node 9.
+  await cluster.until(directory.update(markLeaving({ id: nodeId(9), listedAt: logIndex(1_000_000) })));
+  await cluster.stop(stopped);
+  // The leader appends the change, which cannot commit without the stopped node.
+  const removal = leader.group.changeMembers((all) => all.filter(({ id }) => id !== kept), { timeoutMs: 1_000 });
+  await expect(cluster.until(removal)).rejects.toThrow();
+  expect(await cluster.stored(leader.config.id)).toEqual([]);
+});
+
+test("a member that joins after a removal becomes a voter, and excludes the removed node too", async () => {
+  const cluster = await Cluster.open("raft");
+  await cluster.remove(3, 1);
+  const request = MemberAddRequest.make({ peerUrls: ["http://n4:1"] });
+  await cluster.until(cluster.node(1).coordination.cluster.add(request));
+  await cluster.start(4);
+  await cluster.clock.advance(3_000);
+  expect(cluster.node(4).group.members).toMatchObject([1, 2, 4].map((id) => ({ id, role: "voter" })));
+  expect(await cluster.stored(4)).toEqual([3]);
+});
+
+test("peers/removed-list-spreads an acceptor, which has no directory, excludes a node too", async () => {
+  const cluster = await Cluster.open("paxos", [3]);
+  const request = MemberAddRequest.make({ peerUrls: ["http://n4:1"], isLearner: true });
+  await cluster.until(cluster.node(1).coordination.cluster.add(request));
+  await cluster.start(4);
+  await cluster.clock.advance(2_000);
+  expect(cluster.node(4).group.members).toHaveLength(4);
+  await cluster.remove(4, 1);
+  expect([cluster.connectionsOf(4), await cluster.stored(3)]).toEqual([0, [4]]);
+});
+
+test("acceptor-access/asks-members an acceptor admits only the clients that a member admits", async () => {
+  const cluster = await Cluster.open("paxos", [3]);
+  const { users, access } = cluster.node(1);
+  assert(users !== undefined, "node 1 has state");
+  const acceptor = cluster.node(3).authenticator({ guestAccess: "data", adminToken: "own" });
+  const identify = (more: Partial<Client>): Promise<string> => {
+    const client = { address: "127.0.0.1", token: undefined, certificate: undefined, isForwarded: false, ...more };
+    const user = async (): Promise<string> => (await acceptor.identify(client, "http")).user;
+    return cluster.until(user().catch(() => "rejected"));
+  };
+  await cluster.until(users.create({ name: "anna", isAdmin: false, permissions: [] }));
+  const options = { description: "", expiresAtMs: undefined, permissions: undefined };
+  const { token } = await cluster.until(users.createToken("anna", options));
+  const certificate = { commonName: "anna", expiresAtMs: Number.POSITIVE_INFINITY };
+  const clients = [
+    {},
+    { token },
+    { certificate },
+    { token: access.issueToken(NODE, { ttlMs: 1e9 }) },
+    { token: "own" },
+  ];
+  const all = async (): Promise<readonly string[]> => {
+    await cluster.clock.advance(1_000);
+    const found: string[] = [];
+    for (const client of clients) found.push(await identify(client));
+    return found;
+  };
+  expect(await all()).toEqual(["(guest)", "anna", "anna", "(node)", "(node)"]);
+  await cluster.until(Promise.all([users.setAuthEnabled(true), users.remove("anna")]));
+  expect(await all()).toEqual(["(anonymous)", "rejected", "rejected", "(node)", "(node)"]);
+  await cluster.until(users.rotateTokenKey());
+  await all();
+  await cluster.stop(1, 2);
+  expect(await all(), "the last verdicts stand").toEqual(["(anonymous)", "rejected", "rejected", "rejected", "(node)"]);
+});

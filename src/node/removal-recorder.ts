@@ -1,0 +1,76 @@
+/**
+ * Decides that a node was removed from the cluster for good, and stores the list of such nodes in the identity
+ * file, so that it applies from the first connection after a restart (ADR 112).
+ * Leaves  rejecting these nodes, and sending the list to other nodes, to `group/peers/`.
+ *
+ * removal-recorder/marked-first. A member gets an entry in the directory before it is removed. So no crash can leave a
+ *     removed member without one.
+ * removal-recorder/only-when-committed. A node with such an entry is removed once a committed configuration lacks it,
+ *     and is not older than one that had it. Until then the removal may fail, or be undone by the next leader.
+ */
+import type { LogIndex, NodeId } from "../base/ids.ts";
+import type { Directory } from "../coordination/directory.ts";
+import { leavingMembers } from "../coordination/leaving-members.ts";
+import type { GroupHandle } from "../group/handle.ts";
+import { isMember, isSettled } from "../group/members/removal.ts";
+import { BackgroundTask, type StepResult } from "../ports/background-task.ts";
+import type { NodeRuntime } from "./node-runtime.ts";
+
+/** A group does not report that its configuration was committed. */
+const POLL_MS = 100;
+
+export interface RemovalSources {
+  readonly runtime: NodeRuntime;
+  readonly group: Pick<GroupHandle<unknown, never, unknown>, "status" | "onChange">;
+  /** Empty on an acceptor. */
+  readonly directory: Pick<Directory, "list" | "onChange">;
+}
+
+export class RemovalRecorder {
+  readonly #sources: RemovalSources;
+  readonly #task: BackgroundTask;
+  readonly #unsubscribe: readonly (() => void)[];
+
+  constructor(sources: RemovalSources) {
+    const { runtime, group, directory } = sources;
+    this.#sources = sources;
+    const step = (): Promise<StepResult> => this.#step();
+    this.#task = new BackgroundTask(runtime.ports, { name: "removed-nodes", busyDelayMs: POLL_MS, step });
+    const check = (): void => {
+      if (this.#exclude() || !this.#isStored) this.#task.wake();
+    };
+    runtime.peers.onRemoved = () => this.#task.wake();
+    this.#unsubscribe = [group.onChange(check), directory.onChange(check)];
+    check();
+  }
+
+  async close(): Promise<void> {
+    for (const unsubscribe of this.#unsubscribe) unsubscribe();
+    await this.#task.close();
+  }
+
+  get #isStored(): boolean {
+    const { peers, identity } = this.#sources.runtime;
+    return peers.removed.size === (identity.removed?.size ?? 0);
+  }
+
+  /** Returns true if a removal is not committed yet. */
+  #exclude(): boolean {
+    const { runtime, group, directory } = this.#sources;
+    const { peers } = runtime;
+    const marked = leavingMembers(directory).filter(({ id }) => !peers.removed.has(id));
+    if (marked.length === 0) return false;
+    const status = group.status();
+    const absent = marked.filter(({ id }) => !isMember(status.configuration, id));
+    // removal-recorder/only-when-committed
+    const removed = isSettled(status) ? absent.filter(({ listedAt }) => listedAt <= status.commit) : [];
+    peers.exclude(new Map<NodeId, LogIndex>(removed.map(({ id }) => [id, status.configurationIndex])));
+    return removed.length < absent.length;
+  }
+
+  async #step(): Promise<StepResult> {
+    const isPending = this.#exclude();
+    if (!this.#isStored) await this.#sources.runtime.storeRemoved();
+    return isPending ? "busy" : "idle";
+  }
+}
