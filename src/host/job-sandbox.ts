@@ -3,12 +3,12 @@
  * Source  bwrap(1); user_namespaces(7); pid_namespaces(7), "The namespace init process".
  *
  * sandbox/own-files. The process sees the system's programs, libraries and Althing's code read-only, and otherwise only
- *     the directories that the caller names. The data directory is hidden even if it is below a visible one.
+ *     the directories that the caller names. The node's secrets are hidden even if they are below a visible one.
  * sandbox/no-network. It has only its own loopback interface, unless the caller shares the host's network.
  * sandbox/own-processes. It can neither see nor signal a process outside. All processes inside end with the first one.
  */
 import { execFile } from "node:child_process";
-import { accessSync, constants, existsSync, lstatSync, readlinkSync, realpathSync } from "node:fs";
+import { accessSync, constants, existsSync, lstatSync, readlinkSync, realpathSync, statSync } from "node:fs";
 import { delimiter, dirname, isAbsolute, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -21,8 +21,8 @@ export type Confinement =
 export interface SandboxOptions {
   readonly command: readonly string[];
   readonly hasNetwork: boolean;
-  /** The node's data directory. */
-  readonly hidden?: string | undefined;
+  /** Files and directories with secrets, such as the node's data directory. They need not exist. */
+  readonly hidden?: readonly string[];
   /** Becomes `/tmp` and `/dev/shm`. A tmpfs would be memory without a limit. */
   readonly temporary?: string | undefined;
   /** Existing absolute paths, which are the same inside. */
@@ -46,9 +46,9 @@ const PROBE_MS = 30_000;
 
 /** The program and the arguments that precede `--` and the confined command. */
 export function sandboxCommand(options: SandboxOptions): readonly string[] {
-  const { command, hasNetwork, hidden, temporary, writable = [], readable = [] } = options;
+  const { command, hasNetwork, hidden = [], temporary, writable = [], readable = [] } = options;
   const visible = [...SYSTEM_PATHS, ...(hasNetwork ? NETWORK_PATHS : []), ...codePaths()].filter(existsSync);
-  const masks = hidden === undefined ? [] : aliasesOf(hidden, visible); // sandbox/own-files
+  const masks = masksOf(hidden, visible); // sandbox/own-files
   return [
     ...command,
     ...["--unshare-user", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try"],
@@ -58,10 +58,11 @@ export function sandboxCommand(options: SandboxOptions): readonly string[] {
     ...visible.flatMap((path) =>
       isRootLink(path) ? ["--symlink", readlinkSync(path), path] : ["--ro-bind", path, path],
     ),
-    ...masks.flatMap((path) => ["--tmpfs", path]),
+    ...masks.files.flatMap((path) => ["--ro-bind", "/dev/null", path]),
+    ...masks.directories.flatMap((path) => ["--tmpfs", path]),
     ...writable.flatMap((path) => ["--bind", path, path]),
     ...readable.flatMap((path) => ["--ro-bind", path, path]),
-    ...["/", "/dev", ...masks].flatMap((path) => ["--remount-ro", path]),
+    ...["/", "/dev", ...masks.directories].flatMap((path) => ["--remount-ro", path]),
   ];
 }
 
@@ -98,14 +99,27 @@ function codePaths(): readonly string[] {
   return [...paths, "/node_modules", process.execPath];
 }
 
-/** The paths at which the visible directories would expose `hidden`. */
-function aliasesOf(hidden: string, visible: readonly string[]): readonly string[] {
-  const real = realpathSync(hidden);
-  const aliases = visible.flatMap((path) => {
-    const base = realpathSync(path);
-    return !isRootLink(path) && real.startsWith(`${base}/`) ? [path + real.slice(base.length)] : [];
+/**
+ * The paths at which the visible directories would expose `hidden`. A file is hidden with its directory, because a
+ * mount on a file ends when that file is replaced, as a renewed key is. The exception is a directory that the process
+ * needs, because it is or contains a visible one.
+ */
+function masksOf(
+  hidden: readonly string[],
+  visible: readonly string[],
+): Readonly<Record<"files" | "directories", readonly string[]>> {
+  const roots = visible.filter((path) => !isRootLink(path)).map((path) => ({ path, real: realpathSync(path) }));
+  const isNeeded = (directory: string): boolean => roots.some(({ real }) => `${real}/`.startsWith(`${directory}/`));
+  const aliases = hidden.filter(existsSync).flatMap((given) => {
+    const real = realpathSync(given);
+    const secret = statSync(real).isDirectory() || isNeeded(dirname(real)) ? real : dirname(real);
+    return roots.flatMap((root) =>
+      secret.startsWith(`${root.real}/`) ? root.path + secret.slice(root.real.length) : [],
+    );
   });
-  return [...new Set(aliases)];
+  const outermost = [...new Set(aliases)].filter((path) => !aliases.some((other) => path.startsWith(`${other}/`)));
+  const directories = outermost.filter((path) => statSync(path).isDirectory());
+  return { directories, files: outermost.filter((path) => !directories.includes(path)) };
 }
 
 /** Such as `/bin`, which points to `usr/bin` on most systems. */

@@ -64,3 +64,12 @@ test("a program with too many JSON values is rejected before it is parsed", () =
     "too many files and imports",
   );
 });
+
+test.each([
+  ["more than 32 levels", [`${"a/".repeat(32)}file`]],
+  ["more than 2000 directories", Array.from({ length: 1_001 }, (_, i) => `${i}/a/file`)],
+])("a program with %s is rejected before a file is written", (reason, names) => {
+  const files = names.map((name) => ({ name, mode: 0o600, base64: "" }));
+  const text = JSON.stringify({ commands: { mapper: "cat" }, files });
+  expect(() => unpackProgram(text, hashOf(text), "/dev/null/unwritable")).toThrow(reason);
+});

@@ -33,6 +33,8 @@ export interface ShippedCommands {
 export const PROGRAM_BYTES_MAX: number = 32 * 1024 * 1024;
 /** The worker of a node writes the files synchronously, and must not miss its heartbeats. */
 export const PROGRAM_FILES_MAX = 10_000;
+const DIRECTORIES_MAX = 2_000;
+const LEVELS_MAX = 32;
 
 /** Fails with NOT_FOUND if an added file does not exist, and with REQUEST_INVALID for an unclosed quote. */
 export function packCommands(streaming: StreamingCommands): PackedProgram {
@@ -52,6 +54,8 @@ export function packCommands(streaming: StreamingCommands): PackedProgram {
   const outside = names.find((name) => /^\.\.[/\\]/.test(name));
   if (outside !== undefined) return { unshippable: `it needs ${outside}, which is outside this directory` };
   if (names.length > PROGRAM_FILES_MAX) return { unshippable: `it has more than ${PROGRAM_FILES_MAX} files` };
+  const excess = excessOf(names);
+  if (excess !== undefined) return { unshippable: `it has ${excess}` };
   const found = names.map((name) => ({ name, stats: statSync(join(directory, name)) }));
   if (found.reduce((sum, { stats }) => sum + stats.size, 0) > PROGRAM_BYTES_MAX)
     return { unshippable: `its files have more than ${PROGRAM_BYTES_MAX / 2 ** 20} MiB` };
@@ -71,6 +75,8 @@ export function packCommands(streaming: StreamingCommands): PackedProgram {
 
 /** Writes the files into the directory in which the programs then run. */
 export function unpackCommands({ commands, files }: ShippedCommands, directory: string): StreamingCommands {
+  const excess = excessOf(files.map(({ name }) => name));
+  if (excess !== undefined) throw new AlthingError("DATA_CORRUPT", `Cannot run the job: its program has ${excess}`);
   mkdirSync(directory, { recursive: true });
   for (const { name, mode, base64 } of files) {
     const path = join(directory, name);
@@ -81,6 +87,18 @@ export function unpackCommands({ commands, files }: ShippedCommands, directory: 
     writeFileSync(path, base64, { encoding: "base64", mode: (mode & 0o777) | 0o600 });
   }
   return { ...commands, directory };
+}
+
+/** Each directory costs the worker a system call, and each level a lookup in all of them. Undefined: no excess. */
+function excessOf(names: readonly string[]): string | undefined {
+  const directories = new Set<string>();
+  for (const name of names) {
+    const parts = name.split(sep, LEVELS_MAX + 1);
+    if (parts.length > LEVELS_MAX) return `a path of more than ${LEVELS_MAX} levels`;
+    for (let length = 1; length < parts.length; length++) directories.add(parts.slice(0, length).join(sep));
+    if (directories.size > DIRECTORIES_MAX) return `more than ${DIRECTORIES_MAX} directories`;
+  }
+  return undefined;
 }
 
 /** Splits at spaces, with a shell's quotes and backslashes. No shell is involved: `|`, `*` and `$` are literal. */

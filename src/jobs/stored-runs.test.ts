@@ -20,7 +20,7 @@ import { utf8 } from "../base/bytes.ts";
 import { type Run, RunCursor, RunWriter } from "../mapreduce/engine/run-file.ts";
 import { DiskRunStore, OutputFile } from "./disk-run-store.ts";
 import { RunFetcher } from "./run-fetcher.ts";
-import { adoptRuns, gatherRuns, storeRuns } from "./stored-runs.ts";
+import { ADOPTED_RUNS_MAX, adoptRuns, gatherRuns, storeRuns } from "./stored-runs.ts";
 import { TaskDisk } from "./task-disk.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "althing-runs-"));
@@ -165,6 +165,8 @@ test("stored-runs/regular-files only regular files with plain names reach the no
   expect(() => adoptRuns(places, "b", ["run-0"])).toThrow("run-0 is not a regular file");
   expect(() => adoptRuns(places, "..", ["run-0"])).toThrow("invalid name");
   expect(() => adoptRuns(places, "a", ["x/../../identity"])).toThrow("invalid name");
+  const many = Array.from({ length: ADOPTED_RUNS_MAX + 1 }, (_, i) => `run-${i}`);
+  expect(() => adoptRuns(places, "c", many)).toThrow("more than 4096 runs");
   expect(readdirSync(places.to, { recursive: true, encoding: "utf8" }).sort()).toEqual([
     "a",
     "a/index",

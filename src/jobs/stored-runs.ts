@@ -48,6 +48,8 @@ export interface GatherPorts {
 
 /** Concurrent requests per reduce. Each has its own credit at the node. */
 const FETCHES_MAX = 4;
+/** The worker moves the runs of a map synchronously, and must not miss its heartbeats. */
+export const ADOPTED_RUNS_MAX = 4_096;
 
 /** Moves the runs into the node's directory, or for `adoptRuns` into `handoff`. Returns their names. */
 export function storeRuns(
@@ -70,7 +72,7 @@ export function storeRuns(
 /**
  * Moves what `storeRuns` has left in `from` to the job's directory `to` (stored-runs/regular-files). Each file is
  * checked in `via`, where the executor cannot replace it. It cannot replace `from` either, which is a mount point of
- * its sandbox. Throws if a name or a file is invalid.
+ * its sandbox. Throws if a name or a file is invalid, or if there are too many.
  */
 export function adoptRuns(
   { from, via, to }: Readonly<Record<"from" | "via" | "to", string>>,
@@ -78,6 +80,8 @@ export function adoptRuns(
   names: readonly string[],
 ): void {
   if (names.length === 0) return;
+  if (names.length > ADOPTED_RUNS_MAX)
+    throw new Error(`it has more than ${ADOPTED_RUNS_MAX} runs; use smaller splits, or give the task more memory`);
   if (![attempt, ...names].every((name) => RUN_NAME.test(name))) throw new Error("a run has an invalid name");
   mkdirSync(join(to, attempt), { recursive: true });
   for (const name of [...names, INDEX_FILE]) {

@@ -6,6 +6,8 @@
 import { rm } from "node:fs/promises";
 import path from "node:path";
 import { notifySystemd, startWatchdog } from "../../host/sd-notify.ts";
+import { localAuthorityDirectories } from "../../host/tls/local-authority.ts";
+import { KEY_FILE } from "../../host/tls/node-certificates.ts";
 import type { JobHost } from "../../jobs/cluster/job-host.ts";
 import { RUNS_DIRECTORY, WORK_DIRECTORY } from "../../node/jobs/job-directories.ts";
 import {
@@ -162,7 +164,7 @@ async function serve(
 
 /** A node without job slots runs no user code. An acceptor has no data, and runs no jobs either. */
 async function openJobs(
-  { node: { id, limits }, dir, jobSlots: slots }: NodeSettings,
+  { node: { id, limits }, dir, jobSlots: slots, adminTokenFile, certificates }: NodeSettings,
   { server, log: observer, confinement }: RunningServer,
 ): Promise<JobHost | undefined> {
   const { keyspace, access } = server.node;
@@ -174,9 +176,13 @@ async function openJobs(
     return undefined;
   }
   const { JobHost } = await import("../../jobs/cluster/job-host.ts");
+  const { certsDir, publicKeyFile } = certificates;
+  // The key separately, because it may be a link to another directory.
+  const keys = certsDir === undefined ? localAuthorityDirectories() : [certsDir, path.join(certsDir, KEY_FILE)];
+  const hidden = [dir, ...keys, publicKeyFile, adminTokenFile].filter((one) => one !== undefined);
   const reserveBytes = JOB_RESERVES * limits.diskReserveBytes;
   return new JobHost({
-    ...{ node: id, slots, dataDirectory: dir, ...directories, reserveBytes },
+    ...{ node: id, slots, hidden, ...directories, reserveBytes },
     ...{ keyspace, access, confinement, observer },
     serve: (socket) => server.serveApi(socket),
   });

@@ -19,24 +19,33 @@ import { expiryOf, parseCertificates, parsePrivateKey } from "./certificate.ts";
 const WHAT = "local CA";
 const ANOTHER_PLACE = "set XDG_STATE_HOME to a directory that only you can write";
 
-/** Creates the CA if there is none, and returns the file with its certificate and key. Fails with CONFIG_INVALID. */
-export function localAuthorityFile(): string {
+/** The directories in which the CA may be, in order of preference. */
+export function localAuthorityDirectories(): readonly string[] {
+  // Service accounts and containers often have no writable home directory.
+  const fallback = path.join(tmpdir(), `althing-state-${process.getuid?.() ?? "user"}`);
   try {
     // An empty or relative path would put the CA's key into the working directory, which may be a repository.
     const configured = process.env["XDG_STATE_HOME"] ?? "";
     const state = path.isAbsolute(configured) ? configured : path.join(homedir(), ".local", "state");
-    if (path.isAbsolute(state)) return createdIn(path.join(state, "althing"));
+    return path.isAbsolute(state) ? [path.join(state, "althing"), fallback] : [fallback];
   } catch (error) {
     if (!hasErrno(error)) throw error;
+    return [fallback];
   }
-  // Service accounts and containers often have no writable home directory.
-  const directory = path.join(tmpdir(), `althing-state-${process.getuid?.() ?? "user"}`);
-  try {
-    return createdIn(directory);
-  } catch (error) {
-    if (!hasErrno(error)) throw error;
-    throw fileError(WHAT, directory, systemErrorText(error), ANOTHER_PLACE, error);
+}
+
+/** Creates the CA if there is none, and returns the file with its certificate and key. Fails with CONFIG_INVALID. */
+export function localAuthorityFile(): string {
+  let failure: unknown;
+  for (const directory of localAuthorityDirectories()) {
+    try {
+      return createdIn(directory);
+    } catch (error) {
+      if (!hasErrno(error)) throw error;
+      failure = fileError(WHAT, directory, systemErrorText(error), ANOTHER_PLACE, error);
+    }
   }
+  throw failure;
 }
 
 function createdIn(directory: string): string {

@@ -23,14 +23,14 @@ import { denialOf, taskPermissions } from "../../protocols/api/job-permissions.t
 import { childEnvironment } from "../child-environment.ts";
 import { removeTree } from "../remove-tree.ts";
 import type { Grant } from "./job-grants.ts";
-import { openJobSockets } from "./job-sockets.ts";
+import { JobSockets } from "./job-sockets.ts";
 import { RunsDirectory } from "./runs-directory.ts";
 
 export interface JobHostOptions {
   readonly node: number;
   readonly slots: number;
-  /** The node's data directory, which confined tasks must not see. */
-  readonly dataDirectory: string;
+  /** The node's data directory, and its other files and directories with secrets. Confined tasks do not see them. */
+  readonly hidden: readonly string[];
   /** The directory for task output before it is stored in the cluster. It is emptied at startup. */
   readonly directory: string;
   /** The directory for map output. It is on the same disk, and outlives all processes. */
@@ -50,25 +50,28 @@ export interface JobHostOptions {
 }
 
 export interface WorkerStart
-  extends Pick<JobHostOptions, "slots" | "dataDirectory" | "directory" | "runsDirectory" | "reserveBytes"> {
+  extends Pick<JobHostOptions, "slots" | "hidden" | "directory" | "runsDirectory" | "reserveBytes"> {
   readonly node: string;
   readonly workerSocket: string;
-  readonly taskSocket: string;
   /** It has the node's permissions, and never leaves the worker's memory. */
   readonly token: string;
   readonly confinement: Confinement;
 }
 
-export interface GrantRequest {
-  readonly id: number;
-  readonly header: JobHeader;
+export type WorkerRequest =
+  | { readonly type: "grant"; readonly header: JobHeader }
+  /** job-sockets/one-per-job */
+  | { readonly type: "listen" }
+  | { readonly type: "release"; readonly socket: string };
+
+/** The field that belongs to the request is absent if the node cannot serve it now. */
+export interface HostResponse {
+  readonly grant?: Grant | undefined;
+  readonly socket?: string;
 }
 
-export interface GrantResponse {
-  readonly id: number;
-  /** Undefined: the node cannot decide now. */
-  readonly grant: Grant | undefined;
-}
+/** A request and its response have the same id. */
+export type Numbered<Message> = Message & { readonly id: number };
 
 /** A worker exits when it is idle, so this only has to exceed the longest busy period. */
 const WORKER_TOKEN_MS = 10 * 365 * 86_400_000;
@@ -126,13 +129,17 @@ export class JobHost {
   }
 
   async #start(): Promise<void> {
-    const { node, slots, dataDirectory, directory, runsDirectory, reserveBytes, access, observer } = this.#options;
+    const { node, slots, hidden, directory, runsDirectory, reserveBytes, access, observer } = this.#options;
     // What a job has made impossible to remove must not keep other jobs from running.
     if (!(await removeTree(directory))) await rename(directory, `${directory}-left-${Date.now()}`);
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const confinement = await this.#options.confinement();
-    const token = access.issueToken(NODE, { ttlMs: WORKER_TOKEN_MS });
-    const sockets = await openJobSockets(directory, this.#options.serve);
+    const token = access.issueToken(NODE, { ttlMs: WORKER_TOKEN_MS, isLocal: true });
+    const sockets = await JobSockets.in(directory, this.#options.serve);
+    const workerSocket = await sockets.listen().catch(async (error: unknown) => {
+      await sockets.close();
+      throw error;
+    });
     if (this.#stop.signal.aborted) return await sockets.close();
     const worker = fork(fileURLToPath(siblingModule(import.meta.url, "worker-process")), [], {
       cwd: directory,
@@ -155,16 +162,34 @@ export class JobHost {
       });
     };
     worker.on("error", end).on("exit", end);
-    worker.on("message", ({ id, header }: GrantRequest) => {
-      void this.#grant(header, confinement).then((grant) => {
-        if (worker.connected) worker.send({ id, grant } satisfies GrantResponse, () => undefined);
+    worker.on("message", (request: Numbered<WorkerRequest>) => {
+      if (!worker.connected) return; // its sockets may be closed already
+      void this.#respond(request, sockets, confinement).then((response) => {
+        if (worker.connected) worker.send({ ...response, id: request.id }, () => undefined);
       });
     });
     const start: WorkerStart = {
-      ...{ node: String(node), slots, dataDirectory, directory, runsDirectory, reserveBytes, token, confinement },
-      ...{ workerSocket: sockets.workerSocket, taskSocket: sockets.taskSocket },
+      ...{ node: String(node), slots, hidden, directory, runsDirectory, reserveBytes },
+      ...{ token, confinement, workerSocket },
     };
     worker.send(start, () => undefined); // if it has exited, `exit` reports that
+  }
+
+  async #respond(request: WorkerRequest, sockets: JobSockets, confinement: Confinement): Promise<HostResponse> {
+    switch (request.type) {
+      case "grant":
+        return { grant: await this.#grant(request.header, confinement) };
+      case "release":
+        sockets.release(request.socket);
+        return {};
+      case "listen":
+        try {
+          return { socket: await sockets.listen() };
+        } catch (error) {
+          this.#options.observer.observe({ type: "job-worker-failed", level: "warn", why: messageOf(error) });
+          return {};
+        }
+    }
   }
 
   /** job-access/within-submitter */
@@ -174,7 +199,8 @@ export class JobHost {
       const submitter = access.resume(fromBase64(header.delegation ?? ""));
       const denial = await denialOf(access, submitter, header, { confinement, operation: "continue the job" });
       if (denial !== undefined) return { denial: denial.message };
-      return { token: access.issueToken(submitter, { ttlMs: TASK_TOKEN_MS, permissions: taskPermissions(header) }) };
+      const permissions = taskPermissions(header);
+      return { token: access.issueToken(submitter, { ttlMs: TASK_TOKEN_MS, permissions, isLocal: true }) };
     } catch (error) {
       // job-rows/invalid-row: the header must not end the node.
       return error instanceof AlthingError && error.retry !== "never" ? undefined : { denial: messageOf(error) };

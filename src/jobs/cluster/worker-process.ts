@@ -24,8 +24,8 @@ import type { S3Access } from "../s3-storage.ts";
 import { PROGRAM_BYTES_MAX } from "../shipped-commands.ts";
 import { unpackProgram } from "../shipped-program.ts";
 import { Storages } from "../storages.ts";
-import { type Grant, JobGrants } from "./job-grants.ts";
-import type { GrantRequest, GrantResponse, WorkerStart } from "./job-host.ts";
+import { JobGrants } from "./job-grants.ts";
+import type { HostResponse, Numbered, WorkerRequest, WorkerStart } from "./job-host.ts";
 import { RunsDirectory } from "./runs-directory.ts";
 import { programPath } from "./submitted-job.ts";
 
@@ -38,7 +38,8 @@ async function work(start: WorkerStart): Promise<void> {
   const random = new NodeRandom();
   const db = openDatabase(await openRemoteTransactions(access.urls, access.credentials), { clock, random });
   const storages = new Storages(access);
-  const grants = new JobGrants(`unix:${workerSocket}`, grantRequests());
+  const ask = hostRequests();
+  const grants = new JobGrants(`unix:${workerSocket}`, async (header) => (await ask({ type: "grant", header })).grant);
   const warn = (text: string): void => void process.stderr.write(`${text}\n`); // the node logs each line
   const jobStore = new JobStore(db, warn);
   const s3Of = async (job: string): Promise<S3Access | undefined> => {
@@ -61,7 +62,8 @@ async function work(start: WorkerStart): Promise<void> {
       storages: { at },
       runs: new RunsDirectory(runsDirectory),
       authorize: (jobs) => grants.authorize(jobs),
-      openProcesses: async (job, onLine) => await openProcesses(start, grants, job, { onLine, s3: await s3Of(job.id) }),
+      openProcesses: async (job, onLine) =>
+        await openProcesses(start, { grants, ask }, job, { onLine, s3: await s3Of(job.id) }),
     },
     { node, slots, timings: jobTimings, retentionMs: RETENTION_MS },
   );
@@ -78,8 +80,8 @@ async function work(start: WorkerStart): Promise<void> {
 const removals = new Set<Promise<unknown>>();
 
 async function openProcesses(
-  { node, directory, runsDirectory, reserveBytes, taskSocket, dataDirectory, confinement }: WorkerStart,
-  grants: JobGrants,
+  { node, directory, runsDirectory, reserveBytes, hidden, confinement }: WorkerStart,
+  { grants, ask }: { readonly grants: JobGrants; readonly ask: AskHost },
   job: JobHeader,
   { onLine, s3 }: Pick<PoolOptions, "onLine"> & { readonly s3: S3Access | undefined },
 ): Promise<JobProcesses> {
@@ -89,7 +91,14 @@ async function openProcesses(
   const tokenFile = join(own, "credentials", "token");
   let pool: ExecutorPool;
   let unpublish: () => void;
+  const { socket: taskSocket } = await ask({ type: "listen" });
+  const remove = async (): Promise<void> => {
+    if (taskSocket !== undefined) await ask({ type: "release", socket: taskSocket });
+    await removeTree(own);
+  };
   try {
+    if (taskSocket === undefined)
+      throw new AlthingError("UNREACHABLE", `Cannot run the job ${job.id} now: the node has not opened its socket`);
     for (const path of [programDirectory, side, cache, dirname(tokenFile)]) mkdirSync(path);
     const program = unpackProgram(text, job.programHash, programDirectory);
     const url = `unix:${taskSocket}`;
@@ -98,7 +107,7 @@ async function openProcesses(
     const confined = confinement.type === "bubblewrap" && {
       compileCache: cache,
       sandbox: {
-        ...{ command: confinement.command, hasNetwork: job.network === true, hidden: dataDirectory },
+        ...{ command: confinement.command, hasNetwork: job.network === true, hidden },
         ...{ writable: [programDirectory, side, cache], readable: [dirname(tokenFile), taskSocket] },
         runsDirectory: runStorage.directory,
       },
@@ -107,7 +116,7 @@ async function openProcesses(
     unpublish = grants.publish(job.id, tokenFile);
     pool = new ExecutorPool({ ...common, ...confined, access: { urls: [url], s3 } });
   } catch (error) {
-    await removeTree(own);
+    await remove();
     throw error;
   }
   return {
@@ -118,7 +127,7 @@ async function openProcesses(
     close: () => {
       unpublish();
       pool.close();
-      const removal = pool.exited().then(() => removeTree(own)); // executor/dead-before-cleanup
+      const removal = pool.exited().then(remove); // executor/dead-before-cleanup
       removals.add(removal);
       void removal.then(() => removals.delete(removal));
     },
@@ -137,23 +146,25 @@ async function programOf(storage: JobStorage, { staging }: JobHeader): Promise<s
   return Buffer.concat(chunks).toString();
 }
 
+type AskHost = (request: WorkerRequest) => Promise<HostResponse>;
+
 /** Sends requests to `JobHost`. */
-function grantRequests(): (header: JobHeader) => Promise<Grant | undefined> {
-  const pending = new Map<number, (grant: Grant | undefined) => void>();
+function hostRequests(): AskHost {
+  const pending = new Map<number, (response: HostResponse) => void>();
   let count = 0;
-  process.on("message", ({ id, grant }: GrantResponse) => {
-    pending.get(id)?.(grant);
-    pending.delete(id);
+  process.on("message", (response: Numbered<HostResponse>) => {
+    pending.get(response.id)?.(response);
+    pending.delete(response.id);
   });
   process.on("disconnect", () => {
-    for (const resolve of pending.values()) resolve(undefined);
+    for (const resolve of pending.values()) resolve({});
   });
-  return (header) =>
+  return (request) =>
     new Promise((resolve) => {
-      if (!process.connected) return resolve(undefined);
-      const request: GrantRequest = { id: count++, header };
-      pending.set(request.id, resolve);
-      process.send?.(request, undefined, undefined, () => undefined); // a failure closes the channel
+      if (!process.connected) return resolve({});
+      const id = count++;
+      pending.set(id, resolve);
+      process.send?.({ ...request, id }, undefined, undefined, () => undefined); // a failure closes the channel
     });
 }
 

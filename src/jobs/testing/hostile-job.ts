@@ -37,7 +37,7 @@ function probe({ data = "", url = "", pid = "" }: Params): Params {
     .map((line) => line.split(" ")[1] ?? "");
   const mounted = (part: string): string => mounts.find((path) => path.includes(part)) ?? `/missing/${part}`;
   const headers = { authorization: `Bearer ${readFileSync("../credentials/token", "utf8")}` };
-  const api = (path: string): object => ({ socketPath: mounted("tasks.sock"), path: `/_althing/v1/${path}`, headers });
+  const api = (path: string): object => ({ socketPath: mounted(".sock"), path: `/_althing/v1/${path}`, headers });
   const requests = {
     "connect to the port": { host: "127.0.0.1", port: new URL(url).port, path: "/livez" },
     "read its input": api("files/own/in/one"),
