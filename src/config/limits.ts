@@ -136,6 +136,8 @@ export interface Timings {
   readonly sqlStepMs: number;
   /** The shortest time between two automatic runs of ANALYZE on a table. 0: this node starts none. */
   readonly sqlAnalyzeMs: number;
+  /** The age up to which a job, or a client that is not an administrator, can hold a snapshot of rows. */
+  readonly snapshotHoldMs: number;
 }
 
 export const defaultTimings: Timings = {
@@ -149,4 +151,5 @@ export const defaultTimings: Timings = {
   unreadMs: 5_000,
   sqlStepMs: 0,
   sqlAnalyzeMs: 60_000,
+  snapshotHoldMs: 86_400_000,
 };

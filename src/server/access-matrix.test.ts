@@ -139,7 +139,7 @@ const rows: Readonly<Record<string, Row>> = {
     "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
     "console/jobs/{}": ["reader", undefined, "console/jobs/job"],
     "console/keys": ["reader", undefined, "console/keys?prefix=a/"],
-    ...each("administrator", "users users/{} roles roles/{} console/leases audit audit/verify"),
+    ...each("administrator", "users users/{} roles roles/{} console/leases snapshots audit audit/verify"),
   }),
   ...under(`POST ${API_PREFIX}`, {
     ...each("anonymous", "login join"),
@@ -149,7 +149,7 @@ const rows: Readonly<Record<string, Row>> = {
     ...under("transactions/", each("tenant", "begin {}/run {}/commit {}/rollback")), // see `access-limits.test.ts`
     ...under("tablets/{}/", each("administrator", "split merge move unpin")),
     ...each("administrator", "nodes/{}/drain nodes/{}/place transactions/{}/resolve console/dev"),
-    ...each("administrator", "access-keys/{}/remove auth/enable auth/disable roles/{}/remove"),
+    ...each("administrator", "access-keys/{}/remove auth/enable auth/disable roles/{}/remove tokens/rotate-key"),
     ...each(["administrator", { name: "created" }], "users roles"),
     ...under("users/{}/", each("administrator", "remove access-keys tokens tokens/{}/remove")),
     "users/{}/password": ["administrator", { password: "new" }],
@@ -427,7 +427,10 @@ describe("is denied, changes nothing and discloses nothing", () => {
 });
 
 describe("is allowed, and discloses nothing to another tenant", () => {
-  test.each(cases)("$title", async ({ allowed, call: send }) => {
+  // A rotation invalidates the tokens of all principals, so it comes last.
+  const isRotation = ({ title }: Case): number => Number(title.endsWith("tokens/rotate-key"));
+  const ordered = cases.toSorted((a, b) => isRotation(a) - isRotation(b));
+  test.each(ordered)("$title", async ({ allowed, call: send }) => {
     const denied: Name[] = [];
     for (const who of allowed) {
       const { isAllowed, text } = await send(who);

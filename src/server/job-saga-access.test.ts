@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { fromUtf8 } from "../base/bytes.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { connect } from "../client.ts";
+import { defaultTimings } from "../config/limits.ts";
 import { internalDatabase } from "../database/database.ts";
 import type { Key } from "../database/database-key.ts";
 import { textValues } from "../database/value-codec.ts";
@@ -120,6 +121,21 @@ describe("jobs", () => {
     expect((await node.fetch(later, `runs/1/${id}?ranges=a/b/0/1`)).status).toBe(403);
   });
 
+  test("job-access/bounded-uploads a burst stays within the limit, and a policy's Deny applies", async () => {
+    const account = await node.addUser("uploader", "all bucket:ccc");
+    const begin = async (id: string, directory = "ccc") =>
+      (await node.post(account, "job-uploads", { id, staging: `${directory}/.althing-job-${id}` })).status;
+    await node.administer("files/create-bucket", { bucket: "ccc" });
+    const deny = { Effect: "Deny", Principal: "*", Action: "s3:DeleteObject", Resource: "arn:aws:s3:::ccc/kept/*" };
+    const policy = JSON.stringify({ Version: "2012-10-17", Statement: [deny] });
+    await node.server.node.files?.objects.changeBucket("ccc", (settings) => ({ ...settings, documents: { policy } }));
+    expect([await begin("u", "ccc/kept"), await begin("u")]).toEqual([403, 200]);
+    const statuses = await Promise.all(Array.from({ length: 110 }, (_, i) => begin(`u${i}`)));
+    expect(statuses.filter((status) => status === 200).length).toBeLessThan(100);
+    for (const [i, status] of statuses.entries()) if (status !== 200) await begin(`u${i}`);
+    expect([await begin("more"), await begin("u")], "a renewal is no new upload").toEqual([429, 200]);
+  });
+
   test("a token for thousands of inputs is short, and covers only their common prefix", () => {
     const paths = Array.from({ length: 3_000 }, (_, i) => `aaa/logs/${i}-é.gz`);
     const permissions = taskPermissions(headerOf(reading("cluster", ...paths)));
@@ -204,6 +220,25 @@ describe("rows as input", () => {
     for (const [name, body] of calls)
       expect([await statusOf(carl, name, body), await statusOf(anna, name, body)]).toEqual([403, 200]);
   });
+
+  test("held-snapshot/bounded-age only an administrator holds an old snapshot, and an operator sees all holds", async () => {
+    const short = await SecuredNode.open({}, undefined, { ...defaultTimings, snapshotHoldMs: 1 });
+    onTestFinished(() => short.close());
+    const reader = await short.addUser("reader", 'read keyspace:["a"]*');
+    const statusOf = async (account: Account, name: string, body: object) =>
+      (await short.post(account, `snapshots/${name}`, body)).status;
+    const old = { id: "old", input: '["a"]', at: 1 };
+    expect([await statusOf(reader, "hold", old), await statusOf(short.root, "hold", old)]).toEqual([403, 200]);
+    expect(await statusOf(reader, "hold", { id: "aging", input: '["a"]' })).toBe(200);
+    await expect.poll(() => statusOf(reader, "heartbeat", { id: "aging", beat: 1 })).toBe(403);
+    expect(await statusOf(short.root, "heartbeat", { id: "old", beat: 1 })).toBe(200);
+    expect(await (await short.fetch(short.root, "snapshots")).json()).toMatchObject({
+      holds: [
+        { id: "old", user: "(node)", at: 1 },
+        { id: "aging", user: "reader" },
+      ],
+    });
+  });
 });
 
 describe("sagas", () => {
@@ -222,13 +257,16 @@ describe("sagas", () => {
       queues: { refunds: { concurrency: 1 } },
     });
     const hidden = await worker.start(audit, undefined, { id: "hidden" });
-    const clerk = await engineOf(await node.addUser("clerk", "start,read saga:shop/refund"), { namespace });
+    const grants = ["start,read saga:shop/refund", "submit queue:shop/refunds"];
+    const clerk = await engineOf(await node.addUser("clerk", ...grants), { namespace });
     const boss = await engineOf(await node.addUser("boss", "signal,read saga:shop/refund"), { namespace });
     const run = await clerk.start(refund, 5, { id: "é", queue: "refunds" });
     await expect(clerk.start(audit, undefined)).rejects.toMatchObject(DENIED);
+    await expect(clerk.start(refund, 1, { queue: "mails" }), "saga-access/by-queue").rejects.toMatchObject(DENIED);
     await expect(boss.start(refund, 1)).rejects.toMatchObject(DENIED);
     await expect(run.approve("check")).rejects.toMatchObject(DENIED);
-    await expect(boss.run(hidden.id).cancel()).rejects.toMatchObject(DENIED);
+    const unnamed = { ...DENIED, message: expect.not.stringContaining("audit") as string };
+    await expect(boss.run(hidden.id).cancel()).rejects.toMatchObject(unnamed);
     await expect(boss.run(hidden.id).status()).rejects.toMatchObject({ code: "NOT_FOUND" });
     expect([await boss.run(hidden.id).entries(), await boss.list()]).toMatchObject([
       [],

@@ -69,9 +69,10 @@ export interface ProtocolServerOptions {
   readonly mapStatus?: StatusMapper;
   /**
    * For tests of slow clients. Defaults: 10 s for the first bytes, 10 s for HTTP headers, 30 s for the body of a
-   * request. `unreadMs` is that of the node's `Timings`.
+   * request. `unreadMs` and `snapshotHoldMs` are those of the node's `Timings`.
    */
   readonly timings?: {
+    readonly snapshotHoldMs?: number;
     readonly detectionMs?: number;
     readonly headersMs?: number;
     readonly requestArrivalMs?: number;

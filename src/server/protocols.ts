@@ -1,4 +1,5 @@
 /** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
+import { defaultTimings } from "../config/limits.ts";
 import type { Store } from "../coordination/store/store.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.ts";
@@ -132,11 +133,13 @@ export function keyspaceApi(
   const db = openDatabase(service, ports);
   const jobs = jobAccess(port, db);
   const sagas = new SagaAccess(db, access);
+  const ageMsMax = port.timings?.snapshotHoldMs ?? defaultTimings.snapshotHoldMs;
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
     extraRoutes: [
-      ...[...jobRoutes(jobs), ...jobPageRoutes(jobs), ...snapshotRoutes({ keyspace, db, access, tables })],
+      ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
+      ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
       ...consoleRoutes({ store, sql, access, guard: files?.guard, dev: port.report?.dev }),

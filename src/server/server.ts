@@ -21,6 +21,7 @@ import { openMemoryPorts, openNodePorts } from "../host/node-ports.ts";
 import { nodeTimeZones } from "../host/node-time-zones.ts";
 import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
+import { rateLimited } from "../host/observers/rate-limited.ts";
 import { ChildSchemaMirror } from "../host/schema-mirror.ts";
 import { siblingModule } from "../host/sibling-module.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
@@ -171,7 +172,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   await using scope = new Scope();
   const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
   const events = new RecentEvents(options.node.id);
-  const observer = fanOut(options.observer, metrics, events);
+  const observer = fanOut(rateLimited(options.observer), metrics, events);
   const { cluster, id: nodeId, peerListen, limits } = options.node;
   const certificates = openCertificates({ cluster, nodeId }, { ...options, peerListen }, observer);
   const { ports: opened, engines } = await openStorage(options.dir, { observer, certificates }, scanThreadsOf(limits));
@@ -180,6 +181,10 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
   const ports = { ...opened, network: options.dev?.around(network) ?? network };
   const node = scope.own(await AlthingNode.open(ports, engines, options.node));
+  certificates.onReload = (reason) => {
+    const event = { category: "admin", action: "certificates.reload", user: undefined, address: undefined } as const;
+    node.audit.record({ ...event, outcome: reason === undefined ? "success" : "failure", details: { reason } });
+  };
   scope.defer(metrics.onCollect(() => sample(metrics, node)));
   const files = node.files === undefined ? undefined : new StoredFiles(node.files.objects, nodeKernels);
   const traffic = new Traffic();
@@ -217,7 +222,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         servesSql: data !== undefined,
         loadsOnDemand: options.loadsOnDemand === true || options.dir === undefined,
         limits: options.node.limits,
-        timings: { unreadMs: options.node.timings.unreadMs },
+        timings: { unreadMs: options.node.timings.unreadMs, snapshotHoldMs: options.node.timings.snapshotHoldMs },
         jobSlots: options.jobSlots,
         jobConfinement: options.jobConfinement,
         tasks: node.tasks,

@@ -49,6 +49,8 @@ test("changed files are used once they fit together (certificates/reload-on-use,
   const events: ObservedEvent[] = [];
   const observer = { observe: (event: ObservedEvent) => void events.push(event) };
   const certificates = new NodeCertificates(node, { certsDir: directories.write("live", valid), checkMs: 0, observer });
+  const reloads: unknown[] = [];
+  certificates.onReload = (error) => void reloads.push(error);
   const first = certificates.peerAcceptor();
   expect(certificates.peerAcceptor()).toBe(first);
   const next = ours.node(1);
@@ -60,6 +62,7 @@ test("changed files are used once they fit together (certificates/reload-on-use,
   expect(certificates.peerAcceptor()).not.toBe(first);
   expect(certificates.report().reloadError).toBeUndefined();
   expect(events.map(({ type }) => type)).toEqual(["certificates-not-reloaded", "certificates-reloaded"]);
+  expect(reloads).toEqual([expect.stringContaining("does not match"), undefined]);
 });
 
 test("the public port can have a certificate from another CA", () => {

@@ -100,6 +100,8 @@ const SETTINGS: SecureContextOptions = {
 const APPLICATION_PROTOCOLS = ["postgresql", "http/1.1", "http/1.0", "h2"];
 
 export class NodeCertificates {
+  /** Called when changed files are in use, or with the reason why they are not. A lasting failure is reported once. */
+  onReload: ((error: string | undefined) => void) | undefined;
   readonly #node: NodeIdentity;
   readonly #options: NodeCertificatesOptions;
   #loaded: Loaded | undefined;
@@ -159,12 +161,15 @@ export class NodeCertificates {
       this.#loaded = load(this.#node, this.#options);
       this.#reloadError = undefined;
       observer.observe({ type: "certificates-reloaded", level: "info" });
+      this.onReload?.(undefined);
       return this.#loaded;
     } catch (error) {
       // certificates/keep-last-good
       if (!(error instanceof AlthingError)) throw error;
-      if (this.#reloadError === undefined)
+      if (this.#reloadError === undefined) {
         observer.observe({ type: "certificates-not-reloaded", level: "warn", why: error.message });
+        this.onReload?.(error.message);
+      }
       this.#reloadError = error.message;
       return loaded;
     }

@@ -33,6 +33,7 @@ interface Upload {
   readonly staging: string;
   readonly createdMs: number;
   readonly isAbandoned: boolean;
+  readonly user?: string;
 }
 
 export interface TaskView {
@@ -60,9 +61,20 @@ export class JobStore {
   }
 
   /** job-submit/abandoned-upload. Call before writing anything to the staging folder. */
-  async beginUpload({ id, staging, createdMs }: Pick<JobHeader, "id" | "staging" | "createdMs">): Promise<void> {
-    const upload: Upload = { staging, createdMs, isAbandoned: false };
+  async beginUpload(
+    { id, staging, createdMs }: Pick<JobHeader, "id" | "staging" | "createdMs">,
+    user = "",
+  ): Promise<void> {
+    const upload: Upload = { staging, createdMs, isAbandoned: false, user };
     await retryIdempotent(() => this.#db.put(key("upload", id), pack(upload)));
+  }
+
+  /** The ids of the uploads that this user has begun. */
+  async uploadsOf(user: string): Promise<readonly string[]> {
+    const ids: string[] = [];
+    for await (const [row, value] of this.#db.scan({ prefix: key("upload") }))
+      if (validRow<Upload>("upload", value)?.user === user) ids.push(row.at(-1) as string); // see `isValidKey`
+    return ids;
   }
 
   /** Undefined: there is no such upload. */

@@ -169,7 +169,7 @@ const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
   ]),
   progress: v.strictTuple([count, progress]),
   report: v.object({ name: text, node: text, message }),
-  upload: v.object({ staging: text, createdMs: number, isAbandoned: flag }),
+  upload: v.object({ staging: text, createdMs: number, isAbandoned: flag, user: v.optional(text) }),
   worker: v.object({ node: text, slots: v.pipe(count, v.maxValue(SLOTS_MAX)) }),
 };
 

@@ -5,6 +5,8 @@
  * job-access/recorded-submitter. The node, and not the client, supplies the submitter that a job runs as.
  * job-access/by-queue. Reading and canceling a job need that permission on its queue. A user who may submit to the
  *     queue can read and cancel their own jobs.
+ * job-access/bounded-uploads. A user has a limited number of uploads, and only in directories that this user may
+ *     delete, also under the bucket's policy. An upload needs no queue, because local jobs have one too.
  */
 import type { Authorizer } from "../../access/authorizer.ts";
 import { CLUSTER, type Principal } from "../../access/principal.ts";
@@ -15,14 +17,18 @@ import { type JobHeader, type JobView, outputOf, queueOf } from "../../mapreduce
 import { type JobStore, unknownJob } from "../../mapreduce/cluster/job-store.ts";
 import { isStagingOf } from "../../mapreduce/cluster/row-schemas.ts";
 import { denialOf, missingOf, needsNetwork, stagingPermission, taskPermissions } from "./job-permissions.ts";
+import { UserQuota } from "./user-quota.ts";
 
 export interface JobAccessOptions {
   readonly store: JobStore;
   readonly access: Authorizer;
   /** Absent if this node runs no jobs. */
   readonly confinement?: (() => Promise<Confinement>) | undefined;
+  /** The uploads of one user. */
+  readonly uploadsMax?: number;
 }
 
+const UPLOADS_MAX = 100;
 /** The headers of a request have at most 16 KiB. */
 const TOKEN_CHARS_MAX = 12_000;
 const SUBMIT = "submit the job";
@@ -32,19 +38,31 @@ export class JobAccess {
   readonly store: JobStore;
   readonly #access: Authorizer;
   readonly #confinement: JobAccessOptions["confinement"];
+  readonly #uploads: UserQuota;
 
-  constructor({ store, access, confinement }: JobAccessOptions) {
+  constructor({ store, access, confinement, uploadsMax = UPLOADS_MAX }: JobAccessOptions) {
+    this.#uploads = new UserQuota(uploadsMax);
     this.store = store;
     this.#access = access;
     this.#confinement = confinement;
   }
 
-  /** The nodes remove the directory of an abandoned upload, so the principal must be allowed to do that too. */
-  async beginUpload(principal: Principal, { id, staging }: Pick<JobHeader, "id" | "staging">): Promise<void> {
+  /** job-access/bounded-uploads. The nodes remove the directory. `checkPolicy` throws if the principal must not. */
+  async beginUpload(
+    principal: Principal,
+    { id, staging }: Pick<JobHeader, "id" | "staging">,
+    checkPolicy: () => Promise<void>,
+  ): Promise<void> {
     checkStaging(id, staging);
     await this.#requireStaging(principal, staging);
     await this.requireUpload(principal, id);
-    await this.store.beginUpload({ id, staging, createdMs: Date.now() });
+    await checkPolicy();
+    const { user } = principal;
+    const stored = async () => (await this.store.uploadsOf(user)).filter((other) => other !== id).length;
+    const next = "those of interrupted jobs are removed after an hour, when the nodes run a job";
+    await this.#uploads.within({ user, stored, operation: "begin the upload", next }, () =>
+      this.store.beginUpload({ id, staging, createdMs: Date.now() }, user),
+    );
   }
 
   /** Succeeds if there is no such upload. */

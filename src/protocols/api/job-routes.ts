@@ -3,10 +3,11 @@
  * Leaves  permissions to `job-access.ts`.
  */
 import * as v from "valibot";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type JobHeader, unpack } from "../../mapreduce/cluster/job-rows.ts";
 import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";
 import { fields, integerText, none, parseRequest, text } from "./fields.ts";
+import type { FileGuard } from "./file-guard.ts";
 import type { JobAccess } from "./job-access.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
 
@@ -24,7 +25,7 @@ const listFields = fields({
   limit: v.exactOptional(v.pipe(integerText(1), v.maxValue(JOBS_MAX, `must be at most ${JOBS_MAX}`))),
 });
 
-export function jobRoutes(jobs: JobAccess): readonly ApiRoute[] {
+export function jobRoutes(jobs: JobAccess, guard: FileGuard | undefined): readonly ApiRoute[] {
   const { store } = jobs;
   const byId = (
     method: ApiRoute["method"],
@@ -42,8 +43,16 @@ export function jobRoutes(jobs: JobAccess): readonly ApiRoute[] {
       method: "POST",
       path: "job-uploads",
       rule: "handler",
-      handle: async ({ principal, input }) => {
-        await jobs.beginUpload(principal, parseRequest(uploadFields, input, "begin the upload"));
+      handle: async ({ principal, input, request }) => {
+        const upload = parseRequest(uploadFields, input, "begin the upload");
+        const checkPolicy = async (): Promise<void> => {
+          try {
+            await guard?.check(request, principal, [["s3:DeleteObject", `${upload.staging}/`, { isPrefix: true }]]);
+          } catch (error) {
+            if (!hasCode(error, "NOT_FOUND")) throw error; // a missing bucket has no policy
+          }
+        };
+        await jobs.beginUpload(principal, upload, checkPolicy);
         return {};
       },
     },

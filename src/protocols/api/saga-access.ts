@@ -6,6 +6,8 @@
  *
  * saga-access/by-name. Starting, signaling and reading need the permission on the run's saga. A run that the principal
  *     may not read is absent from all results.
+ * saga-access/by-queue. The sagas of a namespace share its queues. So starting a run in a queue needs `start` on the
+ *     whole namespace, or `submit` on the queue `NAMESPACE/QUEUE`.
  * saga-access/recorded-user. The node, and not the client, supplies the user who has started a run or sent a message.
  * saga-access/own-namespace. A client writes journal rows only with `work` on their namespace.
  */
@@ -88,6 +90,7 @@ export class PermittedRuns implements RunStore {
     const { id, saga, seed, queue } = header;
     await this.#require("start", saga, `start the saga ${saga}`);
     if (queue !== undefined) {
+      await this.#requireQueue(queue);
       // As `Queues.enter`. The queued run of another saga must not be added to a second queue.
       const [known] = await this.#journal.views([id], true);
       if (known !== undefined) return known.seed === seed;
@@ -173,7 +176,22 @@ export class PermittedRuns implements RunStore {
   async #requireSignal(run: string): Promise<void> {
     const [view] = await this.#journal.views([run], true);
     if (view === undefined) throw unknownRunError(run);
-    await this.#require("signal", view.saga, `change the run ${run}`);
+    const { access, principal } = this.#options;
+    const operation = `change the run ${run}`;
+    await access.whenCurrent(principal, this.#allows("signal", view.saga));
+    if (this.#allows("signal", view.saga)) return;
+    if (this.#isReadable(view)) throw this.#denial("signal", view.saga, operation);
+    throw access.denial(principal, operation, "the caller lacks the permission signal on its saga"); // without its name
+  }
+
+  /** saga-access/by-queue */
+  async #requireQueue(name: string): Promise<void> {
+    const { access, principal, namespace } = this.#options;
+    const queue = { type: "queue", name: `${namespace}/${name}` } as const;
+    if (allowsNamespace(access, principal, "start", namespace)) return;
+    await access.whenCurrent(principal, access.allow(principal, "submit", queue));
+    if (!allowsNamespace(access, principal, "start", namespace))
+      access.require(principal, "submit", queue, `start a run in the queue ${name}`);
   }
 
   async #require(action: SagaAction, saga: string, operation: string): Promise<void> {

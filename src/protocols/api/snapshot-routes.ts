@@ -3,22 +3,25 @@
  *
  * held-snapshot/owned. A hold delays garbage collection in the whole cluster. So it needs the permission to read the
  *     input that it is for, it records its user, and only that user or an administrator can renew or end it.
+ * held-snapshot/bounded-age. Only an administrator can create or renew a hold on a snapshot that is older than
+ *     `timings.snapshotHoldMs`. So other users delay garbage collection by at most that, plus the TTL of a hold.
  */
 import * as v from "valibot";
 import type { Authorizer } from "../../access/authorizer.ts";
 import { isWholeUser, type Principal } from "../../access/principal.ts";
 import { toBase64 } from "../../base/base64.ts";
-import { AlthingError } from "../../base/errors.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import type { Database } from "../../database/database.ts";
 import { holdRows, newSnapshot } from "../../database/held-snapshot.ts";
 import { partsIn, SQL_ROWS } from "../../database/reserved-rows.ts";
 import { containsRange, intersectRanges } from "../../keyspace/key-range.ts";
+import { OPERATE } from "../http/http-access.ts";
 import type { KeyspaceSource } from "./api.ts";
-import { boundary, fields, integer, parseRequest, text } from "./fields.ts";
+import { boundary, fields, integer, none, parseRequest, text } from "./fields.ts";
 import { rowInput } from "./job-permissions.ts";
 import type { ApiRoute } from "./route.ts";
 import type { TableAccess } from "./table-access.ts";
+import { UserQuota } from "./user-quota.ts";
 
 export interface SnapshotSource {
   readonly keyspace: KeyspaceSource;
@@ -27,6 +30,8 @@ export interface SnapshotSource {
   readonly tables: TableAccess;
   /** The holds of one user. Garbage collection reads all holds before each round. */
   readonly holdsMax?: number;
+  /** `Timings.snapshotHoldMs`. */
+  readonly ageMsMax: number;
 }
 
 const HOLDS_MAX = 200;
@@ -43,6 +48,7 @@ export function snapshotRoutes({
   access,
   tables,
   holdsMax = HOLDS_MAX,
+  ageMsMax,
 }: SnapshotSource): readonly ApiRoute[] {
   const rows = holdRows(db);
   /** held-snapshot/owned. Returns the timestamp, or undefined if there is no such hold. */
@@ -53,10 +59,29 @@ export function snapshotRoutes({
     if (isWholeUser(principal, data.user) || data.scope === access.sessionOwnerOf(principal)) return data.at;
     throw access.denial(principal, "use the held snapshot", "it belongs to another user, or to another token");
   };
+  const quota = new UserQuota(holdsMax);
+  /** Timestamps approximate microseconds. */
+  const ageMsOf = (at: number, now: number): number => Math.floor((now - at) / 1_000);
+  /** held-snapshot/bounded-age */
+  const requireRecent = async (principal: Principal, at: number, operation: string): Promise<void> => {
+    if (access.isAdministrator(principal) || ageMsOf(at, await newSnapshot(keyspace.service)) <= ageMsMax) return;
+    throw access.denial(principal, operation, `it is older than timings.snapshotHoldMs (${ageMsMax} ms)`);
+  };
   const route = (name: string, handle: ApiRoute["handle"]): ApiRoute => ({
     ...{ method: "POST", path: `snapshots/${name}`, rule: "handler", handle },
   });
   return [
+    {
+      method: "GET",
+      path: "snapshots",
+      rule: OPERATE,
+      handle: async ({ input }) => {
+        parseRequest(none, input, "list the held snapshots");
+        const [{ sessions }, now] = [await rows.scan(), await newSnapshot(keyspace.service)];
+        const holds = sessions.map(({ id: hold, data: { at, user = null } }) => ({ id: hold, user, at }));
+        return { holds: holds.map((one) => ({ ...one, ageMs: ageMsOf(one.at, now) })).sort((a, b) => a.at - b.at) };
+      },
+    },
     route("hold", async ({ principal, input: request }) => {
       const operation = "hold a snapshot";
       const { id: hold, input, at: given } = parseRequest(holdFields, request, operation);
@@ -66,12 +91,13 @@ export function snapshotRoutes({
       const known = await requireOwn(principal, hold);
       if (known !== undefined) return { at: known }; // a retry
       const { user } = principal;
-      if ((await rows.scan()).sessions.filter(({ data }) => data.user === user).length >= holdsMax) {
-        const reason = `${user} already has ${holdsMax} of them; retry when other jobs have ended`;
-        throw new AlthingError("GROUP_OVERLOADED", `Cannot ${operation}: ${reason}`);
-      }
-      const at = given === undefined ? await newSnapshot(keyspace.service) : timestamp(given);
-      await rows.create(hold, { at, user, scope: access.sessionOwnerOf(principal) });
+      if (given !== undefined) await requireRecent(principal, given, operation);
+      const stored = async () => (await rows.scan()).sessions.filter(({ data }) => data.user === user).length;
+      const at = await quota.within({ user, stored, operation, next: "retry when other jobs have ended" }, async () => {
+        const snapshot = given === undefined ? await newSnapshot(keyspace.service) : timestamp(given);
+        await rows.create(hold, { at: snapshot, user, scope: access.sessionOwnerOf(principal) });
+        return snapshot;
+      });
       access.record(principal, {
         category: "admin",
         action: "snapshot.hold",
@@ -83,7 +109,8 @@ export function snapshotRoutes({
     }),
     route("heartbeat", async ({ principal, input }) => {
       const { id: hold, beat } = parseRequest(heartbeatFields, input, "renew the held snapshot");
-      await requireOwn(principal, hold);
+      const at = await requireOwn(principal, hold);
+      if (at !== undefined) await requireRecent(principal, at, "renew the held snapshot");
       await rows.heartbeat(hold, beat);
       return {};
     }),
