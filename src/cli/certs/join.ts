@@ -36,8 +36,8 @@ const tokenSchema = v.object({
   cluster: v.string(),
   node: v.number(),
   endpoints: v.pipe(v.array(v.pipe(v.string(), v.url())), v.nonEmpty()),
-  /** SHA-256 of the CA's certificate. */
-  ca: v.string(),
+  /** SHA-256 of each trusted CA's certificate. During a rotation, nodes may have a certificate from either. */
+  ca: v.array(v.string()),
   secret: v.string(),
 });
 type JoinToken = v.InferOutput<typeof tokenSchema>;
@@ -78,7 +78,7 @@ export async function createJoinToken(
   const response = v.object({ expiresAtMs: v.number() });
   const { expiresAtMs } = await client.post("join-tokens", { claim, node, content, ttlMs }, response);
   const endpoints = client.endpoints.map((url) => url.replace(/^http:/, "https:"));
-  const token: JoinToken = { cluster, node, endpoints, ca: hashOf(directory.authority().certificate), secret };
+  const token: JoinToken = { cluster, node, endpoints, ca: directory.trusted().map(hashOf), secret };
   return { token: PREFIX + Buffer.from(JSON.stringify(token)).toString("base64url"), expiresAtMs };
 }
 
@@ -119,14 +119,14 @@ function parseToken(text: string): JoinToken {
   throw new CliFailure("usage", "Cannot use the join token: it is malformed", { next });
 }
 
-/** Returns the certificate that has the token's hash, in PEM. */
-async function pinnedAuthority({ endpoints, ca: hash }: JoinToken, signal: AbortSignal): Promise<string> {
+/** Returns the certificates that have one of the token's hashes, in PEM. */
+async function pinnedAuthority({ endpoints, ca: hashes }: JoinToken, signal: AbortSignal): Promise<string> {
   const failures: string[] = [];
   for (const endpoint of endpoints) {
     try {
       const offered = parseCertificates("CA", `of ${endpoint}`, await unverifiedAuthorities(endpoint, signal));
-      const pinned = offered.find((certificate) => hashOf(certificate) === hash); // join/pinned-ca
-      if (pinned !== undefined) return pinned.toString();
+      const pinned = offered.filter((certificate) => hashes.includes(hashOf(certificate))); // join/pinned-ca
+      if (pinned.length > 0) return pemOf(pinned);
       failures.push(`${endpoint}: its CA is not the one in the token`);
     } catch (error) {
       failures.push(`${endpoint}: ${reasonOf(error)}`);

@@ -133,6 +133,11 @@ describe("joinCommand()", () => {
     expect(joinCommand({ ...remote, security: "certificate" })).toMatch(/:7401 --certs-dir CERTS$/);
     expect(joinCommand({ ...remote, security: "token" })).toMatch(/:7401$/);
   });
+
+  test("a member of a local cluster gets its token, and offers TLS", () => {
+    const command = joinCommand({ ...member, devTokenFile: "/a b/admin.token" });
+    expect(command).toMatch(/:7431 --local-tls --admin-token-file '\/a b\/admin\.token'$/);
+  });
 });
 
 describe("failureReason()", () => {

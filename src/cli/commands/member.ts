@@ -75,7 +75,10 @@ export async function add(context: CommandContext, name: string, options: Member
   const named = options.cluster ?? directory?.cluster ?? context.env["ALTHING_CLUSTER"];
   const known = await clusterName(response.header?.clusterId, named);
   const { consensus } = await client.unary(maintenance.status, {}, { signal: context.signal });
+  const { profile } = resolveEndpoints(options, context.env, process.cwd());
+  const isDev = profile?.isDev === true && profile.endpoints.includes(client.endpoint.replace(/^https:/, "http:"));
   const start = joinCommand({
+    devTokenFile: isDev ? profile.tokenFile : undefined,
     id,
     name,
     peer,
@@ -151,6 +154,8 @@ export function joinCommand(member: {
   /** Absent or empty: the default. Other servers report none. */
   readonly consensus?: string;
   readonly acceptor?: boolean;
+  /** The member joins a cluster of `althing dev`, whose clients send this token to every node, over TLS. */
+  readonly devTokenFile?: string | undefined;
   /** How it gets a certificate. `none`: the cluster serves clients without TLS. */
   readonly security: "token" | "certificate" | "none";
 }): string {
@@ -170,6 +175,7 @@ export function joinCommand(member: {
     `--dir ${shellWord(member.dir)}`,
     `--listen ${shellWord(listen)}`,
     `--peer-listen ${shellWord(peer)}`,
+    ...(member.devTokenFile === undefined ? [] : [`--local-tls --admin-token-file ${shellWord(member.devTokenFile)}`]),
     ...(member.security === "token" || isLoopback(host) ? [] : ["--certs-dir CERTS"]),
     ...(member.security !== "none" || isLoopback(host) ? [] : ["--insecure"]),
   ].join(" ");

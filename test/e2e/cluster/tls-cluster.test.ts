@@ -1,7 +1,11 @@
 /** A cluster from `althing init`, as `docs/guide/security.md` sets it up. The tests build on each other. */
+
 import { execFile, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { get } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import tls from "node:tls";
@@ -219,14 +223,15 @@ test("rotating the CA and all certificates under load fails no request", async (
   expect(listed?.["certificates"]).toMatchObject(["ca", "node", "node", "node", "user"].map((type) => ({ type })));
 });
 
-test("a node joins with a token that pins the CA and works once", async () => {
+test("a node joins with a token that pins the CA and works once, also during a rotation of the CA", async () => {
+  await succeeds("cert", "rotate-ca"); // the members still have certificates of the old one
   const { stderr } = await succeeds("member", "add", "fourth", "--peer", `127.0.0.14:${port + 1}`);
   const [, token = "", command = ""] = /^Start it now: ALTHING_JOIN_TOKEN=(\S+) .*? (node .*)$/m.exec(stderr) ?? [];
   const args = command.split(" ");
   const rejection = async (given: string): Promise<string> =>
     (await runCli([...args, "--dir", "thief"], { cwd, env: { ALTHING_JOIN_TOKEN: given } })).stderr;
   const [prefix, payload = ""] = token.split(".");
-  const repinned = { ...(JSON.parse(Buffer.from(payload, "base64url").toString()) as object), ca: "another" };
+  const repinned = { ...(JSON.parse(Buffer.from(payload, "base64url").toString()) as object), ca: ["another"] };
   expect(await rejection(`${prefix}.${Buffer.from(JSON.stringify(repinned)).toString("base64url")}`)).toContain(
     "its CA is not the one in the token",
   );
@@ -252,4 +257,33 @@ test("status reports certificate files that a node cannot use, and the node cont
     .poll(async () => (await althing("status")).stderr, { interval: 200 })
     .toMatch(/node-1 keeps its previous certificates: .*does not match/);
   await succeeds("kv", "get", "greeting", "--endpoints", `${hosts[0]}:${port}`);
+});
+
+test("a rotation of the token key ends a token on all nodes, and the audit log has it, reloads and rejected peers", async () => {
+  const token = async (): Promise<string> =>
+    String(jsonLines((await succeeds("token", "create", "admin", "--json")).stdout)[0]?.["token"]);
+  const statuses = (bearer: string): Promise<readonly unknown[]> =>
+    Promise.all(
+      hosts.map(async (host) => {
+        const headers = { authorization: `Bearer ${bearer}` };
+        const request = get({ host, port, path: "/_althing/v1/whoami", ca: text("ca.crt"), headers, agent: false });
+        const [response] = (await once(request, "response")) as [IncomingMessage];
+        return response.resume().statusCode;
+      }),
+    );
+  const old = await token();
+  expect(await statuses(old)).toEqual([200, 200, 200]);
+  await succeeds("token", "rotate-key");
+  expect(await statuses(await token())).toEqual([200, 200, 200]);
+  expect(await statuses(old)).toEqual([401, 401, 401]);
+  const stranger = { host: hosts[2], port: port + 1, rejectUnauthorized: false, ...new TestAuthority().node(2) };
+  await new Promise((resolve) => tls.connect(stranger).on("error", resolve).on("close", resolve).resume());
+  const records = jsonLines((await succeeds("audit", "list", "--limit", "1000", "--json")).stdout);
+  for (const record of [
+    { action: "token-key.rotate", user: "admin", chain: "changes" },
+    { action: "certificates.reload", outcome: "success", node: 3 },
+    { action: "certificates.reload", outcome: "failure", node: 1 },
+    { action: "peer.login", node: 3, address: expect.stringMatching(/^127\./) as unknown },
+  ])
+    expect(records).toContainEqual(expect.objectContaining(record));
 });
