@@ -28,7 +28,7 @@ import type { Row, TransactionService } from "../txn/transaction-service.ts";
 import { apiOf } from "./cluster/job-client.ts";
 
 const PAGE_CHARACTERS = 256 * 1024;
-/** `renewHold` repeats a call that fails, and a hold that is not released expires. So the end of a job does not wait. */
+/** `renewHold` repeats a call that fails, and a hold that is not released expires. So a job ends without waiting. */
 const RENEWAL_TIMEOUT_MS = 5_000;
 const IDEMPOTENT = { idempotent: true };
 const nothing = v.object({});

@@ -1,5 +1,5 @@
 /**
- * Decides that a node was removed from the cluster for good, and stores the list of such nodes in the identity
+ * Decides that a node was removed from the cluster permanently, and stores the list of such nodes in the identity
  * file, so that it applies from the first connection after a restart (ADR 112).
  * Leaves  rejecting these nodes, and sending the list to other nodes, to `group/peers/`.
  *

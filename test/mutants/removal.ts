@@ -47,7 +47,7 @@ export const removalMutants: readonly Mutant[] = [
     invariant: "removal-recorder/only-when-committed",
     test: ofNodes,
     edits: [{ file: "src/node/removal-recorder.ts", find: "listedAt <= status.commit", replace: "listedAt >= 0" }],
-    why: "a node with an old configuration excludes a member for good",
+    why: "a node with an old configuration excludes a member permanently",
   },
   {
     name: "removed-list-stays-local",

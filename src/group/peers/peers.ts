@@ -94,7 +94,7 @@ export interface PeerListener {
   disconnected(peer: NodeId): void;
   /** A peer connected with a data directory that the group's configuration does not name. */
   foreign(peer: NodeId, incarnation: Incarnation): void;
-  /** For the meta group: this node was removed from the cluster for good (peers/removed-stay-out). */
+  /** For the meta group: this node was removed from the cluster permanently (peers/removed-stay-out). */
   removed?(asOf: LogIndex): void;
 }
 
