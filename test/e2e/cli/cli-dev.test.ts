@@ -23,6 +23,7 @@ import {
   runCli,
   startCli,
 } from "../../../src/cli/testing/run-cli.ts";
+import { DATA_FORMAT } from "../../../src/node/data-directory.ts";
 import { isLong } from "../lib/faults/needs.ts";
 
 const hasSetpriv = spawnSync("setpriv", ["--version"]).status === 0;
@@ -174,7 +175,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     ];
     for (const call of calls) {
       const began = performance.now();
-      const refused = await runCli([...call, "--endpoints", all[2] ?? "", "--timeout", "30s"]);
+      const refused = await runCli([...call, "--endpoints", all[2] ?? "", "--timeout", "30s"], asAdmin());
       expect([refused.code, refused.stderr]).toEqual([
         3,
         expect.stringContaining("this node was removed from the cluster. Next: select another node with --endpoints"),
@@ -340,7 +341,14 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
   test("a node that cannot start ends the others, and the reason and the next step are reported", async () => {
     if (make === "althing") {
       await mkdir(path.join(folder, "node-2"));
-      const foreign = { format: 5, nodeId: 9, cluster: "elsewhere", consensus: "raft", incarnation: 1, joined: true };
+      const foreign = {
+        format: DATA_FORMAT,
+        nodeId: 9,
+        cluster: "elsewhere",
+        consensus: "raft",
+        incarnation: 1,
+        joined: true,
+      };
       await writeFile(path.join(folder, "node-2", "identity"), JSON.stringify(foreign));
     }
     const env: Readonly<Record<string, string>> = make === "etcd" ? { PATH: "/nowhere" } : {};

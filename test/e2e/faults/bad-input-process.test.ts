@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type CliResult, type RunningCli, startCli } from "../../../src/cli/testing/run-cli.ts";
+import { DATA_FORMAT } from "../../../src/node/data-directory.ts";
 import { folderDigest } from "../lib/faults/folder-digest.ts";
 import { freePorts } from "../lib/free-ports.ts";
 import { KvClient } from "../lib/kv-client.ts";
@@ -109,7 +110,7 @@ describe("a data directory that this node must not use", () => {
   it.each<[name: string, text: (before: string) => string]>([
     ["not JSON", (before) => before.slice(0, 20)],
     ["empty", () => ""],
-    ["without a field", () => '{"format": 5}'],
+    ["without a field", () => `{"format": ${DATA_FORMAT}}`],
   ])("with an identity that is %s: exit 1", async (_, text) => {
     const file = join(data, "identity");
     const before = readFileSync(file, "utf8");
