@@ -42,6 +42,11 @@ test("a profile supplies endpoints, the CA, a client certificate and a password"
   expect(resolve({}, { ALTHING_PROFILE: profile })).toMatchObject(expected);
 });
 
+test("a token file may be the output of `althing token create`", () => {
+  const tokenFile = write("created.token", "ALTHING_TOKEN=alt_abc\n");
+  expect(resolve({ tokenFile }).credentials.token).toBe("alt_abc");
+});
+
 test("the first source with a credential supplies all of them: options, then environment, then profile", () => {
   const env = { ALTHING_PROFILE: profile, ALTHING_TOKEN: "of-env" };
   expect(resolve({}, env).credentials).toEqual({ ca, token: "of-env", password: "pä ss" });

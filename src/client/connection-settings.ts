@@ -104,7 +104,7 @@ function caOf({ ca, caFile = "in the option ca" }: CredentialSource): string {
 
 function identityOf(source: CredentialSource): Credentials {
   const { certFile, keyFile, tokenFile, accessKey } = source;
-  const token = source.token ?? ifSet(readLine, "token file", tokenFile);
+  const token = source.token ?? ifSet(readToken, "token file", tokenFile);
   if (token !== undefined && !/^[!-~]+$/.test(token))
     throw new AlthingError("CONFIG_INVALID", "Cannot use the token: it must be one line of ASCII, without spaces");
   const cert = source.cert ?? ifSet(readPublicFile, "certificate", certFile);
@@ -118,6 +118,9 @@ function identityOf(source: CredentialSource): Credentials {
 
 const ifSet = (read: typeof readLine, what: string, file: string | undefined): string | undefined =>
   file === undefined ? undefined : read(what, file);
+
+/** The file has the token alone, or the line that `althing token create` prints. */
+const readToken = (what: string, file: string): string => readLine(what, file).replace(/^ALTHING_TOKEN=/, "");
 
 /** Reads a secret without its final line break. Fails with CONFIG_INVALID. */
 export function readLine(what: string, file: string): string {
