@@ -9,7 +9,7 @@
 
 import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
-import { API_PREFIX, LIMITS_NAME } from "../../database/remote/api-path.ts";
+import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { clock } from "../clock.ts";
 import type { Credentials } from "../credentials.ts";
 import { Failover } from "./failover.ts";
@@ -99,7 +99,8 @@ export class ApiClient {
     this.#probed = true;
     for (let remaining = this.endpoints.length; remaining > 0; remaining--) {
       const timeoutMs = remainingMs() / (remaining + 1);
-      const request = { method: "GET", path: `${API_PREFIX}${LIMITS_NAME}`, timeoutMs, signal: this.#signal };
+      // It needs no credentials, so a client that has none yet leaves no denial in the audit log.
+      const request = { method: "GET", path: "/livez", timeoutMs, signal: this.#signal };
       try {
         return (await this.#transport.open(this.#failover.endpoint, request)).close();
       } catch (error) {
