@@ -271,6 +271,11 @@ describe("a foreign page", () => {
     },
   );
 
+  test("that is an error, which repeats the request's path, is not sniffed", async () => {
+    const { status, headers } = await send(plain, { path: "/photos/%3Cscript%3E" });
+    expect([status, headers["x-content-type-options"]]).toEqual([403, "nosniff"]);
+  });
+
   test.each(["script", "worker", "sharedworker", "serviceworker"])(
     "that is stored is no %s of the node's origin",
     async (dest) => {

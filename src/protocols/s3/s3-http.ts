@@ -152,7 +152,7 @@ function errorResponse(error: S3Error, path: string, id: string): S3Response {
   const resource = decoded(path);
   return {
     status,
-    headers: { ...headers, "content-type": "application/xml" },
+    headers: { ...headers, "content-type": "application/xml", "x-content-type-options": "nosniff" },
     body: errorDocument(
       field("Code", code),
       field("Message", message),
