@@ -40,7 +40,8 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
   if (error.message === etcdErrors.USER_EMPTY.text) {
     // etcd reports a missing token as an invalid argument, but it is a permission error.
     const message = `Cannot complete the request at ${endpoint}: authentication is required`;
-    const next = "set ALTHING_TOKEN, or ALTHING_TOKEN_FILE to admin.token in the node's data directory";
+    const next =
+      "use --profile, or set ALTHING_TOKEN, or ALTHING_TOKEN_FILE to admin.token in the node's data directory";
     return failure("permission", message, next, "UNAUTHENTICATED");
   }
   const message = reason.startsWith("Cannot ") ? reason : `Cannot complete the request at ${endpoint}: ${reason}`;

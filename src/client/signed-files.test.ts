@@ -56,6 +56,9 @@ test("a user may do what the permissions say, with each path of a call", async (
     () => files.createBucket("new"),
   ];
   for (const call of denied) await expect(call()).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+  await expect(files.write("open/a/2", "x")).rejects.toThrow(
+    "ben lacks the permission write on the bucket open; `althing user show ben` lists",
+  );
   expect(await files.text("open/a/1 ü.txt")).toBe("one");
 });
 

@@ -17,6 +17,7 @@ import { Worker } from "node:worker_threads";
 import { crc32 } from "node:zlib";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { runToEnd } from "../base/slices.ts";
+import { moduleTypeAdvice } from "../host/module-type.ts";
 import { KeySample } from "../mapreduce/engine/key-sample.ts";
 import { defaultEngineOptions } from "../mapreduce/engine/map-output.ts";
 import { type MapDestination, MapTask, type MapTaskOptions } from "../mapreduce/engine/map-task.ts";
@@ -404,7 +405,7 @@ async function loadStages(file: string): Promise<readonly AnyJob[]> {
   try {
     loaded = (await import(pathToFileURL(file).href)) as typeof loaded;
   } catch (error) {
-    const reason = existsSync(file) ? reasonOf(error) : "there is no such file";
+    const reason = existsSync(file) ? reasonOf(error) + moduleTypeAdvice(error) : "there is no such file";
     throw new AlthingError("REQUEST_INVALID", `Cannot load ${file}: ${reason}`, { cause: error });
   }
   const stages = [loaded.default].flat() as readonly (AnyJob | undefined)[];

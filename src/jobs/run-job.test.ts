@@ -139,6 +139,8 @@ test(
     const later = join(directory, "later.txt");
     const syntax = join(directory, "syntax.ts");
     await writeFile(syntax, "export default job({");
+    const commonJs = join(directory, "common.cjs");
+    await writeFile(commonJs, 'import "node:fs";');
     const noJob = join(directory, "no-job.ts");
     await writeFile(noJob, "export default 1;");
     const edited = join(directory, "edited.ts");
@@ -188,6 +190,7 @@ test(
       ["many", /needs 1 to 10000 partitions, not 20000/, { partitions: 20_000, input: later }, chainJob],
       ["broken", /^Cannot unpack .*broken\.gz: unexpected end of file/, { input: broken }],
       ["syntax", /^Cannot load .*syntax\.ts: /, {}, syntax],
+      ["common", /outside a module.*; run `npm pkg set type=module`/, {}, commonJs],
       ["no-file", /^Cannot load .*absent\.ts: there is no such file$/, {}, join(directory, "absent.ts")],
       ["no-job", /its default export is not a job/, {}, noJob],
       [

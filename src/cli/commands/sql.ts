@@ -16,6 +16,7 @@ import { oneLine, splitStatements } from "../sql/statements.ts";
 import { readStdin } from "../stdin.ts";
 import { type Column, fitsWidth } from "../table.ts";
 import { printable, textWidth } from "../text-width.ts";
+import { afterWrongPassword } from "../users/password.ts";
 
 interface SqlOptions extends ClientOptions {
   readonly command?: readonly string[];
@@ -99,7 +100,8 @@ function failureOf({ code, message, hint, fields }: SqlError): CliFailure {
         ? "conflict"
         : "failure";
   const detail = fields.detail === undefined ? "" : `; ${fields.detail}`;
-  return new CliFailure(exit, `${message} (${code})${detail}`, hint === undefined ? {} : { next: hint });
+  const next = hint ?? (code === "28P01" ? afterWrongPassword() : undefined);
+  return new CliFailure(exit, `${message} (${code})${detail}`, { next });
 }
 
 class SqlShell {

@@ -1,12 +1,14 @@
 /** `althing token create | login | list | delete | rotate-key`: bearer tokens for the CLI, clients and the HTTP API. */
 import * as v from "valibot";
+import { hasCode } from "../../base/errors.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
+import { CliFailure, toFailure } from "../failure.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import { showDuration, showTime } from "../parse.ts";
 import type { Column } from "../table.ts";
 import { changeCredentials } from "../users/change-credentials.ts";
-import { readSecret } from "../users/password.ts";
+import { afterWrongPassword, readSecret } from "../users/password.ts";
 import { type PermissionJson, showPermission } from "../users/permission-text.ts";
 import { type TokenJson, userResponse } from "../users/user-responses.ts";
 import { allUsers, pathOf } from "./user.ts";
@@ -45,7 +47,13 @@ export async function login(context: CommandContext, name: string, options: Clie
   const { output } = context;
   const password = await readSecret(context, `password of ${name}`, { isNew: false });
   const client = await apiClient(context, options);
-  const { token, ttlMs } = await client.post("login", { name, password }, loginResponse, { reads: true });
+  const { token, ttlMs } = await client
+    .post("login", { name, password }, loginResponse, { reads: true })
+    .catch((error: unknown) => {
+      if (!hasCode(error, "UNAUTHENTICATED")) throw error;
+      const { exit, message, code } = toFailure(error);
+      throw new CliFailure(exit, message, { code, next: afterWrongPassword(), cause: error });
+    });
   output.record({ token, ttlMs });
   output.line(`ALTHING_TOKEN=${token}`);
   output.note(`It is valid for ${showDuration(ttlMs)}, or until the password changes`);

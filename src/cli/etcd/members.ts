@@ -14,9 +14,13 @@ export const memberColumns: readonly Column[] = [
   { title: "PEERS", shrink: true },
 ];
 
+const withoutScheme = (url: string): string => url.replace(/^https?:\/\//, "");
+
 export function memberRow(member: Member): readonly Cell[] {
   const name = member.name === "" ? "(not started)" : member.name;
-  return [formatId(member.id), name, kindOf(member), member.clientUrls.join(","), member.peerUrls.join(",")];
+  // Peers always use TLS, so the scheme that etcd's API requires would be misleading.
+  const peers = member.peerUrls.map(withoutScheme);
+  return [formatId(member.id), name, kindOf(member), member.clientUrls.join(","), peers.join(",")];
 }
 
 /** An acceptor without a vote is both a learner and an acceptor. */
@@ -38,8 +42,7 @@ export function memberJson(member: Member): Readonly<Record<string, unknown>> {
 
 /** Takes `host:port` or a URL; returns the URL that the protocol needs. */
 export function peerUrl(text: string): string {
-  const bare = text.replace(/^https?:\/\//, "");
-  if (splitAddress(bare) === undefined) {
+  if (splitAddress(withoutScheme(text)) === undefined) {
     throw new CliFailure("usage", `Cannot use the peer address ${text}: it must be host:port`);
   }
   return text.includes("://") ? text : `http://${text}`;

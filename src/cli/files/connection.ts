@@ -53,10 +53,7 @@ function withHint(error: unknown): unknown {
   return new CliFailure(exit, message, { code: error.code, next, cause: error });
 }
 
-function nextStep({ code, details }: AlthingError): string | undefined {
-  if (code === "ACCESS_DENIED" && details["reason"] !== "read-only") {
-    return `on the node's machine, ${hint("key create USER")} prints a key; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to it here`;
-  }
+function nextStep({ details }: AlthingError): string | undefined {
   switch (details["reason"]) {
     case "no-such-bucket":
       return `${hint("fs ls")} lists the buckets; ${hint("fs mkdir BUCKET")} creates one`;

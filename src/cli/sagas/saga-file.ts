@@ -2,6 +2,7 @@
 import path from "node:path";
 import { pathToFileURL } from "node:url";
 import { messageOf } from "../../base/errors.ts";
+import { moduleTypeAdvice } from "../../host/module-type.ts";
 import type { AnySaga } from "../../saga/saga.ts";
 import { CliFailure } from "../failure.ts";
 
@@ -10,7 +11,7 @@ export async function sagasIn(file: string): Promise<readonly AnySaga[]> {
   try {
     module = (await import(pathToFileURL(path.resolve(file)).href)) as object; // a module is an object of its exports
   } catch (cause) {
-    throw new CliFailure("usage", `Cannot load ${file}: ${messageOf(cause)}`, { cause });
+    throw new CliFailure("usage", `Cannot load ${file}: ${messageOf(cause)}${moduleTypeAdvice(cause)}`, { cause });
   }
   const sagas = Object.values(module).flat().filter(isSaga);
   if (sagas.length > 0) return sagas;

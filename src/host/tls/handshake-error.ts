@@ -12,7 +12,7 @@ const UNKNOWN_ISSUER = [
 /** `code` is that of a `node:tls` error. Undefined: it is not about a certificate. */
 export function certificateProblem(code: unknown): string | undefined {
   if (UNKNOWN_ISSUER.includes(String(code)))
-    return "its certificate is not signed by a trusted CA; give both sides the cluster's ca.crt";
+    return "its certificate is not signed by a trusted CA; give both sides the cluster's ca.crt, and use a certificate from that CA";
   switch (code) {
     case "CERT_HAS_EXPIRED":
       return "its certificate has expired; renew it with `althing cert renew`, or correct this machine's clock";

@@ -140,7 +140,8 @@ export class FileGuard {
       const listing = permission === "list" ? { prefix: key, delimiter, maxKeys } : undefined;
       const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
       if (await isAllowed(objects, context, access, settings)) continue;
-      throw authorizer.denial(principal, `${permission} ${path}`, `${principal.user} lacks the permission (${action})`);
+      const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: access.key }];
+      throw authorizer.denial(principal, `${permission} ${path} (${action})`, missing);
     }
   }
 

@@ -71,9 +71,10 @@ export function readClaim(request: SignedRequest, nowMs: number): SignatureClaim
   const ageMs = nowMs - timeMsOf(claim.time);
   const isPresigned = authorization === undefined;
   if (isPresigned ? -ageMs > SKEW_MS : !(Math.abs(ageMs) <= SKEW_MS)) {
+    const now = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, "");
     throw new S3Error(
       "RequestTimeTooSkewed",
-      `The difference between the request time ${claim.time} and the server's time is too large`,
+      `The difference between the request time ${claim.time} and the server's time ${now} is too large; synchronize the clocks`,
     );
   }
   const signed = namesOf(claim.signedHeaders).set;

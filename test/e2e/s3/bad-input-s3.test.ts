@@ -149,6 +149,9 @@ it("names that look like paths are names, and no download leaves its directory",
 it("a client whose clock is wrong learns the time from the error", async () => {
   const late = site.client(1, { systemClockOffset: -3_600_000 });
   const list = new s3.ListObjectsV2Command({ Bucket });
-  await expect(late.send(list)).rejects.toMatchObject({ name: "RequestTimeTooSkewed" });
+  await expect(late.send(list)).rejects.toMatchObject({
+    name: "RequestTimeTooSkewed",
+    message: expect.stringMatching(/server's time \d{8}T\d{6}Z is too large; synchronize the clocks/),
+  });
   expect((await late.send(list)).KeyCount).toBe(1);
 });
