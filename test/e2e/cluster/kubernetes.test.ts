@@ -8,15 +8,19 @@
  * - The API server serves lists from its watch cache, so it trusts the progress responses (watch/safe-progress of
  *   `watch-hub.ts`).
  *
+ * The API server uses TLS and a client certificate, and has only the permissions that the guide grants.
+ *
  * Only with ALTHING_LONG=1: it takes minutes, and installs Kubernetes if it is not on the PATH.
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { jsonLines, runCli } from "../../../src/cli/testing/run-cli.ts";
 import { althingSpec } from "../lib/althing-spec.ts";
 import { Cluster } from "../lib/cluster.ts";
+import { ClusterCertificates } from "../lib/cluster-certificates.ts";
 import { describeWithNeeds } from "../lib/faults/needs.ts";
 import { freePorts } from "../lib/free-ports.ts";
-import { ControlPlane } from "../lib/kubernetes/control-plane.ts";
+import { ControlPlane, userCommandsOfGuide } from "../lib/kubernetes/control-plane.ts";
 import type { KubeAnswer, KubeApi, KubeList, KubeObject } from "../lib/kubernetes/kube-api.ts";
 import { KubeWatch } from "../lib/kubernetes/kube-watch.ts";
 import { installKubernetes, kubernetes } from "../lib/kubernetes/programs.ts";
@@ -64,13 +68,22 @@ describeWithNeeds("Kubernetes' control plane on Althing", [kubernetes], () => {
   let cluster: Cluster;
   let plane: ControlPlane;
 
+  async function althing(...args: readonly string[]): Promise<string> {
+    const result = await runCli([...args, "--endpoints", cluster.endpoints.join()]);
+    expect(result, args.join(" ")).toMatchObject({ code: 0 });
+    return result.stdout;
+  }
+
   beforeAll(async () => {
     const path = installKubernetes();
-    cluster = await Cluster.start(althingSpec({ preferBuilt: true }), { ports: await freePorts(6) });
+    const certificates = new ClusterCertificates();
+    cluster = await Cluster.start(althingSpec({ preferBuilt: true, certificates }), { ports: await freePorts(6) });
+    for (const args of userCommandsOfGuide()) await althing(...args);
     plane = await ControlPlane.start({
       endpoints: cluster.endpoints,
       folder: join(cluster.folder, "kube"),
       path,
+      tls: { caFile: certificates.caFile, ...certificates.user("kubernetes") },
       flags: [`--etcd-compaction-interval=${COMPACTION_SECONDS}s`],
     });
   }, 1_200_000);
@@ -188,6 +201,12 @@ describeWithNeeds("Kubernetes' control plane on Althing", [kubernetes], () => {
       const { status } = await plane.api.call("GET", old);
       return status === 410 ? true : undefined;
     });
+  });
+
+  it("has logged in with its certificate, and none of its requests was denied", async () => {
+    const records = jsonLines(await althing("audit", "list", "--user", "kubernetes", "--json"));
+    expect(records).toContainEqual(expect.objectContaining({ action: "etcd.login" }));
+    expect(records.filter(({ outcome }) => outcome !== "success")).toEqual([]);
   });
 
   it("has its lists served from the watch cache, and stays small", async () => {

@@ -1,7 +1,7 @@
 /** A cluster from `althing init`, as `docs/guide/security.md` sets it up. The tests build on each other. */
 
 import { execFile, spawnSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { createPrivateKey, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
@@ -9,14 +9,16 @@ import { get } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import tls from "node:tls";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type CliResult, jsonLines, type RunningCli, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
 import { connect } from "../../../src/client.ts";
 import { TestAuthority } from "../../../src/host/tls/testing/test-certificates.ts";
-import { describeWithNeeds } from "../lib/faults/needs.ts";
+import { describeWithNeeds, whenLong } from "../lib/faults/needs.ts";
 import { freePorts } from "../lib/free-ports.ts";
+import { runTool, tool } from "../lib/s3/tools.ts";
 import { until } from "../lib/until.ts";
 
 const PASSWORD = "pässword of admin";
@@ -146,6 +148,16 @@ test("a client without the CA says so in one line", async () => {
   expect([code, stderr]).toEqual([7, expect.stringMatching(/^error: .*not signed by a trusted CA.*ca\.crt.*\n$/)]);
 });
 
+test("a wrong password and an unknown user get the same line, with the next step", async () => {
+  const to = ["--endpoints", `${hosts[0]}:${port}`, "--ca-file", file("ca.crt")];
+  const logIn = (name: string) => runCli(["token", "login", name, ...to], { cwd, input: "wrong" });
+  const query = runCli(["sql", "-c", "select 1", "--user", "admin", ...to], { cwd, env: { PGPASSWORD: "wrong" } });
+  const [known, unknown, sql] = await Promise.all([logIn("admin"), logIn("nobody"), query]);
+  expect(unknown.stderr).toBe(known.stderr);
+  for (const { code, stderr } of [known, sql])
+    expect([code, stderr]).toEqual([6, expect.stringMatching(/^error: .*Next: .*user password NAME\n$/)]);
+});
+
 const programs = ["psql", "etcdctl", "curl"].map((name) => ({
   name,
   isMet: () => spawnSync(name, ["--help"]).error === undefined,
@@ -167,6 +179,44 @@ describeWithNeeds("unmodified clients", programs, () => {
     expect(await run("curl", ["-sSf", ...pair, `${url}/metrics`])).toMatch(
       /^althing_certificate_expiry_\w+\{use="node"\} \d+$/m,
     );
+  });
+});
+
+whenLong(() => {
+  const driver = "/usr/share/java/postgresql.jar";
+  const jdbc = { name: `${driver} (Debian: libpostgresql-jdbc-java)`, isMet: () => existsSync(driver) };
+
+  describeWithNeeds("JDBC", [tool("javac", "default-jdk-headless"), jdbc], () => {
+    test("verifies the node, and logs in with a password or a client certificate", async () => {
+      const key = createPrivateKey(text("users/admin.key")).export({ type: "pkcs8", format: "der" });
+      writeFileSync(join(cwd, "admin.pk8"), key);
+      writeFileSync(join(cwd, "other.crt"), new TestAuthority().ca);
+      const url = (ca: string, login: string): string =>
+        `jdbc:postgresql://${hosts[1]}:${port}/althing?user=admin&sslmode=verify-full&sslrootcert=${ca}&${login}`;
+      const password = `password=${encodeURIComponent(PASSWORD)}`;
+      const urls = [
+        url(file("ca.crt"), password),
+        url(file("ca.crt"), `sslcert=${file("users/admin.crt")}&sslkey=admin.pk8`),
+        url(file("ca.crt"), "password=wrong"),
+        url("other.crt", password),
+      ];
+      const source = fileURLToPath(new URL("../lib/JdbcClient.java", import.meta.url));
+      const output = await runTool("java", ["-cp", driver, source, ...urls], { cwd });
+      expect(output).toBe("10 rows 57014\n10 rows 57014\n28P01\n08006\n");
+    });
+  });
+
+  describeWithNeeds("testssl.sh", [tool("testssl", "testssl.sh")], () => {
+    test("rates only the missing revocation list above low", async () => {
+      const checks = ["--protocols", "--standard", "--server-defaults", "--headers"];
+      const options = ["--add-ca", file("ca.crt"), "--jsonfile", "testssl.json", "--nodns", "none"];
+      const args = [...checks, ...options, "--warnings", "batch", `${hosts[2]}:${port}`];
+      await runTool("testssl", args, { cwd, limitMs: 540_000 });
+      // Its documented format.
+      const findings = JSON.parse(readFileSync(join(cwd, "testssl.json"), "utf8")) as readonly Record<string, string>[];
+      const serious = findings.filter(({ severity = "" }) => /MEDIUM|HIGH|CRITICAL|FATAL/.test(severity));
+      expect(serious.map(({ id }) => id)).toEqual(["cert_revocation"]);
+    }, 600_000);
   });
 });
 
@@ -241,6 +291,7 @@ test("a node joins with a token that pins the CA and works once, also during a r
 
   await startNode(args, { ALTHING_JOIN_TOKEN: token });
   expect((await healthy()).stdout).toContain("fourth");
+  expect((await succeeds("member", "list")).stdout).toContain(` 127.0.0.14:${port + 1}`);
   expect(await rejection(token)).toMatch(/^error: .*it was already used; .*member token 4.*\n$/);
   expect(existsSync(join(cwd, "thief", "certs", "tls.key"))).toBe(false);
 

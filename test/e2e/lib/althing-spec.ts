@@ -9,6 +9,7 @@ import { fileURLToPath } from "node:url";
 import { CLI } from "../../../src/cli/testing/run-cli.ts";
 import { accessEnvironment } from "./admin-token.ts";
 import type { ClusterSpec, NodePlan } from "./cluster.ts";
+import type { ClusterCertificates } from "./cluster-certificates.ts";
 import type { NodeCommand } from "./node-process.ts";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "..", "..", "..");
@@ -33,6 +34,8 @@ export function althingSpec(
     readonly preferBuilt?: boolean;
     readonly build?: string | undefined;
     readonly flags?: readonly string[];
+    /** With these, the nodes accept TLS beside plaintext. */
+    readonly certificates?: ClusterCertificates | undefined;
   } = {},
 ): ClusterSpec {
   const { build, preferBuilt = false } = options;
@@ -44,7 +47,8 @@ export function althingSpec(
         const peer = to === self ? `${to.host}:${to.peerPort}` : peerAddress(to);
         return `${to.id}=${peer}@${to.host}:${to.clientPort}`;
       });
-      return nodeCommand(program, self, ["--initial-cluster", members.join(","), ...(options.flags ?? [])]);
+      const tls = options.certificates === undefined ? [] : ["--certs-dir", options.certificates.node(self.id)];
+      return nodeCommand(program, self, ["--initial-cluster", members.join(","), ...tls, ...(options.flags ?? [])]);
     },
     version() {
       // Our own file.

@@ -1,14 +1,17 @@
 /**
  * S3 clients of others on a real cluster: unmodified, with their default settings. What they store comes back bit for bit, also while nodes
  * are killed. A client that is not installed is named on stderr, and its tests are not run. The SDK for JavaScript is tested operation by
- * operation in `src/protocols/s3/*.test.ts`.
+ * operation in `src/protocols/s3/*.test.ts`. aws, rclone and pgBackRest use TLS and verify the nodes; the others use
+ * plaintext, over which clients sign their payloads.
  */
 import { mkdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { postgresBinDirectory } from "../../../src/host/postgres/testing/postgres-server.ts";
 import { folderDigest } from "../lib/faults/folder-digest.ts";
 import { fuse } from "../lib/faults/machine.ts";
 import { describeWithNeeds, isLong, whenLong } from "../lib/faults/needs.ts";
+import { withArchivedPostgres } from "../lib/s3/pgbackrest.ts";
 import { withS3fs } from "../lib/s3/s3fs.ts";
 import { noise, ODD_NAME, S3Site, writeTree } from "../lib/s3/site.ts";
 import { boto3, pythonWithBoto3, runTool, tool } from "../lib/s3/tools.ts";
@@ -56,8 +59,9 @@ describeWithNeeds("aws", [tool("aws", "awscli")], () => {
 
   it("signs URLs that curl can read", async () => {
     const url = (await site.aws(2, "s3", "presign", `s3://holidays/2026/${ODD_NAME}`)).trim();
-    expect(await runTool("curl", ["-sSf", url])).toBe("hello");
-    expect(await runTool("curl", ["-s", url.replace("/2026/", "/2025/")])).toContain("SignatureDoesNotMatch");
+    const curl = ["-sS", "--cacert", site.caFile];
+    expect(await runTool("curl", [...curl, "-f", url])).toBe("hello");
+    expect(await runTool("curl", [...curl, url.replace("/2026/", "/2025/")])).toContain("SignatureDoesNotMatch");
   });
 
   whenLong(() => {
@@ -145,7 +149,8 @@ describeWithNeeds("rclone", [tool("rclone", "rclone")], () => {
       RCLONE_CONFIG_STORE_TYPE: "s3",
       RCLONE_CONFIG_STORE_PROVIDER: "Other",
       RCLONE_CONFIG_STORE_ENV_AUTH: "true",
-      RCLONE_CONFIG_STORE_ENDPOINT: site.endpoint(node),
+      RCLONE_CONFIG_STORE_ENDPOINT: site.tlsEndpoint(node),
+      RCLONE_CA_CERT: site.caFile,
     };
     return await runTool("rclone", args, { cwd: site.scratch, env });
   };
@@ -214,5 +219,26 @@ describeWithNeeds("s3fs", [tool("s3fs", "s3fs"), fuse], () => {
       await runTool("mv", [join(folder, "tree/moved"), join(folder, "tree/notes-old")]);
       expect(folderDigest(join(folder, "tree"))).toEqual(original);
     });
+  });
+});
+
+whenLong(() => {
+  const postgres = { name: "PostgreSQL (Debian: postgresql)", isMet: () => postgresBinDirectory !== undefined };
+
+  describeWithNeeds("pgBackRest", [tool("pgbackrest", "pgbackrest"), postgres], () => {
+    it("restores a backup and the WAL that was archived after it", async () => {
+      await site.makeBucket("pgbackrest");
+      await withArchivedPostgres(site, "pgbackrest", async (server) => {
+        await server.pgbackrest("stanza-create");
+        await server.sql("create table t as select generate_series(1, 1000) as n");
+        await server.pgbackrest("backup", "--type=full", "--start-fast");
+        await server.sql("insert into t values (0)");
+        await server.pgbackrest("check"); // archives the current WAL segment
+        await server.restore();
+        const isRecovered = async () => (await server.sql("select pg_is_in_recovery()")) === "f\n" || undefined;
+        await until("the end of recovery", 120_000, isRecovered, 200);
+        expect(await server.sql("select count(*) from t")).toBe("1001\n");
+      });
+    }, 600_000);
   });
 });

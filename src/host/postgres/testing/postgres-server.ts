@@ -161,13 +161,13 @@ export function sharedPostgres(): Promise<PostgresServer> {
   return shared;
 }
 
-interface Owner {
+export interface Owner {
   readonly uid?: number;
   readonly gid?: number;
 }
 
 /** PostgreSQL does not run as root, so then it runs as the user that Debian's package creates for it. */
-function ownerOf(directory: string): Owner {
+export function ownerOf(directory: string): Owner {
   if (process.getuid?.() !== 0) return {};
   const idOf = (flag: string): number => Number(execFileSync("id", [flag, "postgres"], { encoding: "utf8" }));
   const owner = { uid: idOf("-u"), gid: idOf("-g") };

@@ -1,6 +1,6 @@
 /**
  * Kubernetes' control plane, started by the commands of `docs/guide/kubernetes.md`. Only the addresses and the
- * directory are replaced, so the guide stays true.
+ * directory are replaced, and the flags for TLS are added, so the guide stays true.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync } from "node:fs";
@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { freePorts } from "../free-ports.ts";
 import { NodeProcess } from "../node-process.ts";
+import { shellCommands } from "../page-commands.ts";
 import { until } from "../until.ts";
 import { KubeApi } from "./kube-api.ts";
 
@@ -30,13 +31,16 @@ export class ControlPlane {
     readonly endpoints: readonly string[];
     readonly folder: string;
     readonly path: string;
+    /** The files with which the API server verifies the nodes and authenticates itself. */
+    readonly tls: { readonly caFile: string; readonly certFile: string; readonly keyFile: string };
     /** More flags for the API server. */
     readonly flags?: readonly string[];
   }): Promise<ControlPlane> {
-    const { endpoints, folder, path, flags = [] } = options;
+    const { endpoints, folder, path, tls, flags = [] } = options;
+    const tlsFlags = `--etcd-cafile=${tls.caFile} --etcd-certfile=${tls.certFile} --etcd-keyfile=${tls.keyFile}`;
     const [apiPort = 0, controllersPort = 0] = await freePorts(2);
     const places: Readonly<Record<string, string>> = {
-      "http://127.0.0.1:7400,http://127.0.0.1:7410,http://127.0.0.1:7420": endpoints.map((e) => `http://${e}`).join(),
+      "http://127.0.0.1:7400,http://127.0.0.1:7410,http://127.0.0.1:7420": endpoints.map((e) => `https://${e}`).join(),
       ".althing/kube": folder,
       "6443": String(apiPort),
       "10257": String(controllersPort),
@@ -52,7 +56,7 @@ export class ControlPlane {
 
     mkdirSync(folder, { recursive: true });
     runShell(command("mkdir"), env);
-    const apiServer = run("api-server", [command("kube-apiserver"), ...flags].join(" "));
+    const apiServer = run("api-server", [command("kube-apiserver"), tlsFlags, ...flags].join(" "));
     const controllers = run("controllers", command("kube-controller-manager"));
     const api = new KubeApi({ port: apiPort, folder });
     const plane = new ControlPlane(api, env, [apiServer, controllers]);
@@ -84,6 +88,10 @@ export class ControlPlane {
     await Promise.all(this.#processes.map((process) => process.kill()));
   }
 }
+
+/** The arguments of the guide's `althing user` commands, which create the API server's user. */
+export const userCommandsOfGuide = (): readonly (readonly string[])[] =>
+  shellCommands(readFileSync(guide, "utf8")).filter(([command]) => command === "user");
 
 /** The command of the guide that begins with `start`. */
 function commandOfGuide(start: string): string {

@@ -8,6 +8,7 @@ import { ApiClient } from "../../../../src/client/http/api-client.ts";
 import { althingSpec } from "../althing-spec.ts";
 import { atExit } from "../at-exit.ts";
 import { Cluster } from "../cluster.ts";
+import { ClusterCertificates } from "../cluster-certificates.ts";
 import { freePorts } from "../free-ports.ts";
 import { runTool } from "./tools.ts";
 
@@ -16,6 +17,8 @@ const FIRST_USER_MS = 60_000;
 export class S3Site {
   readonly cluster: Cluster;
   readonly key: Credentials;
+  /** The CA that verifies the nodes at `tlsEndpoint`. */
+  readonly caFile: string;
   /** For files of the tests. It is deleted at the end. */
   readonly scratch: string;
   readonly #forget: () => void;
@@ -29,19 +32,21 @@ export class S3Site {
     readonly folder?: string;
     readonly flags?: readonly string[];
   } = {}): Promise<S3Site> {
-    const cluster = await Cluster.start(althingSpec({ flags }), { ports: await freePorts(6), ...where });
+    const certificates = new ClusterCertificates();
+    const cluster = await Cluster.start(althingSpec({ flags, certificates }), { ports: await freePorts(6), ...where });
     try {
       const { signal } = new AbortController();
       const endpoints = cluster.endpoints.map((one) => `http://${one}`);
       const client = new ApiClient(endpoints, { timeoutMs: FIRST_USER_MS, signal });
-      return new S3Site(cluster, await firstUserKey(client, cluster.folder));
+      return new S3Site(cluster, await firstUserKey(client, cluster.folder), certificates.caFile);
     } catch (error) {
       await cluster.close();
       throw error;
     }
   }
 
-  private constructor(cluster: Cluster, key: Credentials) {
+  private constructor(cluster: Cluster, key: Credentials, caFile: string) {
+    this.caFile = caFile;
     this.cluster = cluster;
     this.key = key;
     this.scratch = mkdtempSync(join(tmpdir(), "althing-s3-"));
@@ -50,6 +55,10 @@ export class S3Site {
 
   endpoint(node: number): string {
     return `http://${this.cluster.node(node).endpoint}`;
+  }
+
+  tlsEndpoint(node: number): string {
+    return `https://${this.cluster.node(node).endpoint}`;
   }
 
   /** The variables that AWS's tools and SDKs read, and others too. */
@@ -74,9 +83,10 @@ export class S3Site {
     await this.client(1).send(new CreateBucketCommand({ Bucket: name }));
   }
 
-  /** Runs `aws` against one node. Returns its output. */
+  /** Runs `aws` against one node, over TLS. Returns its output. */
   async aws(node: number, ...args: readonly string[]): Promise<string> {
-    return await runTool("aws", ["--endpoint-url", this.endpoint(node), ...args], { env: this.env, cwd: this.scratch });
+    const to = ["--endpoint-url", this.tlsEndpoint(node), "--ca-bundle", this.caFile];
+    return await runTool("aws", [...to, ...args], { env: this.env, cwd: this.scratch });
   }
 
   /** Kills a node, waits until the others have a leader, and returns what brings the node back. */

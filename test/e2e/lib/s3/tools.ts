@@ -11,6 +11,10 @@ const RUN_LIMIT_MS = 150_000;
 export interface ToolOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
+  /** Runs the program as another user. */
+  readonly owner?: { readonly uid?: number; readonly gid?: number };
+  /** Default: 150 s. */
+  readonly limitMs?: number;
   /** Called with all output so far, each time when there is more. */
   readonly onOutput?: (soFar: string) => void;
 }
@@ -37,7 +41,11 @@ function whereIs(name: string): string | undefined {
 
 /** Runs a program to its end. Returns its output, and fails with it if the exit code is not 0. */
 export async function runTool(name: string, args: readonly string[], options: ToolOptions = {}): Promise<string> {
-  const child = spawn(name, args, { cwd: options.cwd, env: { ...cleanEnvironment(), ...options.env } });
+  const child = spawn(name, args, {
+    ...options.owner,
+    cwd: options.cwd,
+    env: { ...cleanEnvironment(), ...options.env },
+  });
   child.stdin.end();
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
@@ -46,7 +54,7 @@ export async function runTool(name: string, args: readonly string[], options: To
       options.onOutput?.(output);
     });
   }
-  const timer = setTimeout(() => child.kill("SIGKILL"), RUN_LIMIT_MS);
+  const timer = setTimeout(() => child.kill("SIGKILL"), options.limitMs ?? RUN_LIMIT_MS);
   const code = await new Promise<number | string>((resolve, reject) => {
     child.once("error", reject);
     child.once("close", (exit, signal) => resolve(exit ?? signal ?? "unknown"));
