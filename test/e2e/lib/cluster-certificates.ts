@@ -1,4 +1,4 @@
-/** A CA for a test cluster on loopback, with files for its nodes and clients. They are deleted when the process ends. */
+/** A CA for a test cluster on loopback, with files for its nodes and clients. They are deleted at exit. */
 import { join } from "node:path";
 import { CertsDirectories, TestAuthority } from "../../../src/host/tls/testing/test-certificates.ts";
 import { atExit } from "./at-exit.ts";
