@@ -150,8 +150,14 @@ test("peers/removed-list-spreads an acceptor, which has no directory, excludes a
   await cluster.start(4);
   await cluster.clock.advance(2_000);
   expect(cluster.node(4).group.members).toHaveLength(4);
+  await cluster.stop(4); // otherwise it would learn of its removal, and tell the acceptor itself
   await cluster.remove(4, 1);
-  expect([cluster.connectionsOf(4), await cluster.stored(3)]).toEqual([0, [4]]);
+  expect(await cluster.stored(3)).toEqual([4]);
+  await cluster.stop(1, 2, 3);
+  for (const id of [3, 4]) await cluster.start(id);
+  await cluster.clock.advance(1_500);
+  expect(cluster.connectionsOf(4), "after a restart, with only its own disk").toBe(0);
+  expect(cluster.node(4).unreadiness()).toEqual(["this node was removed from the cluster"]);
 });
 
 test("acceptor-access/asks-members an acceptor admits only the clients that a member admits", async () => {
