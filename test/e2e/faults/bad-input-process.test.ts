@@ -171,12 +171,14 @@ describe("an address that this node cannot use", () => {
     }
   });
 
-  it("beyond loopback without --insecure: exit 2, before anything is written", async () => {
+  it("beyond loopback without a certificate: exit 2, before anything is written", async () => {
     const empty = join(folder, "empty");
     mkdirSync(empty);
     const [client = 0, peer = 0] = ports;
     for (const change of [{ listen: `0.0.0.0:${client}` }, { "peer-listen": `0.0.0.0:${peer}` }]) {
-      const { code, stdout, stderr } = await refused(flags({ dir: join(empty, "data"), ...change }));
+      const { code, stdout, stderr } = await refused(
+        flags({ dir: join(empty, "data"), "guest-access": "none", ...change }),
+      );
       const said = stderr.split("\n").filter((text) => text !== "" && !text.startsWith("{"));
       expect([change, said]).toEqual([change, [expect.stringMatching(/^error: Cannot .*0\.0\.0\.0.*--insecure/)]]);
       expect([code, stdout]).toEqual([2, ""]);
