@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import { logIndex, nodeId } from "../base/ids.ts";
 import { FakeDisk, fakeRandom } from "../sim/testing/fake-ports.ts";
 import {
   DATA_FORMAT,
@@ -37,6 +38,16 @@ describe("openDataDirectory()", () => {
     expect((await open(disk, 2)).identity).toEqual(identity);
     expect((await open(new FakeDisk(), 2)).identity.incarnation).not.toBe(identity.incarnation);
     expect(disk.opened.size).toBe(0);
+  });
+
+  test("reads back every id of a removed node", async () => {
+    const disk = new FakeDisk();
+    const removed = new Map([1, 10 ** 15, Number.MAX_SAFE_INTEGER].map((id) => [nodeId(id), logIndex(7)]));
+    await new StoredIdentity(disk, (await open(disk)).identity).storeRemoved(removed);
+    expect((await open(disk)).identity.removed).toEqual(removed);
+    const text = fromUtf8(disk.files.get("identity") ?? new Uint8Array(0));
+    disk.files.set("identity", utf8(text.replace(`${Number.MAX_SAFE_INTEGER}`, `${2 ** 53}`)));
+    expect(await code(open(disk))).toBe("DATA_CORRUPT");
   });
 
   test("rejects the directory of another node or cluster", async () => {

@@ -248,7 +248,9 @@ function parseRemoved(value: unknown): { readonly removed?: RemovedList } {
   const entries: readonly [string, unknown][] =
     typeof value === "object" && value !== null ? Object.entries(value) : [];
   const valid = entries.flatMap(([id, asOf]) =>
-    /^[1-9]\d{0,14}$/.test(id) && isCount(asOf) ? [[nodeIdOf(Number(id)), logIndex(asOf)] as const] : [],
+    /^[1-9]\d*$/.test(id) && isCount(Number(id)) && isCount(asOf)
+      ? [[nodeIdOf(Number(id)), logIndex(asOf)] as const]
+      : [],
   );
   if (valid.length > 0 && valid.length === entries.length) return { removed: new Map(valid) };
   throw new AlthingError("DATA_CORRUPT", "Cannot read the data directory: its identity file has invalid removedNodes");
