@@ -261,6 +261,13 @@ describe("token/current-key", () => {
     expect((await addUser("bert")).principal.user).toBe("bert");
   });
 
+  test("a request that was authenticated before a rotation gets no token of the new key", async () => {
+    const { users, access, addUser } = memoryAccess();
+    const { principal } = await addUser("anna", readShop);
+    await users.rotateTokenKey();
+    expect(() => access.issueToken(principal, { ttlMs: 60_000 })).toThrow(UNAUTHENTICATED);
+  });
+
   test("the cluster secret and the version of the key do not suffice to sign a token", async () => {
     const [cluster, thief] = [memoryAccess(), memoryAccess()];
     const identify = (isLocal: boolean) => () => {

@@ -229,6 +229,9 @@ export class Authorizer implements AccessControl {
   }
 
   issueToken(principal: Principal, { ttlMs, permissions, audience, isLocal }: TokenOptions): string {
+    // token/current-key. The key may have been rotated since the caller's request was authenticated.
+    if (principal.tokenKey !== undefined && principal.tokenKey < this.#options.signer.version)
+      throw unauthenticated(principal, "issue a token");
     const expiresAtMs = Math.min(this.#clock.wallMs() + ttlMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY);
     const restrictions = permissions === undefined ? principal.restrictions : [...principal.restrictions, permissions];
     // access/tokens-only-narrow

@@ -6,8 +6,8 @@
  *
  * The key is derived from the cluster secret and a random salt in the directory, which a rotation replaces (ADR 112).
  *
- * token/signed. A token is decoded only after its signature was verified. It cannot be made without the cluster secret,
- *     which is in no backup or snapshot.
+ * token/signed. A token's principal is used only after its signature was verified. It cannot be made without the
+ *     cluster secret, which is in no backup or snapshot.
  * token/current-key. Once a node has applied a rotation, it accepts no token of an earlier key, and ends the sessions
  *     that such tokens have opened. The new key cannot be computed from an older copy of a data directory.
  */
