@@ -59,6 +59,13 @@ describe("completeSettings()", () => {
     ]);
   });
 
+  test("sandbox/own-files: paths are absolute, because the worker that hides them has another directory", () => {
+    const files = { certsDir: "certs", publicCertFile: "a.crt", publicKeyFile: "../ä.key", clientCaFile: "ca.crt" };
+    const { adminTokenFile, certificates } = completeSettings([{ adminTokenFile: "token", ...files }]);
+    expect(adminTokenFile).toBe(path.resolve("token"));
+    expect(certificates).toEqual(Object.fromEntries(Object.entries(files).map(([k, name]) => [k, path.resolve(name)])));
+  });
+
   test("the largest command fits into one frame with its header, and the longest key into the engine", () => {
     expect(COMMAND_BYTES_MAX + 2 * 1024 * 1024).toBeLessThanOrEqual(FRAME_BYTES_MAX);
     expect(defaultLimits.keyBytesMax).toBe(STORED_KEY_BYTES_MAX);

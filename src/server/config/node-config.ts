@@ -187,10 +187,13 @@ export async function readConfigFile(file: string): Promise<NodeConfigFile> {
   } else {
     throw new AlthingError("CONFIG_INVALID", `Cannot read the configuration ${file}: it is neither .json, .ts nor .js`);
   }
-  const config = parseNodeConfig(content, file);
+  return withAbsolutePaths(parseNodeConfig(content, file), path.dirname(file));
+}
+
+function withAbsolutePaths(config: NodeConfigFile, base: string): NodeConfigFile {
   const paths = pathKeys.flatMap((key) => {
     const name = config[key];
-    return name === undefined ? [] : [[key, path.resolve(path.dirname(file), name)] as const];
+    return name === undefined ? [] : [[key, path.resolve(base, name)] as const];
   });
   return { ...config, ...Object.fromEntries(paths) };
 }
@@ -306,7 +309,10 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   if (listen === peerListen) throw invalid(`the public and the peer address are the same, ${listen}`);
   const members = merged.initialCluster ?? [{ id, name, peer: peerAddress, client: advertise }];
   requireDistinct(members);
-  const { insecure = false, certsDir, publicCertFile, publicKeyFile, clientCaFile, joinToken } = merged;
+  const { insecure = false, joinToken } = merged;
+  // sandbox/own-files: the job worker, which hides these files, has another working directory.
+  const paths = withAbsolutePaths(merged, ".");
+  const { dir = path.resolve(`.althing/node-${id}`), certsDir, publicCertFile, publicKeyFile, clientCaFile } = paths;
   const join = merged.join === true || joinToken !== undefined;
   if (!join && !members.some((member) => member.id === id)) {
     throw invalid(
@@ -341,14 +347,14 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   checkNodeConfig(node);
   return {
     node,
-    dir: path.resolve(merged.dir ?? `.althing/node-${id}`),
+    dir,
     listen,
     logLevel: merged.logLevel ?? "info",
     insecure,
     domains: merged.domains ?? [],
     trustedProxies: merged.trustedProxies ?? [],
     guestAccess: merged.guestAccess,
-    adminTokenFile: merged.adminTokenFile,
+    adminTokenFile: paths.adminTokenFile,
     // Submitting a job runs code on the nodes. Remote users may do that only if the operator opts in.
     jobSlots: merged.jobSlots ?? (isOnLoopback(listen) ? 1 : 0),
     jobConfinement: merged.jobConfinement ?? "auto",
