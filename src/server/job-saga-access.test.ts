@@ -14,6 +14,7 @@ import type { Confinement } from "../host/job-sandbox.ts";
 import { JobClient } from "../jobs/cluster/job-client.ts";
 import { KeyspaceStorage } from "../jobs/keyspace-storage.ts";
 import type { JobHeader } from "../mapreduce/cluster/job-rows.ts";
+import { ABANDONED_MS, JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { StorageLocation, StoredFile } from "../mapreduce/job-storage.ts";
 import { taskPermissions } from "../protocols/api/job-permissions.ts";
 import { type EngineOptions, openEngine, saga } from "../saga.ts";
@@ -134,6 +135,11 @@ describe("jobs", () => {
     expect(statuses.filter((status) => status === 200).length).toBeLessThan(100);
     for (const [i, status] of statuses.entries()) if (status !== 200) await begin(`u${i}`);
     expect([await begin("more"), await begin("u")], "a renewal is no new upload").toEqual([429, 200]);
+    // No worker removes an abandoned upload, because this user cannot submit a job.
+    const store = new JobStore(internalDatabase((await clientOf(node.root)).db));
+    const old = { id: "u7", staging: "ccc/.althing-job-u7", createdMs: Date.now() - ABANDONED_MS - 1 };
+    await store.beginUpload(old, account.name);
+    expect([await begin("more"), await begin("most"), await store.stagingOf("u7")]).toEqual([200, 429, undefined]);
   });
 
   test("a token for thousands of inputs is short, and covers only their common prefix", () => {

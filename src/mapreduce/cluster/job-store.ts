@@ -47,6 +47,8 @@ export interface TaskView {
 
 /** A display limit. A large cluster runs more tasks concurrently. */
 const TASKS_LISTED_MAX = 500;
+/** An upload that takes longer is considered abandoned. */
+export const ABANDONED_MS = 3_600_000;
 /** Rows that one transaction deletes. */
 const PAGE = 500;
 
@@ -69,12 +71,15 @@ export class JobStore {
     await retryIdempotent(() => this.#db.put(key("upload", id), pack(upload)));
   }
 
-  /** The ids of the uploads that this user has begun. */
-  async uploadsOf(user: string): Promise<readonly string[]> {
-    const ids: string[] = [];
-    for await (const [row, value] of this.#db.scan({ prefix: key("upload") }))
-      if (validRow<Upload>("upload", value)?.user === user) ids.push(row.at(-1) as string); // see `isValidKey`
-    return ids;
+  /** The uploads that this user has begun, the oldest first. */
+  async uploadsOf(user: string): Promise<readonly Pick<JobHeader, "id" | "createdMs">[]> {
+    const found: Pick<JobHeader, "id" | "createdMs">[] = [];
+    for await (const [row, value] of this.#db.scan({ prefix: key("upload") })) {
+      const upload = validRow<Upload>("upload", value);
+      const id = row.at(-1) as string; // see `isValidKey`
+      if (upload?.user === user) found.push({ id, createdMs: upload.createdMs });
+    }
+    return found.sort((a, b) => a.createdMs - b.createdMs);
   }
 
   /** Undefined: there is no such upload. */

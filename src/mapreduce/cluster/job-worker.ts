@@ -29,7 +29,7 @@ import type { Random } from "../../ports/random.ts";
 import type { StorageLocation } from "../job-storage.ts";
 import { JobMaster, type MasterPorts, removeAll } from "./job-master.ts";
 import type { JobHeader, JobView, TimedLine } from "./job-rows.ts";
-import { ignoreInvalidRow, type JobStore } from "./job-store.ts";
+import { ABANDONED_MS, ignoreInvalidRow, type JobStore } from "./job-store.ts";
 import { type JobProcesses, JobTasks } from "./job-tasks.ts";
 import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
@@ -78,8 +78,6 @@ const REASON_CHARACTERS = 4_000;
 const PURGE_MS = 60_000;
 /** job-worker/staging-cleanup */
 const LAST_JOBS = 20;
-/** An upload that takes longer is considered abandoned. */
-const ABANDONED_MS = 3_600_000;
 /** The name under which executors that could not be started are reported. */
 const LOADER = "loader";
 /** Without tasks, a worker polls less often by this factor. */

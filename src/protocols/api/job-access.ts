@@ -14,7 +14,7 @@ import { toBase64 } from "../../base/base64.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Confinement } from "../../host/job-sandbox.ts";
 import { type JobHeader, type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
-import { type JobStore, unknownJob } from "../../mapreduce/cluster/job-store.ts";
+import { ABANDONED_MS, type JobStore, unknownJob } from "../../mapreduce/cluster/job-store.ts";
 import { isStagingOf } from "../../mapreduce/cluster/row-schemas.ts";
 import { denialOf, missingOf, needsNetwork, stagingPermission, taskPermissions } from "./job-permissions.ts";
 import { UserQuota } from "./user-quota.ts";
@@ -39,9 +39,11 @@ export class JobAccess {
   readonly #access: Authorizer;
   readonly #confinement: JobAccessOptions["confinement"];
   readonly #uploads: UserQuota;
+  readonly #uploadsMax: number;
 
   constructor({ store, access, confinement, uploadsMax = UPLOADS_MAX }: JobAccessOptions) {
     this.#uploads = new UserQuota(uploadsMax);
+    this.#uploadsMax = uploadsMax;
     this.store = store;
     this.#access = access;
     this.#confinement = confinement;
@@ -58,11 +60,23 @@ export class JobAccess {
     await this.requireUpload(principal, id);
     await checkPolicy();
     const { user } = principal;
-    const stored = async () => (await this.store.uploadsOf(user)).filter((other) => other !== id).length;
-    const next = "those of interrupted jobs are removed after an hour, when the nodes run a job";
+    const stored = () => this.#countOtherUploads(user, id);
+    const next = "retry when a job has ended; the uploads of interrupted jobs count for an hour";
     await this.#uploads.within({ user, stored, operation: "begin the upload", next }, () =>
       this.store.beginUpload({ id, staging, createdMs: Date.now() }, user),
     );
+  }
+
+  /**
+   * At the limit, deletes the row of an abandoned upload, and leaves its directory. Only a worker removes both, and
+   * none may start: the nodes may have no job slots, and this user cannot submit a job without an upload.
+   */
+  async #countOtherUploads(user: string, id: string): Promise<number> {
+    const others = (await this.store.uploadsOf(user)).filter((other) => other.id !== id);
+    const oldest = others.length < this.#uploadsMax ? undefined : others[0];
+    if (oldest === undefined || oldest.createdMs >= Date.now() - ABANDONED_MS) return others.length;
+    await this.store.deleteUpload(oldest.id);
+    return others.length - 1;
   }
 
   /** Succeeds if there is no such upload. */
