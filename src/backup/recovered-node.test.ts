@@ -7,11 +7,13 @@
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import { logIndex, nodeId } from "../base/ids.ts";
 import { Prng } from "../base/prng.ts";
 import type { ConsensusEngine, NodeConfig } from "../config/node-config.ts";
 import { MemberAddRequest, PutRequest, RangeRequest } from "../coordination/messages.ts";
 import type { Database } from "../database/database.ts";
 import { encodeKey } from "../database/database-key.ts";
+import { openDataDirectory, StoredIdentity } from "../node/data-directory.ts";
 import { AlthingNode } from "../node/node.ts";
 import { sleep } from "../ports/clock.ts";
 import type { DiskFile } from "../ports/disk.ts";
@@ -292,6 +294,29 @@ test("a recovery that fails at any write can be repeated, and the old directory 
   }
   expect(failures).toBeGreaterThan(20);
   await survivor.close();
+});
+
+test("recover/keeps-removed the new cluster rejects the removed nodes, and does not reuse their ids", async () => {
+  const world = new World(1);
+  const config = configOf(1, 1);
+  const identityOn = async (disk: FakeDisk) => {
+    const owner = { nodeId: 1, cluster: config.cluster, consensus: config.consensus };
+    const { identity, lock } = await openDataDirectory(fakePorts({ disk }), owner);
+    await lock.close();
+    return identity;
+  };
+  const old = await world.start(config);
+  await world.settled(databaseOf(old).put("a", 0));
+  await world.stop(old);
+  // As on a removed survivor that has heard of node 9 only from the list of a peer.
+  const removed = new Map([1, 9].map((id) => [nodeId(id), logIndex(50)]));
+  await new StoredIdentity(old.disk, await identityOn(old.disk)).storeRemoved(removed);
+  const { disk } = await recovered(copyOf(old.disk), config.cluster);
+  expect((await identityOn(disk)).removed).toEqual(new Map([[9, 50]]));
+  const site = await world.start(config, disk);
+  const request = MemberAddRequest.make({ peerUrls: ["http://n10:1"], isLearner: true });
+  expect((await world.settled(site.node.coordination.cluster.add(request))).member?.id).toBe(10n);
+  await world.stop(site);
 });
 
 test("a single node whose log is damaged is recovered up to the damage, and says so", {

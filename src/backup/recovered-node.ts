@@ -4,6 +4,8 @@
  *
  * recover/new-cluster-key. The new directory has a new cluster key (handshake/same-cluster). If a lost node
  *     returns, it and the new cluster reject each other, so their histories never mix.
+ * recover/keeps-removed. The new cluster rejects the nodes that the survivor has rejected, and does not reuse their
+ *     ids. Their certificates are still valid, and the new identity is no secret.
  * recover/distinct-log. Each recovery starts a different log, even from the same directory, because its digest is
  *     random.
  */
@@ -46,6 +48,7 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
     address: self?.address ?? UNKNOWN_ADDRESS,
     clientUrls: self?.clientUrls ?? [],
   };
+  const removed = new Map([...(identity.removed ?? [])].filter(([one]) => one !== id)); // recover/keeps-removed
   const rows = rowsOf(survivor, signal);
   const keyspace = await measureKeyspace(async (visit) => {
     let keys = 0;
@@ -75,7 +78,8 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
     consensus,
     members: [{ ...member, directory }],
     oldSecret: identity.key?.secret,
-    usedIds: Math.max(id, ...members.map((one) => one.id)),
+    usedIds: Math.max(id, ...members.map((one) => one.id), ...removed.keys()),
+    removed,
     onProgress: (_, keys) => onProgress?.("copying", keys),
     ...(signal === undefined ? {} : { signal }),
   });

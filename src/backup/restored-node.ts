@@ -42,6 +42,7 @@ import { readSnapshotFile } from "../coordination/snapshot-file.ts";
 import { CommandTag, command, MemberIdRequest, TimestampsRestored } from "../coordination/store/command.ts";
 import { Store } from "../coordination/store/store.ts";
 import { type ClusterKey, generateClusterKey } from "../group/peers/cluster-key.ts";
+import type { RemovedList } from "../group/peers/removed-nodes.ts";
 import type { ApplyPoint } from "../group/state-machine.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { openNodePorts } from "../host/node-ports.ts";
@@ -104,6 +105,8 @@ export interface NewClusterPlan {
   readonly keepHistory?: boolean;
   /** Ids up to this one were used in the old cluster. New members get higher ones. */
   readonly usedIds?: number;
+  /** The nodes that the new cluster rejects (peers/removed-stay-out). Their ids must not exceed `usedIds`. */
+  readonly removed?: RemovedList;
   /** Default: on this machine's disk, with LMDB. */
   readonly open?: (directory: string) => Promise<DirectorySite>;
   /** Called before and while a directory is written, with the keys read so far, and later the bytes of files. */
@@ -167,7 +170,8 @@ export async function createCluster(plan: NewClusterPlan): Promise<Restored> {
     plan.onProgress?.(member, 0);
     lacksKeyspace = await restoreState({ ports, engines }, plan, { start, wallUs, member, moveKeys });
     await beginLog(ports, start);
-    await markJoined(ports.disk, identity); // restore/marked-joined
+    const { removed = new Map() } = plan;
+    await markJoined(ports.disk, removed.size === 0 ? identity : { ...identity, removed }); // restore/marked-joined
     await ports.disk.syncDirectory("");
   }
   return { lacksKeyspace, lostKeys: keys?.lost ?? 0 };
