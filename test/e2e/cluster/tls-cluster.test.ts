@@ -126,7 +126,8 @@ test("the audit log of all nodes has a rejected client certificate, and is also 
     .poll(async () => jsonLines((await succeeds("audit", "list", "--outcome", "failure", "--json")).stdout))
     .toContainEqual(expect.objectContaining({ node: 2, action: "tls.login" }));
   await succeeds("audit", "verify");
-  expect((await succeeds("audit", "verify", "--dir", file("node-2/data"))).stdout).toMatch(/failures +1 +intact/);
+  const { stdout } = await succeeds("audit", "verify", "--dir", file("node-2/data"));
+  expect(stdout).toMatch(/failures +[1-9]\d* +intact/); // earlier tests may have added records
 });
 
 test.each(["postgres", "direct"] as const)(
