@@ -1,5 +1,5 @@
 /**
- * Serves gRPC on HTTP/2 without TLS.
+ * Serves gRPC on HTTP/2. The listener terminates TLS (`client-tls.ts`).
  * Source  gRPC over HTTP/2; gRPC A8/A9 (keepalive).
  *
  * grpc/limits-first. Every limit is checked before memory is used: streams of a connection, bytes of a message, bytes
