@@ -180,7 +180,7 @@ export class Authenticator {
     await this.#catchUp(client, claim());
     const claimed = claim();
     if (claimed === undefined || !this.access.isAuthenticated(claimed)) return false;
-    // Only tokens without a user have permissions on an acceptor, so those must not rest on a stale key.
+    // Only tokens without a user have permissions on an acceptor, so those must not be verified with a stale key.
     if (!isUser(claimed)) await this.access.whenCurrent(claimed, true);
     return this.access.isAuthenticated(claimed);
   }

@@ -181,7 +181,7 @@ export class Authorizer implements AccessControl {
   whenCurrent(principal: Principal, isAllowed: boolean): Promise<void> | undefined {
     const users = this.#users;
     const { type } = principal.credential;
-    // A signed token of a node is as good as its key, which may have been rotated (token/current-key).
+    // A signed token of a node is valid only until its key is rotated (token/current-key).
     if (users === undefined || (type === "node" && principal.tokenKey === undefined) || type === "none")
       return undefined;
     if (!users.isCurrent) return users.refresh();

@@ -4,7 +4,7 @@ import type { Directory, DirectoryUpdate } from "../coordination/directory.ts";
 import type { Random } from "../ports/random.ts";
 import type { UserErrorReason } from "./users.ts";
 
-/** More conflicts than a person can cause; an unbounded loop would hide a bug. */
+/** More conflicts than manual changes cause; an unbounded loop would hide a bug. */
 const ATTEMPTS_MAX = 20;
 
 /** Retries on concurrent changes to the same entries. `plan` throws if the change is not possible. */

@@ -2,7 +2,7 @@
  * The cluster's side of join tokens (ADR 106). An administrator deposits the certificate and key of a new node,
  * encrypted with a key from the token, and the new node claims them. Nodes see neither the token nor the CA's key.
  *
- * join/one-time. A deposit is handed out at most once, even if several nodes are asked concurrently, and only before it
+ * join/one-time. A deposit is returned at most once, even if several nodes are asked concurrently, and only before it
  *     expires or its member is removed.
  * join/useless-afterwards. A used token and a copy of the log or a backup do not yield the node's key, because the
  *     deposit is also encrypted with the cluster secret.
@@ -38,7 +38,7 @@ export class JoinTokens {
   }
 
   /**
-   * Stores a deposit that `claim` will hand out, and revokes earlier tokens of that member. Returns the expiry in
+   * Stores a deposit that `claim` will return, and revokes earlier tokens of that member. Returns the expiry in
    * milliseconds since 1970. Fails with ALREADY_EXISTS, CONFLICT, and as `Directory.update` does.
    */
   async deposit(claim: string, { node, content }: Deposit, ttlMs: number): Promise<number> {

@@ -1,5 +1,5 @@
 /**
- * Authentication on an acceptor, which stores neither the users nor the key of the tokens. It asks the other members.
+ * Authentication on an acceptor, which stores neither the users nor the token signing key. It asks the other members.
  *
  * acceptor-access/asks-members. An acceptor admits a token, a client certificate or a guest only if a member does. A
  *     verdict is reused for `FRESH_MS`, and while no member responds.
@@ -47,7 +47,7 @@ export class MemberVerdicts {
     return this.#ask(utf8(text)).then((verdict) => {
       const isValid = verdict ?? this.#verdicts.get(text)?.isValid ?? claim.token === undefined;
       this.#verdicts.delete(text);
-      // Anyone can invent tokens, which must not displace other verdicts.
+      // Any client can send invalid tokens, which must not displace other verdicts.
       if (!isValid && claim.token !== undefined) return;
       const [oldest] = this.#verdicts.keys();
       if (oldest !== undefined && this.#verdicts.size >= VERDICTS_MAX) this.#verdicts.delete(oldest);

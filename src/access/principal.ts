@@ -51,7 +51,7 @@ export interface Permission {
   readonly resource: Resource;
 }
 
-/** What a principal's identity rests on. When that is removed or changed, the principal has no permissions. */
+/** The credential that authenticated a principal. When it is removed or changed, the principal has no permissions. */
 export type Credential =
   /** No credentials, and no permissions. */
   | { readonly type: "none" }

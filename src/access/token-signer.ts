@@ -6,7 +6,7 @@
  *
  * The key is derived from the cluster secret and a random salt in the directory, which a rotation replaces (ADR 112).
  *
- * token/signed. A token's principal is used only after its signature was verified. It cannot be made without the
+ * token/signed. A token's principal is used only after its signature was verified. Signing requires the
  *     cluster secret, which is in no backup or snapshot.
  * token/current-key. Once a node has applied a rotation, it accepts no token of an earlier key, and ends the sessions
  *     that such tokens have opened. The new key cannot be computed from an older copy of a data directory.

@@ -102,7 +102,7 @@ export interface Users {
   remove(name: string): Promise<void>;
   /** `change` returns the fields that change. It is retried if the user is modified concurrently. */
   change(name: string, change: (user: User) => Partial<Omit<User, "name">>): Promise<void>;
-  /** Also ends the sessions and login tokens that rest on the old password. */
+  /** Also ends the sessions and login tokens of the old password. */
   setPassword(name: string, password: string): Promise<void>;
   /** Creates a key with the given id and secret, or with random ones. */
   createKey(user: string, key?: { readonly id: string; readonly secret: string }): Promise<AccessKey>;

@@ -89,7 +89,7 @@ export function unpackCommands({ commands, files }: ShippedCommands, directory: 
   return { ...commands, directory };
 }
 
-/** Each directory costs the worker a system call, and each level a lookup in all of them. Undefined: no excess. */
+/** Each directory costs the worker a system call, and each level a lookup in all of them. Undefined: within limits. */
 function excessOf(names: readonly string[]): string | undefined {
   const directories = new Set<string>();
   for (const name of names) {

@@ -1,7 +1,7 @@
 /**
  * Reads and verifies the audit logs of all members that store data, through calls between nodes.
  *
- * audit/partial-results. A result names each member that has not responded, so that its silence is not mistaken for an
+ * audit/partial-results. A result names each member that has not responded, so that it is not mistaken for an
  *     empty or intact log.
  */
 import type { ChainReport } from "../access/audit/audit-chain.ts";

@@ -53,7 +53,7 @@ export interface ListenerOptions {
 
 type Detected = Exclude<Detection["type"], "undecided">;
 
-/** How far a connection has come before its protocol is known. */
+/** The stage of a connection before its protocol is known. */
 type Stage =
   | { readonly type: "plaintext" | "gss-declined" | "ssl-requested" }
   | { readonly type: "encrypted"; readonly allowed: readonly ClientProtocol[] };

@@ -1,7 +1,7 @@
 /**
  * Creates the administrator that `althing init` has written into the configuration of a new cluster's nodes.
  *
- * first-administrator/once. The user is created only in a cluster that has never had one. A later start brings back
+ * first-administrator/once. The user is created only in a cluster that has never had one. A later start restores
  *     neither a removed administrator nor an old password.
  */
 import type { Users } from "../access/users.ts";

@@ -1,4 +1,4 @@
-/** The interfaces through which entrances and services report to the audit log, and limit failed logins. */
+/** The interfaces through which protocols and services report to the audit log, and limit failed logins. */
 
 export type AuditCategory =
   /** A client presented credentials. Reported through `LoginGuard`. */
@@ -61,7 +61,7 @@ export interface LoginGuard {
   failed(attempt: LoginAttempt, reason: string): void;
 }
 
-/** What a node passes to its entrances. */
+/** The audit log and the login guard that a node passes to its protocol servers. */
 export interface Audit extends AuditLog {
   readonly logins: LoginGuard;
 }

@@ -260,7 +260,7 @@ function chainOf({ category, action, outcome, user, details }: AuditEvent): Chai
   const isChange = outcome === "success" || details?.["mayHaveHappened"] === true;
   const isAnonymous = user === undefined || user === ANONYMOUS.user;
   if (!isChange) return isAnonymous ? "failures" : "denials";
-  // A bucket policy can allow these to anyone.
+  // A bucket policy can allow these to anonymous clients.
   if (isAnonymous && /^(?:bucket|object)\./.test(action)) return "failures";
   if (action.startsWith("object.")) return "objects"; // one for each public upload
   if (/^(?:token|key)\.|^user\.password$/.test(action)) return "credentials";

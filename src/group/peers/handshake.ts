@@ -149,7 +149,7 @@ export class Handshake {
     return undefined;
   }
 
-  /** Only the member that this node has dialled is believed. Otherwise a removed node could stop all the others. */
+  /** Only the member that this node has dialled is trusted. Otherwise a removed node could stop all the others. */
   #onRemoved(bytes: Uint8Array, dialled: NodeId): HandshakeResult {
     const { self, certified, removedAsOf } = this.#parts;
     const mismatch = certificateMismatch(certified, dialled, self);

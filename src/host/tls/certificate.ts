@@ -35,7 +35,7 @@ export function nodeUri({ cluster, nodeId }: NodeIdentity): string {
   return `urn:althing:node:${encodeURIComponent(cluster).replaceAll("'", "%27")}:${nodeId}`;
 }
 
-/** Node.js escapes commas within a name, so one name cannot pass for two. */
+/** Node.js escapes commas within a name, so one name cannot be parsed as two. */
 const alternativeNames = (certificate: X509Certificate): readonly string[] =>
   certificate.subjectAltName?.split(", ") ?? [];
 

@@ -21,7 +21,7 @@ export interface HandshakeListener {
 const HANDSHAKES_PER_ITERATION = 8;
 
 export class TlsAcceptor {
-  /** Only a `tls.Server` verifies client certificates; a `TLSSocket` made by hand does not. It never listens. */
+  /** Only a `tls.Server` verifies client certificates; a standalone `TLSSocket` does not. It never listens. */
   readonly #server: Server;
   /** By `endpointsOf`, because Node.js does not expose the socket that a `TLSSocket` wraps. */
   readonly #pending = new Map<string, HandshakeListener>();

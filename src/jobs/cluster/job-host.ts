@@ -130,7 +130,7 @@ export class JobHost {
 
   async #start(): Promise<void> {
     const { node, slots, hidden, directory, runsDirectory, reserveBytes, access, observer } = this.#options;
-    // What a job has made impossible to remove must not keep other jobs from running.
+    // Files that a job has made undeletable must not keep other jobs from running.
     if (!(await removeTree(directory))) await rename(directory, `${directory}-left-${Date.now()}`);
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const confinement = await this.#options.confinement();

@@ -46,7 +46,7 @@ async function work(start: WorkerStart): Promise<void> {
     const text = await jobStore.s3Of(job);
     return text === undefined ? undefined : unpack<S3Access>(text);
   };
-  /** Without `job`, the worker removes what a job has left. */
+  /** Without `job`, the worker removes the leftover files of a job. */
   const at = async (type: StorageLocation["type"], job?: string): Promise<JobStorage> => {
     // job-access/cluster-paths
     if (type === "local") throw new AlthingError("REQUEST_INVALID", "Cannot use a local path: the job runs on nodes");

@@ -1,6 +1,6 @@
 /**
  * The jobs of a cluster, as one principal may use them (ADR 109).
- * Leaves  what a job needs to `job-permissions.ts`, and its rows to `mapreduce/cluster/job-store.ts`.
+ * Leaves  the required permissions to `job-permissions.ts`, and its rows to `mapreduce/cluster/job-store.ts`.
  *
  * job-access/recorded-submitter. The node, and not the client, supplies the submitter that a job runs as.
  * job-access/by-queue. Reading and canceling a job need that permission on its queue. A user who may submit to the

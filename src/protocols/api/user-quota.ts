@@ -7,7 +7,7 @@ export interface QuotaRequest {
   readonly stored: () => Promise<number>;
   /** Completes "Cannot …". */
   readonly operation: string;
-  /** What the user can do about a full quota. */
+  /** The next step when the quota is exceeded. */
   readonly next: string;
 }
 

@@ -51,7 +51,7 @@ export interface HttpServerOptions {
 }
 
 const REQUEST_MS = 60_000;
-/** A page sends its token in a header, which makes the browser ask first. */
+/** A page sends its token in a header, which causes a CORS preflight request. */
 const PREFLIGHT_HEADERS = { "access-control-allow-headers": "authorization", "access-control-max-age": "600" };
 
 type FixedRoute = "livez" | "readyz" | "health" | "version" | "metrics";
