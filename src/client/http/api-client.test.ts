@@ -56,7 +56,7 @@ describe("ApiClient", () => {
   test("failover/at-most-once: a change whose response is lost is reported as unknown and not sent again; a read is sent to the next endpoint", async () => {
     let asked = 0;
     const breaks = await serve((request, response) => {
-      if (request.url === "/livez") return answer({})(request, response); // the probe
+      if (request.url === "/_althing/livez") return answer({})(request, response); // the probe
       asked++;
       request.socket.destroy();
     });

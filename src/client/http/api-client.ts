@@ -99,8 +99,9 @@ export class ApiClient {
     this.#probed = true;
     for (let remaining = this.endpoints.length; remaining > 0; remaining--) {
       const timeoutMs = remainingMs() / (remaining + 1);
-      // It needs no credentials, so a client that has none yet leaves no denial in the audit log.
-      const request = { method: "GET", path: "/livez", timeoutMs, signal: this.#signal };
+      // It needs no credentials, so a client that has none yet leaves no denial in the audit log. With an access
+      // key, "/livez" would name a bucket.
+      const request = { method: "GET", path: "/_althing/livez", timeoutMs, signal: this.#signal };
       try {
         return (await this.#transport.open(this.#failover.endpoint, request)).close();
       } catch (error) {
