@@ -1,5 +1,5 @@
 /** Users and access keys over HTTP, on the real store of users over a directory in memory. */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { memoryAccess, TEST_ADMIN_TOKEN } from "../../access/testing/memory-access.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer } from "../../server/testing/test-server.ts";
@@ -157,6 +157,19 @@ test("user-api/self-service: a login manages its user's own credentials, and a t
   expect((await post("users/sam/password", { password: "another", ...proof }, login)).status).toBe(200);
   const statuses = [login, narrowed, tokenIn(created)].map(async (token) => (await get("whoami", token)).status);
   expect(await Promise.all(statuses)).toEqual([401, 401, 200]);
+});
+
+test("a login that is revoked while its password is checked creates no token", async () => {
+  await post("users", { name: "ute", password: "secret" });
+  const login = tokenIn(await post("login", { name: "ute", password: "secret" }, ""));
+  const logIn = authenticator.logIn.bind(authenticator);
+  using _spy = vi.spyOn(authenticator, "logIn").mockImplementation(async (...args) => {
+    const principal = await logIn(...args);
+    await users.rotateTokenKey();
+    return principal;
+  });
+  expect((await post("users/ute/tokens", { currentPassword: "secret" }, login)).status).toBe(401);
+  expect(users.tokens("ute")).toEqual([]);
 });
 
 test("a narrowed token reads neither its user's entry nor that user's roles", async () => {

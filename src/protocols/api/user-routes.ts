@@ -137,8 +137,16 @@ function credentialRoutes(users: Users, authenticator: Authenticator): readonly 
     handle: async (call) => {
       const name = nameOf(call);
       const { principal } = call;
-      if (!isLoginOf(principal, ownerOf(name))) access.require(principal, ...MANAGE_USERS, "change these credentials");
-      if (!action.endsWith(".remove")) await checkCurrentPassword(authenticator, call);
+      const operation = "change these credentials";
+      const authorize = (): void => {
+        if (!isLoginOf(principal, ownerOf(name))) access.require(principal, ...MANAGE_USERS, operation);
+        else if (!access.isAuthenticated(principal)) throw access.denial(principal, operation);
+      };
+      authorize();
+      if (!action.endsWith(".remove")) {
+        await checkCurrentPassword(authenticator, call);
+        authorize(); // a client can delay that check with other logins
+      }
       const event = {
         category: "permission",
         action,
