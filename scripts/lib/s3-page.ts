@@ -29,7 +29,7 @@ export function s3Page(): string {
     "",
     "A request is allowed if the [user's permissions](../guide/users.md), the bucket policy or a canned ACL allow it. An",
     "explicit `Deny` in a policy overrides all three, except for administrators. Anonymous requests need a policy or an ACL.",
-    "While the cluster has no users, clients on the node's machine have full access, and other clients have none.",
+    "While the cluster has no users, [guests](../guide/users.md#guests) have full access, and other clients have none.",
     "",
     "GetObjectAttributes requires both `s3:GetObject` and `s3:GetObjectAttributes`, or their equivalents for versions. A",
     "public ACL on a new object also requires `s3:PutObjectAcl`, and tags require `s3:PutObjectTagging`. A copy requires",

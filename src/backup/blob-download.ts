@@ -140,7 +140,7 @@ export class BlobDownload {
     const { message, code } = this.#failure;
     const next =
       code === "ACCESS_DENIED"
-        ? "run it on a node's machine, or use the access key of an administrator (althing key create USER)"
+        ? "use the credentials of a user who has the permission backup on the cluster"
         : "retry, or use the endpoint of another node";
     throw new AlthingError(code, `Cannot save the contents of files: ${reasonIn(message)}`, {
       details: { next },

@@ -141,7 +141,8 @@ export class FileGuard {
       const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
       if (await isAllowed(objects, context, access, settings)) continue;
       const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: access.key }];
-      throw authorizer.denial(principal, `${permission} ${path} (${action})`, missing);
+      const cause = authorizer.allow(principal, ...missing) ? "the bucket's policy denies it" : missing;
+      throw authorizer.denial(principal, `${permission} ${path} (${action})`, cause);
     }
   }
 

@@ -80,7 +80,7 @@ export function loginRoutes(authenticator: Authenticator, users: Users): readonl
       path: "tokens/rotate-key",
       rule: MANAGE_USERS,
       handle: async ({ input, principal }) => {
-        parseRequest(none, input, "rotate the key of the tokens");
+        parseRequest(none, input, "rotate the token signing key");
         const event = { category: "permission", action: "token-key.rotate" } as const;
         await access.audited(principal, event, () => users.rotateTokenKey());
         return { rotated: true };
