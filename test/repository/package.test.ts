@@ -61,11 +61,16 @@ test("`npx althing` runs the sources of a clone, also from a subdirectory", () =
 }, 60_000);
 
 describe("the console", () => {
+  /** Without its template, which only stores the hashes of later chunks: a browser loads nothing from there. */
+  const firstPage = (): string =>
+    gunzipSync(readFileSync(join(root, consoleFolder, "index.html.gz")))
+      .toString()
+      .replace(/<template>.*?<\/template>/, "");
+
   it("is packed, and its first page loads at most 150 KB", () => {
     const folder = join(root, consoleFolder);
     const names = readdirSync(folder);
-    const page = gunzipSync(readFileSync(join(folder, "index.html.gz"))).toString();
-    const loaded = [...page.matchAll(/(?:src|href)="\.\/([^"]+)"/g)].map(([, name]) => `${name}.gz`);
+    const loaded = [...firstPage().matchAll(/(?:src|href)="\.\/([^"]+)"/g)].map(([, name]) => `${name}.gz`);
     expect(loaded.length).toBeGreaterThan(1);
     expect(names).toEqual(expect.arrayContaining([...loaded, "licenses.txt"]));
     const bytes = ["index.html.gz", ...loaded].reduce((sum, name) => sum + statSync(join(folder, name)).size, 0);
@@ -75,7 +80,7 @@ describe("the console", () => {
   it("has the SQL editor in a separate chunk, and includes its licenses", () => {
     const read = (name: string): Buffer => readFileSync(join(root, consoleFolder, name));
     expect(readdirSync(join(root, consoleFolder)).join()).toMatch(/sql-editor-[\w-]{8}\.js\.gz/);
-    expect(gunzipSync(read("index.html.gz")).toString()).not.toContain("sql-editor");
+    expect(firstPage()).not.toContain("sql-editor");
     expect(read("licenses.txt").toString()).toMatch(/^@codemirror\/view\n\nMIT License/m);
   });
 });

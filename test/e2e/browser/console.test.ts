@@ -110,7 +110,8 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await until("the page shows the leader and its term", 30_000, async () => {
         const { status } = (await api("/_althing/v1/node")) as { status: { leader: string; raftTerm: number } };
         const role = page.getByRole("row", { name: `node-${status.leader}` }).getByText("leader");
-        return (await role.count()) * (await page.getByText(`, term ${status.raftTerm}.`).count()) || undefined;
+        const term = page.getByText(`, term ${status.raftTerm}.`);
+        return ((await role.count()) > 0 && (await term.count()) > 0) || undefined;
       });
       expect(await page.locator(".chart canvas").count()).toBe(3);
       await page.getByRole("link", { name: "node-2" }).click();
