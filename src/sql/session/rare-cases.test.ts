@@ -394,3 +394,11 @@ test("an untyped value that is compared with a composite one is an anonymous rec
     expect(await a.run(`select from t where ${condition}`)).toEqual([expect.stringMatching(/^0A000 .* anonymous/)]);
   expect(await a.run("select v = null, v = '(1,a)'::pair, row_to_json(null) from t")).toEqual(["∅|t|∅"]);
 });
+
+test("a row takes the entry of a non-unique index that another row of the statement vacates", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run("create table t (id int primary key, n int); create index on t (n)");
+  await session.run("insert into t values (1, 7), (2, 7)");
+  expect(await session.run("update t set id = id + 1")).toEqual(["UPDATE 2"]);
+  expect(await session.run("select id from t where n = 7 order by id")).toEqual(["2\n3"]);
+});

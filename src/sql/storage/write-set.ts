@@ -56,7 +56,7 @@ interface Change {
   /** A transaction that inserts the same key has to wait. */
   locks: boolean;
   /** No other transaction can have the key. */
-  readonly isNew?: boolean;
+  isNew?: boolean;
   strength: "update" | "no-key-update";
 }
 
@@ -131,7 +131,7 @@ export class WriteSet {
     if (change === undefined) {
       this.#changes.set(name, { key, value: undefined, isReplaced: true, locks, strength: "update" });
     } else if (change.isReplaced) Object.assign(change, { value: undefined, strength: "update" });
-    else change.isReplaced = true; // a row of this statement takes the key that another row vacates
+    else Object.assign(change, { isReplaced: true, isNew: false }); // a row takes the key that another row vacates
   }
 
   hasReplaced(key: Uint8Array): boolean {
