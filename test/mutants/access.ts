@@ -225,8 +225,8 @@ export const accessMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/api/user-routes.ts",
-        find: 'if (!action.endsWith(".remove")) await',
-        replace: 'if (action === "user.password") await',
+        find: 'if (!action.endsWith(".remove")) {',
+        replace: 'if (action === "user.password") {',
       },
     ],
     why: "a stolen login creates a token that survives a change of the password",
