@@ -210,7 +210,7 @@ describe("Authenticator", () => {
     expect(failures).toEqual(["wrong password", "the user has no password", "unknown user"]);
     const mockOf = (node: typeof authenticator, name: string): string => node.beginLogin(name, origin).verifier;
     expect(mockOf(memoryAccess().authenticator, "nobody")).toBe(mockOf(authenticator, "nobody"));
-    expect(mockOf(authenticator, "somebody")).not.toBe(mockOf(authenticator, "nobody"));
+    expect(mockOf(authenticator, "unknown")).not.toBe(mockOf(authenticator, "nobody"));
     expect(() => authenticator.beginLogin("nobody", origin).finish(true)).toThrow(UNAUTHENTICATED);
   });
 

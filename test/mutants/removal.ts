@@ -55,7 +55,7 @@ export const removalMutants: readonly Mutant[] = [
     invariant: "peers/removed-list-spreads",
     test: ofNodes,
     edits: [{ file: "src/group/peers/peers.ts", find: "this.removed.size > 0", replace: "this.removed.size < 0" }],
-    why: "an acceptor goes on sending its log to a removed node",
+    why: "an acceptor continues to send its log to a removed node",
   },
   {
     name: "token-key-without-salt",
@@ -87,6 +87,6 @@ export const removalMutants: readonly Mutant[] = [
         replace: "const isValid = verdict ? true :",
       },
     ],
-    why: "an acceptor goes on admitting guests after `auth enable`, and revoked tokens",
+    why: "an acceptor continues to admit guests after `auth enable`, and revoked tokens",
   },
 ];

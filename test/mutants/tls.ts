@@ -35,7 +35,7 @@ export const tlsMutants: readonly Mutant[] = [
         replace: 'if (mismatch === "") {',
       },
     ],
-    why: "whoever responds at the address of a new member receives the cluster secret",
+    why: "any process that responds at the address of a new member receives the cluster secret",
   },
   {
     name: "tls-optional-everywhere",
