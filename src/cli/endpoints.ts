@@ -51,7 +51,7 @@ export function resolveEndpoints(options: ClientOptions, env: CommandContext["en
  */
 function accessKeyFor(urls: readonly string[], env: CommandContext["env"]): AccessKey | undefined {
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = env;
-  const isLocal = urls.every((url) => isLoopback(new URL(url).hostname.replace(/^\[|\]$/g, "")));
+  const isLocal = urls.every((url) => isLoopback(new URL(url).hostname));
   return isLocal || id === undefined || secret === undefined ? undefined : { id, secret };
 }
 

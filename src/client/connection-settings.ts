@@ -69,7 +69,7 @@ export function resolveConnection(request: ConnectionRequest, env: Environment, 
   const endpoints = (listed ?? [`127.0.0.1:${DEFAULT_PORT}`]).map((text) => {
     const url = urlOf(text);
     if (url === undefined || (text.includes("://") && (!hasDevToken || url.protocol === "https:"))) return text;
-    const isExposed = hasSecret && !isLoopback(url.hostname.replace(/^\[|\]$/g, ""));
+    const isExposed = hasSecret && !isLoopback(url.hostname);
     // credentials/tls-unless-declined
     return wantsTls || isExposed || hasDevToken ? `https://${url.hostname}:${url.port === "" ? 80 : url.port}` : text;
   });

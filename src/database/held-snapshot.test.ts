@@ -7,7 +7,16 @@ import { FakeObserver } from "../sim/testing/fake-ports.ts";
 import type { Row } from "../txn/transaction-service.ts";
 import type { Database } from "./database.ts";
 import { decodeKey } from "./database-key.ts";
-import { type HeldSnapshot, HOLD_TTL_MS, holdSnapshot, renewHold, rowsAt, SnapshotHolds } from "./held-snapshot.ts";
+import {
+  type HeldSnapshot,
+  HOLD_TTL_MS,
+  holdRows,
+  newSnapshot,
+  renewHold,
+  rowsAt,
+  SnapshotHolds,
+} from "./held-snapshot.ts";
+import { newSessionId } from "./liveness.ts";
 import { garbageKeys, garbageValues } from "./testing/garbage-rows.ts";
 import { MemoryCluster } from "./testing/memory-database.ts";
 import { byteValues, jsonValues } from "./value-codec.ts";
@@ -18,8 +27,11 @@ const random = {
   bytes: (length: number) => Uint8Array.from({ length }, () => prng.below(256)),
 };
 
-const hold = (cluster: MemoryCluster): Promise<HeldSnapshot> =>
-  cluster.until(holdSnapshot(cluster.gateway, cluster.db, random));
+async function hold(cluster: MemoryCluster): Promise<HeldSnapshot> {
+  const [id, at] = [newSessionId(random), await cluster.until(newSnapshot(cluster.gateway))];
+  await cluster.until(holdRows(cluster.db).create(id, { at }));
+  return { id, at };
+}
 
 test("held-snapshot/rows-or-error: the rows of a held snapshot are those of its time, on every page and at every gateway", async () => {
   const cluster = new MemoryCluster(["k5"]);

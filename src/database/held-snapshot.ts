@@ -21,7 +21,6 @@ import { type Timestamp, timestamp } from "../base/timestamp.ts";
 import { isEmptyRange, type KeyRange } from "../keyspace/key-range.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import type { Observer } from "../ports/observer.ts";
-import type { Random } from "../ports/random.ts";
 import type { Row, TransactionService } from "../txn/transaction-service.ts";
 import type { Database } from "./database.ts";
 import { formatKey } from "./database-key.ts";
@@ -66,18 +65,6 @@ export const holdRows = (db: Pick<Database, "withValues">): HoldRows =>
 /** No transaction that begins afterwards has an older snapshot. Fails as reads do. */
 export async function newSnapshot(service: TransactionService): Promise<Timestamp> {
   return (await pageAt(service, { range: NO_KEYS, limit: 1 }, undefined)).at;
-}
-
-/** Takes a snapshot and holds it for one TTL. Call `renewHold` to hold it longer. Fails as transactions do. */
-export async function holdSnapshot(
-  service: TransactionService,
-  db: Database,
-  random: Pick<Random, "bytes">,
-): Promise<HeldSnapshot> {
-  const at = await newSnapshot(service);
-  const id = newSessionId(random);
-  await holdRows(db).create(id, { at });
-  return { id, at };
 }
 
 export interface Holding {

@@ -17,10 +17,11 @@ export function parseAddress(text: string): Address {
 }
 
 /**
- * True for `localhost`, 127.0.0.0/8 and ::1. Other names are not, because they may resolve to another address later.
+ * True for `localhost`, 127.0.0.0/8 and ::1, also in the brackets of a URL. Other names are not, because they may
+ * resolve to another address later.
  */
 export function isLoopback(host: string): boolean {
-  return host === "localhost" || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(host) || host === "::1";
+  return host === "localhost" || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(host) || host === "::1" || host === "[::1]";
 }
 
 /** Whether the bytes of a connection can leave this machine. This says nothing about who the client is. */
@@ -30,6 +31,6 @@ export function crossesNetwork({ localAddress = "" }: { readonly localAddress?: 
 
 /** The URL that clients use for the public port at `host:port`. */
 export function clientUrlOf(address: string, { insecure }: { readonly insecure: boolean }): string {
-  const host = address.slice(0, address.lastIndexOf(":")).replace(/^\[|\]$/g, "");
+  const host = address.slice(0, address.lastIndexOf(":"));
   return `${insecure || isLoopback(host) ? "http" : "https"}://${address}`;
 }

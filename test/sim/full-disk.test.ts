@@ -14,7 +14,8 @@ import { EtcdError } from "../../src/coordination/etcd-error.ts";
 import { CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest } from "../../src/coordination/messages.ts";
 import type { Database } from "../../src/database/database.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
-import { HOLD_TTL_MS, holdSnapshot } from "../../src/database/held-snapshot.ts";
+import { HOLD_TTL_MS, holdRows, newSnapshot } from "../../src/database/held-snapshot.ts";
+import { newSessionId } from "../../src/database/liveness.ts";
 import type { Keyspace } from "../../src/node/tablets/keyspace.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
@@ -197,7 +198,8 @@ test("deleted rows make room for a large transaction on a disk that is not full 
 
 test("deleted rows make room when a held snapshot has ended, although its row cannot be deleted", () =>
   runWithRows(1, HOLD_TTL_MS, async (client) => {
-    await untilDone(client, (db, { service }) => holdSnapshot(service, db, { bytes: (size) => new Uint8Array(size) }));
+    const id = newSessionId({ bytes: (size) => new Uint8Array(size) });
+    await untilDone(client, async (db, { service }) => holdRows(db).create(id, { at: await newSnapshot(service) }));
     return await fillAndDeleteRows(client);
   }));
 

@@ -364,8 +364,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   };
 }
 
-const isOnLoopback = (listen: string): boolean =>
-  isLoopback((splitAddress(listen)?.host ?? "").replace(/^\[|\]$/g, ""));
+const isOnLoopback = (listen: string): boolean => isLoopback(splitAddress(listen)?.host ?? "");
 
 function initialMember({ id, name, peer, client, acceptor }: InitialMemberConfig, insecure: boolean): InitialMember {
   return {
