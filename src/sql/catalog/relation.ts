@@ -122,8 +122,18 @@ export interface IndexPart {
   readonly nullsFirst: boolean;
   /** Only recorded in the catalog: all accepted values give the same order. */
   readonly collation?: string | undefined;
+  /** undefined: the default class of the type for the index's access method. */
   readonly operatorClass?: string | undefined;
+  /** `gist_trgm_ops (siglen = 32)`. Only recorded in the catalog. */
+  readonly operatorClassParameters?: StorageParameters | undefined;
 }
+
+export type AccessMethod = "btree" | "hash" | "gin" | "gist" | "spgist" | "brin" | "hnsw" | "ivfflat";
+
+export const accessMethodOf = ({ method }: Pick<Index, "method">): AccessMethod => method ?? "btree";
+
+/** Whether the index has one entry per row, ordered by its columns. That includes hash indexes. */
+export const isOrderedIndex = ({ method }: Pick<Index, "method">): boolean => method === undefined || method === "hash";
 
 export interface Index extends StoredIndex {
   readonly oid: Oid;
@@ -145,8 +155,10 @@ export interface Index extends StoredIndex {
    * `public` ones are read.
    */
   readonly state: "delete-only" | "write-only" | "public";
-  /** USING hash. The entries are still ordered. */
-  readonly isHash?: boolean;
+  /** Absent: `btree`. */
+  readonly method?: Exclude<AccessMethod, "btree">;
+  /** Set for the index of an EXCLUDE constraint: the name of the operator for each part of `key`. */
+  readonly exclusionOperators?: readonly string[];
   readonly parameters?: StorageParameters;
   readonly comment?: string;
 }
@@ -161,8 +173,8 @@ export type Constraint = {
   readonly comment?: string;
 } & (
   | { readonly type: "check"; readonly expression: StoredExpression }
-  /** `index` has the columns. */
-  | { readonly type: "primary-key" | "unique"; readonly index: Oid }
+  /** `index` has the columns, and the operators and the predicate of EXCLUDE. */
+  | { readonly type: "primary-key" | "unique" | "exclusion"; readonly index: Oid }
   | ForeignKey
 );
 

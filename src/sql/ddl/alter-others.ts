@@ -28,7 +28,7 @@ export function alterIndex(ddl: DdlContext, statement: AlterTableStmt): boolean 
   if (found === undefined) return false;
   let { index } = found;
   for (const command of nodesOf(statement.cmds, "AlterTableCmd")) {
-    if (isOfParameters(command)) index = alterParameters(index.isHash === true ? "hash" : "btree", index, command);
+    if (isOfParameters(command)) index = alterParameters(index.method === "hash" ? "hash" : "btree", index, command);
     else if (command.subtype === "AT_SetTableSpace") checkTablespace(command.name);
     else throw notSupported(`ALTER INDEX (${(command.subtype ?? "").replace(/^AT_/, "")})`);
   }

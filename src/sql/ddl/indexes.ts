@@ -91,7 +91,7 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
     included,
     ...whereOf(ddl, table, statement),
     ...withParameters(accessMethod, statement.options),
-    ...(isHash ? { isHash } : {}),
+    ...(isHash ? { method: "hash" } : {}),
     state,
   };
   return { table, index };

@@ -193,6 +193,8 @@ export class SchemaText {
     switch (constraint.type) {
       case "check":
         return [`${start} CHECK (${constraint.expression.sql})${end}`, ...comment];
+      case "exclusion":
+        return [];
       case "primary-key":
       case "unique": {
         const index = table.indexes.find(({ oid }) => oid === constraint.index);
@@ -224,11 +226,11 @@ export class SchemaText {
       const column = table.columns.find(({ number }) => number === part.column);
       const what = column === undefined ? `(${part.expression?.sql ?? ""})` : quotedName(column.name);
       const order = `${part.isDescending ? " DESC" : ""} NULLS ${part.nullsFirst ? "FIRST" : "LAST"}`;
-      return `${what}${this.#comparison(part)}${index.isHash === true ? "" : order}`;
+      return `${what}${this.#comparison(part)}${index.method === "hash" ? "" : order}`;
     });
     const text =
       `CREATE ${index.isUnique ? "UNIQUE " : ""}INDEX ${quotedName(index.name)} ON ${this.#nameOf(table)}` +
-      `${index.isHash === true ? " USING hash" : ""} (${parts.join(", ")})` +
+      `${index.method === "hash" ? " USING hash" : ""} (${parts.join(", ")})` +
       includedOf(index, table) +
       (index.nullsAreEqual ? " NULLS NOT DISTINCT" : "") +
       parametersOf(index) +
