@@ -35,7 +35,7 @@ export function sqlPage(): string {
 /** Lists the functions from the binder's tables. */
 function functionLines(): readonly string[] {
   const named = (...types: readonly string[]): readonly string[] =>
-    allFunctions.flatMap(({ name, type }) => (types.includes(type) && /^\w/.test(name) ? name : []));
+    allFunctions().flatMap(({ name, type }) => (types.includes(type) && /^\w/.test(name) ? name : []));
   const groups = {
     Scalar: named("scalar"),
     "Set-returning": named("set"),

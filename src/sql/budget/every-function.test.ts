@@ -35,7 +35,7 @@ test("the generator reaches every function with an argument of variable size", (
       (type !== undefined && type.kind !== "pseudo" && isVariableSize(type))
     );
   };
-  const missing = allFunctions.filter(
+  const missing = allFunctions().filter(
     (one) => one.arguments.some(isVariable) && !reached.has(one.name.replace(/^!~/, "~")),
   );
   expect(missing.map(({ name }) => name)).toEqual([]);

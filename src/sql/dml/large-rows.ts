@@ -27,7 +27,7 @@ import type { ChangeExecution } from "./change-execution.ts";
 /** large-value/kept: stands for a value that was not read. Compared with `===`. */
 export const NOT_LOADED: SqlValue = new Uint8Array(0);
 
-const VARIABLE_SIZE = new Set(["text", "padded-text", "bytes", "jsonb", "array", "record", "numeric"]);
+const VARIABLE_SIZE = new Set(["text", "padded-text", "bytes", "jsonb", "array", "record", "numeric", "custom"]);
 const NEW_CHUNK = rowRule({ strength: INSERT_STRENGTH, isAbsent: true });
 /** The longest character in UTF-8. */
 const CHUNK_BYTES_MIN = 4;

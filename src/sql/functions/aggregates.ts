@@ -8,7 +8,7 @@ import { type AggregateBody, aggregate, type FunctionDefinition, lax } from "./d
 import { addIntervals, divideInterval } from "./interval-arithmetic.ts";
 
 /** An aggregate whose state is an SQL value, NULL until the first row. Only `combine` creates other states. */
-function folding(
+export function folding(
   combine: (a: SqlValue, b: SqlValue) => SqlValue,
   finish = (state: SqlValue): SqlValue => state,
 ): AggregateBody {
@@ -95,6 +95,20 @@ const counting: AggregateBody = {
 const smaller = folding((a, b) => ((b as number) < (a as number) ? b : a));
 const greater = folding((a, b) => ((b as number) > (a as number) ? b : a));
 
+/** min and max by the type's `compare`. */
+export function extremesOf(type: string): readonly FunctionDefinition[] {
+  // Among equal values such as 1.0 and 1.00, PostgreSQL returns the last, except for padded strings.
+  const prefersLast = type !== "bpchar";
+  const extreme = (name: string, sign: 1 | -1): FunctionDefinition =>
+    aggregate(`${name}(${type}) ${type}`, ({ typeOf }) =>
+      folding((a, b) => {
+        const order = sign * typeOf(0).compare(b, a);
+        return order > 0 || (order === 0 && prefersLast) ? b : a;
+      }),
+    );
+  return [extreme("min", -1), extreme("max", 1)];
+}
+
 const extremes: readonly FunctionDefinition[] = [
   ..."int2 int4 int8 oid date time timestamp timestamptz"
     .split(" ")
@@ -102,18 +116,7 @@ const extremes: readonly FunctionDefinition[] = [
       aggregate(`min(${type}) ${type}`, () => smaller),
       aggregate(`max(${type}) ${type}`, () => greater),
     ]),
-  ..."float4 float8 numeric text bpchar interval timetz anyarray anyenum".split(" ").flatMap((type) => {
-    // Among equal values such as 1.0 and 1.00, PostgreSQL returns the last, except for padded strings.
-    const prefersLast = type !== "bpchar";
-    const extreme = (name: string, sign: 1 | -1): FunctionDefinition =>
-      aggregate(`${name}(${type}) ${type}`, ({ typeOf }) =>
-        folding((a, b) => {
-          const order = sign * typeOf(0).compare(b, a);
-          return order > 0 || (order === 0 && prefersLast) ? b : a;
-        }),
-      );
-    return [extreme("min", -1), extreme("max", 1)];
-  }),
+  ..."float4 float8 numeric text bpchar interval timetz anyarray anyenum".split(" ").flatMap(extremesOf),
 ];
 
 const bits = {

@@ -23,7 +23,7 @@ import { Numeric } from "../values/numeric.ts";
 import { floatOfNumeric, integerOfNumeric, numericOf, numericOfFloat } from "../values/numeric-arithmetic.ts";
 import { roundEven } from "../values/round-even.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import type { SqlType } from "../values/sql-type.ts";
+import type { SqlType, TypeCast } from "../values/sql-type.ts";
 import { Interval, Jsonb, SqlArray, type SqlValue, TimeWithZone } from "../values/sql-value.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { kindOfNode } from "./jsonb-updates.ts";
@@ -99,8 +99,22 @@ type Convert = ResolvedCast["convert"];
 const immutableOutputs = /^(bool|int[248]|numeric|oid|uuid|jsonb?)$/;
 const immutableInputs = /^(bool|int[248]|numeric|oid|uuid|jsonb?|float[48]|bytea)$/;
 
-const volatilityOfText = ({ schema, name }: SqlType, immutable: RegExp): Volatility =>
-  schema === "pg_catalog" && immutable.test(name) ? "immutable" : "stable";
+function volatilityOfText({ schema, name, codec, hasStableText }: SqlType, immutable: RegExp): Volatility {
+  if (codec !== undefined) return hasStableText === true ? "stable" : "immutable";
+  return schema === "pg_catalog" && immutable.test(name) ? "immutable" : "stable";
+}
+
+function declaredCast(from: SqlType, to: SqlType): TypeCast | undefined {
+  const matches = (cast: TypeCast): boolean => cast.from === from.oid && cast.to === to.oid;
+  return from.casts?.find(matches) ?? to.casts?.find(matches);
+}
+
+const declaredConversion =
+  (declared: TypeCast, to: SqlType): Convert =>
+  (environment, value, typmod, isExplicit) => {
+    const converted = declared.convert === undefined ? value : declared.convert(environment, value, typmod, isExplicit);
+    return typmod < 0 || converted === null ? converted : to.coerce(converted, typmod, isExplicit);
+  };
 
 const isString = (type: SqlType): boolean => type.category === "S";
 
@@ -127,6 +141,9 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
       return typmod < 0 ? parsed : to.coerce(parsed, typmod, isExplicit);
     });
   }
+  const declared = declaredCast(from, to);
+  if (declared !== undefined)
+    return cast(declared.context, declaredConversion(declared, to), declared.convert === undefined);
   const entry = entryOf(from, to);
   if (entry !== undefined) {
     if (entry.isRelabel) return cast(entry.context, applyTypmod, true);

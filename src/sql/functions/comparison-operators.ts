@@ -66,8 +66,8 @@ const ordered = {
   jsonb: byOrder((_, a, b) => orders.jsonb.compare(a, b)),
 };
 
-/** For types whose order is known only per call: arrays, enums, records. */
-const polymorphic = (name: string): readonly FunctionDefinition[] =>
+/** The six operators by the type's `compare`, which for arrays, enums and records is known only per call. */
+export const comparisonsOf = (name: string): readonly FunctionDefinition[] =>
   symbols.map((symbol) =>
     genericOperator(`${name} ${symbol} ${name} bool`, ({ typeOf }) => {
       const type = typeOf(0);
@@ -115,5 +115,5 @@ export const comparisonOperators: readonly FunctionDefinition[] = [
   operator("xid <> xid bool", native["<>"]),
   operator("xid = int4 bool", (_, a: number, b: number) => a === b >>> 0),
   operator("xid <> int4 bool", (_, a: number, b: number) => a !== b >>> 0),
-  ...["anyarray", "anyenum", "record"].flatMap(polymorphic),
+  ...["anyarray", "anyenum", "record"].flatMap(comparisonsOf),
 ];

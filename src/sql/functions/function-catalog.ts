@@ -38,18 +38,28 @@ const all: readonly (readonly FunctionDefinition[])[] = [
   typeFunctions,
 ];
 
-const functions = new Map<string, FunctionDefinition[]>();
-const operators = new Map<string, FunctionDefinition[]>();
+/** The functions of `values/type-families.ts`, and other rarely used ones. They are built by the first lookup. */
+const families: readonly (() => readonly FunctionDefinition[])[] = [
+  // One family per line.
+];
 
-for (const definition of all.flat()) {
-  const target = /^\w/.test(definition.name) ? functions : operators;
-  const list = target.get(definition.name);
-  if (list === undefined) target.set(definition.name, [definition]);
-  else list.push(definition);
+interface Index {
+  readonly all: readonly FunctionDefinition[];
+  readonly byName: ReadonlyMap<string, readonly FunctionDefinition[]>;
 }
 
-export const functionsNamed = (name: string): readonly FunctionDefinition[] => functions.get(name) ?? [];
-export const operatorsNamed = (name: string): readonly FunctionDefinition[] => operators.get(name) ?? [];
+let built: Index | undefined;
 
-/** For tests that compare the signatures with pg_proc and pg_operator. */
-export const allFunctions: readonly FunctionDefinition[] = all.flat();
+function index(): Index {
+  if (built !== undefined) return built;
+  const definitions = [...all.flat(), ...families.flatMap((build) => build())];
+  built = { all: definitions, byName: Map.groupBy(definitions, ({ name }) => name) };
+  return built;
+}
+
+const named = (name: string): readonly FunctionDefinition[] => index().byName.get(name) ?? [];
+
+export const functionsNamed = (name: string): readonly FunctionDefinition[] => (/^\w/.test(name) ? named(name) : []);
+export const operatorsNamed = (name: string): readonly FunctionDefinition[] => (/^\w/.test(name) ? [] : named(name));
+
+export const allFunctions = (): readonly FunctionDefinition[] => index().all;

@@ -72,7 +72,7 @@ whenInstalled(postgresBinDirectory !== undefined, "functions (PostgreSQL, Debian
         rows.map((row) => [`${String(row["name"])}(${(row["arguments"] as number[]).join()})`, row]),
       );
       const oidOf = (name: string): number => typeOf(name).oid;
-      const wrong = allFunctions.filter((definition: FunctionDefinition) => {
+      const wrong = allFunctions().filter((definition: FunctionDefinition) => {
         const { name, optionalCount } = definition;
         if (notInPgProc.test(name)) return false;
         const oids = definition.arguments.map((type, i) =>

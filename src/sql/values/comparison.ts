@@ -5,7 +5,7 @@ import { jsonbText } from "./jsonb-text.ts";
 import type { Numeric } from "./numeric.ts";
 import { compareNumeric, withoutTrailingZeros } from "./numeric-arithmetic.ts";
 import { numericText } from "./numeric-text.ts";
-import type { MapKey, Representation } from "./sql-type.ts";
+import type { MapKey, Representation, ValueCodec } from "./sql-type.ts";
 import type { EnumValue, Interval, Jsonb, SqlValue, TimeWithZone } from "./sql-value.ts";
 import { compareText, trimTrailing } from "./text-order.ts";
 
@@ -40,7 +40,7 @@ function compareTimes(a: TimeWithZone, b: TimeWithZone): number {
 /** The trailing spaces that pad char(n) are ignored. */
 export const withoutPadding = (text: string): string => trimTrailing(text, " ");
 
-export const orders: Readonly<Record<Exclude<Representation, "array" | "record">, Order>> = {
+export const orders: Readonly<Record<Exclude<Representation, "array" | "record" | "custom">, Order>> = {
   boolean: { compare: (a: boolean, b: boolean) => Number(a) - Number(b), keyOf: (value: boolean) => value },
   integer: { compare: (a: number, b: number) => a - b, keyOf: (value: number) => value },
   bigint: { compare: (a: bigint, b: bigint) => (a < b ? -1 : a > b ? 1 : 0), keyOf: (value: bigint) => value },
@@ -72,6 +72,12 @@ export const orders: Readonly<Record<Exclude<Representation, "array" | "record">
     keyOf: (value: EnumValue) => value.label,
   },
 };
+
+/** The order of a type that defines none of its own: that of its keys. */
+export const orderOfCodec = (codec: ValueCodec): Order => ({
+  compare: (a, b) => compareBytes(codec.sortKey(a), codec.sortKey(b)),
+  keyOf: (value) => hexOf(codec.sortKey(value)),
+});
 
 const keyOfNumeric = (value: Numeric): MapKey =>
   value.kind === "finite" && value.scale === 0 ? value.coefficient : numericText(value);

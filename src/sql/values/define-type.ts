@@ -1,7 +1,8 @@
 /** Builds a type from a definition of its specific behavior. */
 
+import { assert } from "../../base/assert.ts";
 import { SqlError } from "../sql-error.ts";
-import { orders } from "./comparison.ts";
+import { type Order, orderOfCodec, orders } from "./comparison.ts";
 import { meteredFormats } from "./metered-types.ts";
 import type { SqlType } from "./sql-type.ts";
 
@@ -16,10 +17,17 @@ export interface TypeDefinition
 
 const noOrder = { compare: () => 0, keyOf: () => 0 };
 
+function defaultOrder({ representation, codec, name }: TypeDefinition): Order {
+  if (representation === "array" || representation === "record") return noOrder;
+  if (representation !== "custom") return orders[representation];
+  assert(codec !== undefined, "a type with a custom representation has a codec", { name });
+  return orderOfCodec(codec);
+}
+
 /* oxlint-disable typescript/unbound-method -- definitions are written as methods for their types, and none uses `this` */
 export function defineType(definition: TypeDefinition): SqlType {
   const { representation, modifierText } = definition;
-  const order = representation === "array" || representation === "record" ? noOrder : orders[representation];
+  const order = defaultOrder(definition);
   const compare = definition.compare ?? order.compare;
   const sqlName = definition.sqlName ?? definition.name;
   return {
@@ -35,6 +43,9 @@ export function defineType(definition: TypeDefinition): SqlType {
     element: definition.element,
     arrayOid: definition.arrayOid ?? 0,
     isComparable: definition.isComparable ?? true,
+    codec: definition.codec,
+    casts: definition.casts,
+    hasStableText: definition.hasStableText,
     ...meteredFormats(definition),
     compare,
     equals: (a, b) => a === b || compare(a, b) === 0,

@@ -15,6 +15,7 @@ const nonCanonical: ReadonlySet<SqlType["representation"]> = new Set([
   "jsonb",
   "array",
   "record",
+  "custom",
 ]);
 
 /** Like `type.keyOf`, but equal only for indistinguishable values. */

@@ -23,7 +23,7 @@ import { ByteWriter, EMPTY_BYTES, utf8 } from "../../base/bytes.ts";
 import { intervalMicros, withoutPadding } from "./comparison.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import type { Numeric } from "./numeric.ts";
-import type { SqlType, SqlTypes } from "./sql-type.ts";
+import type { SqlType, SqlTypes, ValueCodec } from "./sql-type.ts";
 import type { EnumValue, Interval, Jsonb, JsonNode, SqlArray, SqlRecord, SqlValue, TimeWithZone } from "./sql-value.ts";
 import { readInteger } from "./stored-value.ts";
 import { parseHex } from "./text-types.ts";
@@ -47,6 +47,7 @@ const BYTES = 0x38;
 const UUID = 0x3a;
 const NUMERIC = { "-infinity": 0x40, negative: 0x41, zero: 0x42, positive: 0x43, infinity: 0x44, nan: 0x45 } as const;
 const JSON_SCALARS = { null: 0x50, string: 0x51, number: 0x52, boolean: 0x53, list: 0x54, object: 0x55 } as const;
+const CUSTOM = 0x60;
 /** In arrays and records NULL comes last. */
 const ITEM_NULL = 0x70;
 
@@ -196,7 +197,20 @@ function writeValue(out: ByteWriter, value: SqlValue, type: SqlType, types: SqlT
     case "record":
       writeRecord(out, value as SqlRecord, types);
       return;
+    case "custom":
+      writeSortKey(out, (type.codec as ValueCodec).sortKey(value));
+      return;
   }
+}
+
+/** 00 becomes 01 01, 01 becomes 01 02, and 00 terminates the value. So no key is a prefix of another. */
+function writeSortKey(out: ByteWriter, key: Uint8Array): void {
+  out.u8(CUSTOM);
+  for (const byte of key.subarray(0, VALUE_LENGTH_MAX)) {
+    if (byte < 2) out.u8(1).u8(byte + 1);
+    else out.u8(byte);
+  }
+  out.u8(0);
 }
 
 function writeInteger(out: ByteWriter, value: number): void {

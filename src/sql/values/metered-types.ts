@@ -55,7 +55,7 @@ export function meteredFormats(type: Formats & Pick<SqlType, "representation" | 
       }
     };
 
-  const isVariable = ["numeric", "bytes", "jsonb", "array", "record"].includes(representation);
+  const isVariable = ["numeric", "bytes", "jsonb", "array", "record", "custom"].includes(representation);
   return {
     parse: reading(parse),
     readBinary: reading(readBinary),

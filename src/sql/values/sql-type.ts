@@ -4,12 +4,13 @@
  *
  * A typmod is a type modifier: the 20 of `varchar(20)`, in PostgreSQL's encoding; −1 if there is none.
  */
+import type { ByteWriter } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlValue } from "./sql-value.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
 
 /** As pg_type.typcategory. Function resolution prefers casts inside a category. */
-export type TypeCategory = "A" | "B" | "C" | "D" | "E" | "N" | "P" | "S" | "T" | "U" | "X" | "Z";
+export type TypeCategory = "A" | "B" | "C" | "D" | "E" | "I" | "N" | "P" | "R" | "S" | "T" | "U" | "V" | "X" | "Z";
 
 /**
  * The in-memory representation of a type, which also determines its row and key encodings. Types that share one differ
@@ -34,7 +35,27 @@ export type Representation =
   | "jsonb"
   | "array"
   | "enum"
-  | "record";
+  | "record"
+  /** A `CustomValue` or a string, which the type's `codec` encodes. */
+  | "custom";
+
+/** The row and key encodings of a type with the representation "custom". Both are stored, so they must not change. */
+export interface ValueCodec {
+  write(out: ByteWriter, value: SqlValue): void;
+  /** Receives exactly what `write` wrote. The result must not reference the bytes. */
+  read(bytes: Uint8Array): SqlValue;
+  /** Bytes that sort as the values do, and that are equal exactly if the values are. */
+  sortKey(value: SqlValue): Uint8Array;
+}
+
+/** A row of pg_cast. Either of the two types declares it. */
+export interface TypeCast {
+  readonly from: number;
+  readonly to: number;
+  readonly context: "implicit" | "assignment" | "explicit";
+  /** Immutable. Absent if the types are binary-compatible. The target's `coerce` is applied to the result. */
+  convert?(environment: ValueEnvironment, value: SqlValue, typmod: number, isExplicit: boolean): SqlValue;
+}
 
 export type MapKey = boolean | number | bigint | string;
 
@@ -59,6 +80,12 @@ export interface SqlType {
   readonly arrayOid: number;
   /** json, xml and point have no order and no equality: comparing them is 42883. */
   readonly isComparable: boolean;
+  /** Present exactly for the representation "custom". */
+  readonly codec?: ValueCodec | undefined;
+  /** Casts from or to this type, in addition to those in `functions/casts.ts`. */
+  readonly casts?: readonly TypeCast[] | undefined;
+  /** The text format of a "custom" type depends on settings, so an index cannot use its casts from and to text. */
+  readonly hasStableText?: boolean | undefined;
 
   /** As PostgreSQL's output function. The value is never null here and below. */
   textOf(value: SqlValue, environment: ValueEnvironment): string;

@@ -20,6 +20,7 @@
  * | arrays | `SqlArray` |
  * | enums | `EnumValue`, one object per label, so `===` compares them |
  * | records and rows | `SqlRecord` |
+ * | types of `type-families.ts` | a `CustomValue` or a string |
  *
  * The numbers of dates and timestamps are those of PostgreSQL's binary format, also for ±infinity (`date-time.ts`).
  */
@@ -38,7 +39,14 @@ export type SqlValue =
   | Jsonb
   | SqlArray
   | EnumValue
-  | SqlRecord;
+  | SqlRecord
+  | CustomValue;
+
+/** A value of a type with its own `ValueCodec`: an immutable tree of plain fields. */
+export interface CustomValue {
+  /** About the length of its binary format. The budget charges calls by it. */
+  readonly byteSize: number;
+}
 
 /** Three independent fields: a month has 28 to 31 days, and a day may have 23 hours. */
 export class Interval {

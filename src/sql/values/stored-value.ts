@@ -4,7 +4,7 @@ import type { EnumType } from "./enum-type.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import { Numeric } from "./numeric.ts";
 import { type CompositeField, isComposite } from "./record-type.ts";
-import type { SqlType, SqlTypes } from "./sql-type.ts";
+import type { SqlType, SqlTypes, ValueCodec } from "./sql-type.ts";
 import {
   type EnumValue,
   Interval,
@@ -77,6 +77,9 @@ export function writeStored(out: ByteWriter, value: SqlValue, type: SqlType, typ
       return;
     case "record":
       writeRecord(out, value as SqlRecord, type, types);
+      return;
+    case "custom":
+      (type.codec as ValueCodec).write(out, value);
       return;
   }
 }
@@ -262,6 +265,10 @@ export function storedReader(type: SqlType, types: SqlTypes): StoredReader {
     case "record": {
       const fields = isComposite(type) ? type.fields : undefined;
       return (bytes, at) => readRecord(new ByteReader(bytes, at), fields, types);
+    }
+    case "custom": {
+      const codec = type.codec as ValueCodec; // it has the custom representation
+      return (bytes, at, end) => codec.read(bytes.subarray(at, end));
     }
   }
 }

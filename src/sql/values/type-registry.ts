@@ -20,6 +20,7 @@ import {
   uuidType,
   varcharType,
 } from "./text-types.ts";
+import { typeFamilies } from "./type-families.ts";
 
 /** Pseudo-types, which appear only in signatures. Each call determines the actual type of `anyelement`. */
 const pseudoTypes = {
@@ -123,13 +124,19 @@ export class TypeRegistry implements SqlTypes {
   }
 
   byOid(oid: number): SqlType | undefined {
-    return this.#byOid.get(oid);
+    return this.#byOid.get(oid) ?? (oid === 0 ? undefined : families().byOid.get(oid));
   }
 
   byName(name: string, schema = "pg_catalog"): SqlType | undefined {
     const names = this.#byName.get(schema);
     // int4[][] is the same type as int4[].
-    return names?.get(name) ?? (name.endsWith("[][]") ? this.byName(name.slice(0, -2), schema) : undefined);
+    const found = names?.get(name) ?? (schema === "pg_catalog" ? families().byName.get(name) : undefined);
+    return found ?? (name.endsWith("[][]") ? this.byName(name.slice(0, -2), schema) : undefined);
+  }
+
+  /** Includes array types and pseudo-types. */
+  all(): readonly SqlType[] {
+    return [...this.#byOid.values(), ...families().byOid.values()];
   }
 
   /** Also adds the array type. */
@@ -158,6 +165,26 @@ export class TypeRegistry implements SqlTypes {
   }
 }
 
+interface TypeIndex {
+  readonly byOid: ReadonlyMap<number, SqlType>;
+  readonly byName: ReadonlyMap<string, SqlType>;
+}
+
+let familyIndex: TypeIndex | undefined;
+
+/** The types of `type-families.ts`, shared by all registries. */
+function families(): TypeIndex {
+  if (familyIndex !== undefined) return familyIndex;
+  const types = typeFamilies
+    .flatMap((build) => build())
+    .flatMap((type) => (type.arrayOid === 0 ? [type] : [type, arrayTypeOf(type)]));
+  familyIndex = {
+    byOid: new Map(types.map((type) => [type.oid, type])),
+    byName: new Map(types.flatMap((type) => namesOf(type).map((name) => [name, type] as const))),
+  };
+  return familyIndex;
+}
+
 function namesOf({ name, schema, kind, element }: SqlType): readonly string[] {
   if (kind === "array" && element !== undefined) return [name, ...namesOf(element).map((inner) => `${inner}[]`)];
   return schema === "pg_catalog" ? [name, ...(aliasesByName.get(name) ?? [])] : [name];
@@ -165,3 +192,5 @@ function namesOf({ name, schema, kind, element }: SqlType): readonly string[] {
 
 /** The built-in types. They are immutable, so they can be shared. */
 export const builtinTypes: SqlTypes = new TypeRegistry();
+
+export const allBuiltinTypes = (): readonly SqlType[] => new TypeRegistry().all();

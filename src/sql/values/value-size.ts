@@ -7,7 +7,7 @@
 
 import { checkItemCount, checkLength, ITEM_BYTES, VALUE_BYTES_MAX } from "../budget/size-limits.ts";
 import { Numeric } from "./numeric.ts";
-import { Jsonb, type JsonNode, SqlArray, SqlRecord, type SqlValue } from "./sql-value.ts";
+import { type CustomValue, Jsonb, type JsonNode, SqlArray, SqlRecord, type SqlValue } from "./sql-value.ts";
 
 /** The memory of an array element in addition to its size. */
 export const ELEMENT_BYTES = 32;
@@ -30,7 +30,8 @@ function sizeOfObject(value: object): number {
   if (value instanceof Jsonb) return value.size(sizeOfNode);
   if (value instanceof SqlArray) return value.size(sizeOfItems);
   if (value instanceof Uint8Array) return value.length;
-  return value instanceof SqlRecord ? sizeOfItems(value.fields) : 0;
+  if (value instanceof SqlRecord) return sizeOfItems(value.fields);
+  return (value as Partial<CustomValue>).byteSize ?? 0;
 }
 
 const LONG = 10n ** 40n;

@@ -217,4 +217,4 @@ function castCalls(): HostileCall[] {
   });
 }
 
-export const hostileCalls = (): readonly HostileCall[] => [...allFunctions.flatMap(functionCalls), ...castCalls()];
+export const hostileCalls = (): readonly HostileCall[] => [...allFunctions().flatMap(functionCalls), ...castCalls()];

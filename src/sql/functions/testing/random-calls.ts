@@ -200,7 +200,7 @@ function hasCast(from: string, to: string): boolean {
 const castTypes = [...scalarTypes, "text[]", "int4[]", "numeric[]", "pair[]"];
 
 export const callSources: readonly CallSource[] = [
-  ...allFunctions
+  ...allFunctions()
     .filter((it) => it.type !== "window" && it.volatility !== "volatile" && it.arguments.length > 0)
     .map((definition) => functionSource(definition))
     .filter(({ name }) => !notComparable.test(name)),
