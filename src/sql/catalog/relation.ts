@@ -73,7 +73,42 @@ export interface Table extends Relation {
   readonly changeLog?: number;
   /** Withdrawn logs. Transactions open at that time may still write to them (online-ddl/log-withdrawn). */
   readonly oldLogs?: readonly number[];
+  /** ON COMMIT of a temporary table. Absent: PRESERVE ROWS. */
+  readonly onCommit?: "delete-rows" | "drop";
+  /** Set for a materialized view, which is a table that only REFRESH writes. */
+  readonly materialized?: Materialized;
+  /** Set for a partitioned table. Its storages stay empty: the rows and index entries are in its partitions. */
+  readonly partitioning?: Partitioning;
+  /** Set for a partition. It has the columns of its parent by name, but their order and numbers may differ. */
+  readonly partitionOf?: { readonly parent: Oid; readonly bound: PartitionBound };
 }
+
+export interface Materialized extends Pick<View, "query" | "reads"> {
+  /** False after WITH NO DATA. */
+  readonly isPopulated: boolean;
+}
+
+export interface Partitioning {
+  readonly strategy: "range" | "list" | "hash";
+  readonly key: readonly Pick<IndexPart, "column" | "expression" | "type" | "collation" | "operatorClass">[];
+}
+
+/** Values come from `encodeConstant` of `values/row-codec.ts`, and have the types of the parent's partition key. */
+export type PartitionBound =
+  | { readonly type: "default" }
+  | { readonly type: "list"; readonly values: readonly (string | null)[] }
+  | { readonly type: "range"; readonly from: readonly RangeDatum[]; readonly to: readonly RangeDatum[] }
+  | { readonly type: "hash"; readonly modulus: number; readonly remainder: number };
+
+export type RangeDatum = "minvalue" | "maxvalue" | { readonly value: string };
+
+/** The name of the schema that holds the temporary objects of a session. No other session sees it. */
+export const TEMPORARY_SCHEMA = "pg_temp";
+/** The OID of that schema. The OIDs of temporary objects follow it, and those of shared objects stay below it. */
+export const TEMPORARY_SCHEMA_OID: Oid = 0x3000_0000;
+
+export const isTemporary = (object: { readonly oid: Oid; readonly schema?: Oid }): boolean =>
+  (object.schema ?? object.oid) === TEMPORARY_SCHEMA_OID;
 
 export interface Column {
   /** From 1, as pg_attribute.attnum; part of the stored rows. */
@@ -170,6 +205,8 @@ export type Constraint = {
   readonly isInitiallyDeferred: boolean;
   /** False for NOT VALID: the existing rows were not checked. */
   readonly isValidated: boolean;
+  /** For a constraint of a partition: the constraint of the parent table that it implements. */
+  readonly inheritedFrom?: Oid;
   readonly comment?: string;
 } & (
   | { readonly type: "check"; readonly expression: StoredExpression }
