@@ -17,10 +17,14 @@ import {
   withoutDefault,
   withoutReferences,
 } from "./dependents.ts";
+import { findNamed, isRegistered } from "./named-objects.ts";
+import { keywordsOf } from "./object-kind.ts";
+import { objectKinds } from "./object-kinds.ts";
 import { expressionsOf, objectsIn } from "./stored-names.ts";
 import { changeRows, dropColumn, noWork } from "./table-changes.ts";
 
 export async function drop(ddl: DdlContext, statement: DropStmt): Promise<string> {
+  if (isRegistered(statement.removeType)) return await dropRegistered(ddl, statement);
   const kind = (statement.removeType ?? "").replace("OBJECT_", "");
   if (!["TABLE", "VIEW", "SEQUENCE", "INDEX", "SCHEMA", "TYPE"].includes(kind)) throw notSupported(`DROP ${kind}`);
   const isCascade = statement.behavior === "DROP_CASCADE";
@@ -35,6 +39,17 @@ export async function drop(ddl: DdlContext, statement: DropStmt): Promise<string
   }
   if (found.length > 0) await dropObjects(ddl, found, isCascade);
   return `DROP ${kind}`;
+}
+
+async function dropRegistered(ddl: DdlContext, statement: DropStmt): Promise<string> {
+  for (const object of statement.objects ?? []) {
+    const oid = findNamed(ddl, statement.removeType, { ...statement, object }, "drop")?.object.oid;
+    for (const kind of objectKinds) {
+      const found = [...ddl.change.catalog.objects()].flatMap((it) => kind.within(it)).find((it) => it.oid === oid);
+      if (found !== undefined) await (kind.remove === undefined ? ddl.change.drop(found.oid) : kind.remove(ddl, found));
+    }
+  }
+  return `DROP ${keywordsOf(statement.removeType)}`;
 }
 
 /** A list of names: `schema.table`. */
@@ -147,8 +162,8 @@ async function dropObjects(ddl: DdlContext, objects: readonly CatalogObject[], i
     } else if (object.kind === "sequence") ddl.change.discardStorage(object.storage);
   }
   // Drop dependents first, so that every catalog version is consistent.
-  const order = { view: 0, sequence: 1, table: 2, composite: 3, enum: 3, schema: 4 } as const;
-  const oids = [...dropped.values()].sort((a, b) => order[a.kind] - order[b.kind]).map(({ oid }) => oid);
+  const order: Readonly<Record<string, number>> = { view: 0, sequence: 1, table: 2, schema: 4 };
+  const oids = [...dropped.values()].sort((a, b) => (order[a.kind] ?? 3) - (order[b.kind] ?? 3)).map(({ oid }) => oid);
   ddl.change.drop(...oids);
 }
 

@@ -12,6 +12,7 @@ import { isSystemColumn } from "./column-definitions.ts";
 import { columnOf } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
+import { changeOwnerOfNamed, commentOnNamed, isRegistered, renameNamed, setSchemaOfNamed } from "./named-objects.ts";
 import { mapExpressions, propagateRenames, rewritten } from "./stored-names.ts";
 import { putWithViews } from "./view-columns.ts";
 
@@ -32,6 +33,7 @@ export const alterTag = (type: string | undefined): string => tags[type ?? ""] ?
 
 export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<string> {
   const { renameType, relation: range, newname: name = "", subname = "", missing_ok: isOptional } = statement;
+  if (isRegistered(renameType)) return await renameNamed(ddl, statement);
   const tag = alterTag(renameType);
   const { change } = ddl;
   const before = change.catalog;
@@ -154,8 +156,9 @@ function schemaNamed(ddl: DdlContext, name: string): Schema {
   return schema;
 }
 
-export function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStmt): string {
+export async function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStmt): Promise<string> {
   const { objectType, relation, newschema } = statement;
+  if (isRegistered(objectType)) return await setSchemaOfNamed(ddl, statement);
   const schema = ddl.schemaFor(newschema);
   const before = ddl.change.catalog;
   if (objectType === "OBJECT_TYPE") {
@@ -191,6 +194,7 @@ function checkNoTypeIn(ddl: DdlContext, schema: string, name: string): void {
 }
 
 export function changeOwner(ddl: DdlContext, statement: AlterOwnerStmt): string {
+  if (isRegistered(statement.objectType)) return changeOwnerOfNamed(ddl, statement);
   const owner = ddl.owner(statement.newowner);
   if (statement.objectType === "OBJECT_SCHEMA") {
     ddl.change.put({ ...schemaNamed(ddl, nameOf(statement.object)), owner });
@@ -199,7 +203,9 @@ export function changeOwner(ddl: DdlContext, statement: AlterOwnerStmt): string 
   return alterTag(statement.objectType);
 }
 
-export function comment(ddl: DdlContext, { objtype, object, comment: text }: CommentStmt): string {
+export function comment(ddl: DdlContext, statement: CommentStmt): string {
+  const { objtype, object, comment: text } = statement;
+  if (isRegistered(objtype)) return commentOnNamed(ddl, statement);
   const { change } = ddl;
   const withComment = <T extends { readonly comment?: string }>({ comment: _, ...it }: T): T =>
     // The same object with its comment removed or replaced

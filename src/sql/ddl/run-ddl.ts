@@ -1,4 +1,4 @@
-/** Dispatches DDL statements. */
+/** The table of DDL statements. A feature adds a line for each of its statements. */
 import type { Node } from "@pgsql/types";
 import { notSupported } from "../sql-error.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
@@ -7,6 +7,7 @@ import { createTable } from "./create-table.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { drop } from "./drop.ts";
 import { createIndex } from "./indexes.ts";
+import { keywordsOf } from "./object-kind.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
@@ -15,29 +16,36 @@ import { truncate } from "./truncate.ts";
 import { alterEnum, createComposite, createEnum, createSchema } from "./types.ts";
 import { createView } from "./views.ts";
 
-export function isDdl(node: Node): boolean {
-  return ddlTags.has(tagOf(node));
-}
+/** The name of a statement in error messages, with `%` for the kind of object, and the function that returns its tag. */
+type DdlStatement<T> = readonly [name: string, run: (ddl: DdlContext, statement: T) => Promise<string> | string];
 
-/** The DDL node tags, with their names in error messages. `%` stands for the kind of object. */
-const ddlTags: ReadonlyMap<string, string> = new Map([
-  ["CreateStmt", "CREATE TABLE"],
-  ["IndexStmt", "CREATE INDEX"],
-  ["AlterTableStmt", "ALTER %"],
-  ["CreateSeqStmt", "CREATE SEQUENCE"],
-  ["AlterSeqStmt", "ALTER SEQUENCE"],
-  ["ViewStmt", "CREATE VIEW"],
-  ["DropStmt", "DROP %"],
-  ["RenameStmt", "ALTER %"],
-  ["CommentStmt", "COMMENT"],
-  ["TruncateStmt", "TRUNCATE TABLE"],
-  ["CreateSchemaStmt", "CREATE SCHEMA"],
-  ["CreateEnumStmt", "CREATE TYPE"],
-  ["AlterEnumStmt", "ALTER TYPE"],
-  ["CompositeTypeStmt", "CREATE TYPE"],
-  ["AlterObjectSchemaStmt", "ALTER %"],
-  ["AlterOwnerStmt", "ALTER %"],
-]);
+type DdlStatements = { readonly [N in Node as keyof N]?: DdlStatement<N[keyof N]> };
+
+/** In alphabetical order. */
+const statements: DdlStatements = {
+  AlterEnumStmt: ["ALTER TYPE", alterEnum],
+  AlterObjectSchemaStmt: ["ALTER %", setSchema],
+  AlterOwnerStmt: ["ALTER %", changeOwner],
+  AlterSeqStmt: ["ALTER SEQUENCE", alterSequence],
+  AlterTableStmt: ["ALTER %", async (ddl, statement) => (await alterTable(ddl, statement)).tag],
+  CommentStmt: ["COMMENT", comment],
+  CompositeTypeStmt: ["CREATE TYPE", createComposite],
+  CreateEnumStmt: ["CREATE TYPE", createEnum],
+  CreateSchemaStmt: ["CREATE SCHEMA", createSchema],
+  CreateSeqStmt: ["CREATE SEQUENCE", createSequence],
+  CreateStmt: ["CREATE TABLE", createTable],
+  DropStmt: ["DROP %", drop],
+  IndexStmt: ["CREATE INDEX", createIndex],
+  RenameStmt: ["ALTER %", rename],
+  TruncateStmt: ["TRUNCATE TABLE", truncate],
+  ViewStmt: ["CREATE VIEW", createView],
+};
+
+// The key of an entry is the tag of the node that its function takes.
+const statementOf = (node: Node): DdlStatement<unknown> | undefined =>
+  (statements as Readonly<Record<string, DdlStatement<unknown>>>)[tagOf(node)];
+
+export const isDdl = (node: Node): boolean => statementOf(node) !== undefined;
 
 /** `DROP VIEW`, for errors. */
 export function nameOfDdl(node: Node): string {
@@ -45,9 +53,10 @@ export function nameOfDdl(node: Node): string {
     as(node, "AlterTableStmt")?.objtype ??
     as(node, "DropStmt")?.removeType ??
     as(node, "RenameStmt")?.renameType ??
+    as(node, "DefineStmt")?.kind ??
+    as(node, "AlterFunctionStmt")?.objtype ??
     (as(node, "AlterObjectSchemaStmt") ?? as(node, "AlterOwnerStmt"))?.objectType;
-  const noun = (kind ?? "").replace("OBJECT_", "").replace(/^(COLUMN|TABCONSTRAINT)$/, "TABLE");
-  return (ddlTags.get(tagOf(node)) ?? "DDL").replace("%", noun);
+  return (statementOf(node)?.[0] ?? "DDL").replace("%", keywordsOf(kind));
 }
 
 /** Runs DDL, then rewrites stored SQL definitions so that they keep their original meaning. */
@@ -61,21 +70,7 @@ export async function preservingReferences<T>(ddl: DdlContext, work: (ddl: DdlCo
 
 /** Changes the catalog and the data that depends on it. Returns the command tag. */
 export async function runDdl(ddl: DdlContext, node: Node): Promise<string> {
-  if ("CreateStmt" in node) return await createTable(ddl, node.CreateStmt);
-  if ("IndexStmt" in node) return await createIndex(ddl, node.IndexStmt);
-  if ("AlterTableStmt" in node) return (await alterTable(ddl, node.AlterTableStmt)).tag;
-  if ("CreateSeqStmt" in node) return await createSequence(ddl, node.CreateSeqStmt);
-  if ("AlterSeqStmt" in node) return await alterSequence(ddl, node.AlterSeqStmt);
-  if ("ViewStmt" in node) return createView(ddl, node.ViewStmt);
-  if ("DropStmt" in node) return await drop(ddl, node.DropStmt);
-  if ("RenameStmt" in node) return await rename(ddl, node.RenameStmt);
-  if ("CommentStmt" in node) return comment(ddl, node.CommentStmt);
-  if ("TruncateStmt" in node) return await truncate(ddl, node.TruncateStmt);
-  if ("CreateSchemaStmt" in node) return createSchema(ddl, node.CreateSchemaStmt);
-  if ("CreateEnumStmt" in node) return createEnum(ddl, node.CreateEnumStmt);
-  if ("AlterEnumStmt" in node) return alterEnum(ddl, node.AlterEnumStmt);
-  if ("CompositeTypeStmt" in node) return createComposite(ddl, node.CompositeTypeStmt);
-  if ("AlterObjectSchemaStmt" in node) return setSchema(ddl, node.AlterObjectSchemaStmt);
-  if ("AlterOwnerStmt" in node) return changeOwner(ddl, node.AlterOwnerStmt);
-  throw notSupported(tagOf(node).replace(/Stmt$/, ""));
+  const run = statementOf(node)?.[1];
+  if (run === undefined) throw notSupported(tagOf(node).replace(/Stmt$/, ""));
+  return await run(ddl, Object.values(node)[0]);
 }

@@ -48,6 +48,8 @@ export interface PlanContext {
   /** Called for each reference to a relation or column, so that views can follow changes to their tables. */
   readonly onRelation?: (range: object, relation: Oid) => void;
   readonly onColumn?: (column: { readonly tableOid: Oid; readonly columnNumber: number }) => void;
+  /** Called for each other object of the catalog that a name resolves to, such as a function or an extension. */
+  readonly onObject?: (oid: Oid) => void;
   /** Called with the resolved value of each quoted literal. */
   readonly onLiteral?: (literal: Literal) => void;
   /** The user, for current_user and related functions. */
