@@ -9,6 +9,7 @@ import type { SqlTypes } from "../values/sql-type.ts";
 import { TypeRegistry } from "../values/type-registry.ts";
 import type { Catalog, TableIndex } from "./catalog.ts";
 import type { CatalogObject, Oid, Schema, Sequence, Table, UserType, View } from "./relation.ts";
+import type { Routine } from "./routine.ts";
 
 /** A new or changed object, or a marker for a dropped one. */
 export type CatalogChange = CatalogObject | { readonly kind: "dropped"; readonly oid: Oid };
@@ -20,6 +21,7 @@ export class CatalogVersion implements Catalog {
   /** Keyed by schema and name. */
   readonly #relations = new Map<string, Table | View | Sequence | TableIndex>();
   readonly #userTypes = new Map<string, UserType>();
+  readonly #routines = new Map<string, Routine[]>();
   #types: SqlTypes | undefined;
 
   constructor(version: number, objects: ReadonlyMap<Oid, CatalogObject>) {
@@ -43,6 +45,8 @@ export class CatalogVersion implements Catalog {
     switch (object.kind) {
       case "schema":
         return;
+      case "routine":
+        return void this.#routines.set(object.name, [...this.routines(object.name), object]);
       case "enum":
       case "composite":
         return this.#add(this.#userTypes, object, object.name, object);
@@ -134,6 +138,10 @@ export class CatalogVersion implements Catalog {
 
   userType(name: string, path: readonly string[]): UserType | undefined {
     return find(this.#userTypes, name, path);
+  }
+
+  routines(name: string): readonly Routine[] {
+    return this.#routines.get(name) ?? [];
   }
 
   objectOf(oid: Oid): CatalogObject | undefined {

@@ -4,6 +4,7 @@
  */
 import type { SqlTypes } from "../values/sql-type.ts";
 import type { CatalogObject, Index, Oid, Schema, Sequence, Table, UserType, View } from "./relation.ts";
+import type { Routine } from "./routine.ts";
 
 export interface Catalog {
   /** Increases with each committed change. A plan is valid for one version. Uncommitted versions are negative. */
@@ -19,6 +20,8 @@ export interface Catalog {
   tables(): readonly Table[];
   index(name: string, path: readonly string[]): TableIndex | undefined;
   userType(name: string, path: readonly string[]): UserType | undefined;
+  /** The functions, procedures and aggregates with this name, in all schemas. */
+  routines(name: string): readonly Routine[];
   objectOf(oid: Oid): CatalogObject | undefined;
   objects(): Iterable<CatalogObject>;
 }

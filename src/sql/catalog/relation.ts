@@ -6,12 +6,13 @@
  * Expressions are stored as SQL text with their author's search path. This gives them a single, readable form, and
  * parsing is fast.
  */
+import type { Routine } from "./routine.ts";
 
 /** An object identifier in pg_class, pg_type, … User-defined objects start at 16384. */
 export type Oid = number;
 
 /** Everything that has a row of its own in the stored catalog. */
-export type CatalogObject = Schema | Table | View | Sequence | UserType;
+export type CatalogObject = Schema | Table | View | Sequence | UserType | Routine;
 
 export interface Schema {
   readonly oid: Oid;

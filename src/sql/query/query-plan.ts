@@ -16,6 +16,7 @@ import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { LoopOptions } from "./loops/loop-options.ts";
+import type { RoutineCalls } from "./routine-call.ts";
 import type { RowsFiles } from "./run/temporary-files.ts";
 
 /** A quoted literal, with the type and value that it was resolved to. */
@@ -87,6 +88,8 @@ export interface Execution {
   readonly writes?: StatementWrites;
   /** Absent if there are no schema changes. */
   readonly session?: TableLocks;
+  /** Calls user-defined routines. Absent outside a session. */
+  readonly routines?: RoutineCalls<Execution>;
   /** The combined limit for sorts, hash tables and materialized results. */
   readonly memoryBytesMax: number;
   /** Default: `defaultBatchSizes`. */
