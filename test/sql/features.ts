@@ -276,7 +276,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       ...later,
     },
     { name: "DO blocks", sql: "do $$ begin end $$", ...later },
-    { name: "extensions", sql: "create extension hstore", ...later },
+    { name: "extensions", sql: "create extension citext" },
   ],
   Permissions: [
     { name: "roles", sql: "create role reader", cockroachdb: yes, ...later },

@@ -8,6 +8,7 @@ import { assert } from "../../base/assert.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
 import { TypeRegistry } from "../values/type-registry.ts";
 import type { Catalog, TableIndex } from "./catalog.ts";
+import { installedExtensions } from "./extensions.ts";
 import type { CatalogObject, Oid, Schema, Sequence, Table, UserType, View } from "./relation.ts";
 import type { Routine } from "./routine.ts";
 
@@ -44,6 +45,7 @@ export class CatalogVersion implements Catalog {
   #addNames(object: CatalogObject): void {
     switch (object.kind) {
       case "schema":
+      case "extension":
         return;
       case "routine":
         return void this.#routines.set(object.name, [...this.routines(object.name), object]);
@@ -75,6 +77,8 @@ export class CatalogVersion implements Catalog {
   #buildTypes(): SqlTypes {
     const types = new TypeRegistry();
     const schemaOf = (oid: Oid): string => this.schemaOf(oid)?.name ?? "public";
+    for (const { contents, schemaName } of installedExtensions(this))
+      for (const type of contents.typesIn(schemaName)) types.addBaseType(type);
     const own = [...this.#objects.values()].sort((a, b) => a.oid - b.oid);
     for (const object of own) {
       if (object.kind === "enum")

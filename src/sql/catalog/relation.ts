@@ -12,7 +12,19 @@ import type { Routine } from "./routine.ts";
 export type Oid = number;
 
 /** Everything that has a row of its own in the stored catalog. */
-export type CatalogObject = Schema | Table | View | Sequence | UserType | Routine;
+export type CatalogObject = Schema | Table | View | Sequence | UserType | Extension | Routine;
+
+/** From CREATE EXTENSION. Its types and functions are not stored (`extensions.ts`). */
+export interface Extension {
+  readonly oid: Oid;
+  readonly kind: "extension";
+  readonly name: string;
+  /** The schema of its objects, which may be pg_catalog. */
+  readonly schema: Oid;
+  readonly owner: string;
+  readonly version: string;
+  readonly comment?: string;
+}
 
 export interface Schema {
   readonly oid: Oid;

@@ -208,7 +208,8 @@ export class DdlContext {
 
   /** A table or view implicitly defines a type with its name. */
   checkNoType(schema: Schema, name: string): void {
-    if (this.change.catalog.userType(name, [schema.name]) !== undefined)
+    const { catalog } = this.change;
+    if (catalog.userType(name, [schema.name]) !== undefined || catalog.types.byName(name, schema.name)?.kind === "base")
       throw this.error("42710", `type "${name}" already exists`);
   }
 

@@ -6,6 +6,7 @@ import { alterTable } from "./alter-table.ts";
 import { createTable } from "./create-table.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { drop } from "./drop.ts";
+import { createExtension, updateExtension } from "./extensions.ts";
 import { createIndex } from "./indexes.ts";
 import { keywordsOf } from "./object-kind.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
@@ -24,6 +25,7 @@ type DdlStatements = { readonly [N in Node as keyof N]?: DdlStatement<N[keyof N]
 /** In alphabetical order. */
 const statements: DdlStatements = {
   AlterEnumStmt: ["ALTER TYPE", alterEnum],
+  AlterExtensionStmt: ["ALTER EXTENSION", updateExtension],
   AlterObjectSchemaStmt: ["ALTER %", setSchema],
   AlterOwnerStmt: ["ALTER %", changeOwner],
   AlterSeqStmt: ["ALTER SEQUENCE", alterSequence],
@@ -31,6 +33,7 @@ const statements: DdlStatements = {
   CommentStmt: ["COMMENT", comment],
   CompositeTypeStmt: ["CREATE TYPE", createComposite],
   CreateEnumStmt: ["CREATE TYPE", createEnum],
+  CreateExtensionStmt: ["CREATE EXTENSION", createExtension],
   CreateSchemaStmt: ["CREATE SCHEMA", createSchema],
   CreateSeqStmt: ["CREATE SEQUENCE", createSequence],
   CreateStmt: ["CREATE TABLE", createTable],

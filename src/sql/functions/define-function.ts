@@ -15,6 +15,8 @@ import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import type { Evaluate, ResolvedAggregate, ResolvedSetCall, ResolvedWindowCall, Volatility } from "./resolved-call.ts";
 
 export interface Signature {
+  /** Absent for the functions and operators of pg_catalog. */
+  readonly oid?: number;
   readonly name: string;
   /** Type names. An operator with one argument is a prefix operator. */
   readonly arguments: readonly string[];

@@ -37,6 +37,10 @@ export interface CallForm {
   readonly argumentNames?: readonly (string | undefined)[];
   /** `f(VARIADIC array)`. */
   readonly isVariadic?: boolean;
+  /** The schema that the call names, for errors. */
+  readonly schema?: string | undefined;
+  /** The visible functions of this name, in the order of the search path. Default: the built-in ones. */
+  readonly definitions?: readonly FunctionDefinition[];
 }
 
 /** Returns undefined if no function has this name. It may still be a session or catalog function. */
@@ -49,9 +53,10 @@ export function resolveOperator(
   left: SqlType | undefined,
   right: SqlType,
   types: SqlTypes,
+  definitions: readonly FunctionDefinition[] = operatorsNamed(name === "!=" ? "<>" : name),
 ): ResolvedCall {
   const actual = left === undefined ? [right] : [left, right];
-  const candidates = operatorsNamed(name === "!=" ? "<>" : name)
+  const candidates = definitions
     .filter((definition) => definition.arguments.length === actual.length)
     .map((definition) => ({ definition, arguments: definition.arguments }));
   // An untyped literal takes the type of the other operand, if such an operator exists.
@@ -88,7 +93,8 @@ export function resolveFunction(
   types: SqlTypes,
   form: CallForm = {},
 ): ResolvedFunction {
-  const candidates = functionsNamed(name).flatMap((definition) => candidateOf(definition, actual.length, form));
+  const { definitions = functionsNamed(name) } = form;
+  const candidates = definitions.flatMap((definition) => candidateOf(definition, actual.length, form));
   const choice = chooseCandidate(candidates, actual, types);
   if (choice.type === "found") {
     const origin = form.isVariadic === true || hasNames(form) ? undefined : { name, isOperator: false, types: actual };
@@ -96,7 +102,8 @@ export function resolveFunction(
   }
   const conversion = castCall(name, actual, types);
   if (conversion !== undefined) return { type: "scalar", call: conversion };
-  const text = `${name}(${actual.map((type) => type.sqlName).join(", ")})`;
+  const qualified = form.schema === undefined ? name : `${form.schema}.${name}`;
+  const text = `${qualified}(${actual.map((type) => type.sqlName).join(", ")})`;
   if (choice.type === "ambiguous") {
     throw new SqlError("42725", `function ${text} is not unique`, {
       hint: "Could not choose a best candidate function. You might need to add explicit type casts.",
@@ -187,9 +194,10 @@ function finish(
     const from = actual[i] as SqlType;
     return from.oid === to.oid ? undefined : findCast(from, to, "implicit");
   });
-  const { name, isStrict, volatility } = definition;
+  const { oid, name, isStrict, volatility } = definition;
+  if (oid !== undefined) origin &&= { ...origin, oid };
   const takesAny = declared.map((type) => type === "any");
-  const info = { name, casts, argumentTypes, takesAny, resultType, isStrict, volatility, origin };
+  const info = { oid, name, casts, argumentTypes, takesAny, resultType, isStrict, volatility, origin };
   const order = hasNames(form) ? positionsOf(definition, form.argumentNames ?? []) : undefined;
   const call: CallTypes = {
     types,

@@ -22,11 +22,15 @@ export type Evaluate = { evaluate(environment: SqlEnvironment, ...args: readonly
 export interface CallOrigin {
   readonly name: string;
   readonly isOperator: boolean;
+  /** For a function or operator of an extension. */
+  readonly oid?: number | undefined;
   /** The argument types before their casts. */
   readonly types: readonly SqlType[];
 }
 
 export interface ResolvedCall {
+  /** Absent for the functions and operators of pg_catalog. */
+  readonly oid?: number | undefined;
   /** As in the result's column name and in errors: `substr`, `+`. */
   readonly name: string;
   /** One for each argument as written; undefined where the argument already has the right type. */
@@ -77,6 +81,7 @@ export interface ResolvedSetCall extends Omit<ResolvedCall, "evaluate"> {
  * order.
  */
 export interface ResolvedAggregate {
+  readonly oid?: number | undefined;
   readonly name: string;
   readonly origin?: CallOrigin | undefined;
   readonly casts: readonly (ResolvedCast | undefined)[];

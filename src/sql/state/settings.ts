@@ -9,6 +9,7 @@
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { builtins } from "../catalog/builtin-names.ts";
+import { availableExtensions } from "../extensions/available.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import { booleanOf } from "../values/number-types.ts";
@@ -21,6 +22,7 @@ type Kind =
   | { readonly type: "choice"; readonly values: readonly string[] }
   /** A number with a unit, such as `5s` for a setting in milliseconds. */
   | { readonly type: "integer"; readonly min: number; readonly max: number; readonly unit: "ms" | "kB" | undefined }
+  | { readonly type: "real"; readonly min: number; readonly max: number }
   | { readonly type: "zone" | "date-style" | "path" };
 
 interface Flags {
@@ -67,6 +69,8 @@ function define(name: string, kind: Kind, value: string, description = "Has no e
 
 /** The version reported to clients. Its catalogs and behaviour are the reference. */
 export const serverVersion = "15.0";
+
+const extensionSettings = availableExtensions.flatMap(({ settings = [] }) => settings);
 
 /** The settings that Althing uses, and those that clients routinely set at startup but that have no effect here. */
 const definitions: readonly Definition[] = [
@@ -153,6 +157,7 @@ const definitions: readonly Definition[] = [
   ...hints(choice("auto", "force_generic_plan", "force_custom_plan"), "auto", "plan_cache_mode"),
   ...hints(integer(0, 1_024), "2", "max_parallel_workers_per_gather max_parallel_maintenance_workers"),
   ...hints(integer(1_024, INT_MAX, "kB"), "65536", "maintenance_work_mem"),
+  ...extensionSettings,
 ];
 
 /** Settings that affect PostgreSQL's performance but not its results. */
@@ -366,6 +371,13 @@ export class SessionSettings {
           `${number}${kind.unit === undefined ? "" : ` ${kind.unit}`} is outside the valid range for parameter "${name}" (${kind.min} .. ${kind.max})`,
         );
       }
+      case "real": {
+        const number = /^[+-]?[\d.]/.test(trimSpaces(value)) ? Number(value) : Number.NaN;
+        if (Number.isNaN(number)) throw invalid();
+        if (number >= kind.min && number <= kind.max) return String(number);
+        const range = `(${kind.min} .. ${kind.max})`;
+        throw new SqlError("22023", `${number} is outside the valid range for parameter "${name}" ${range}`);
+      }
       case "zone":
         return zoneSetting(value, this.#state.zones) ?? raise(invalid());
       case "date-style":
@@ -383,6 +395,7 @@ export class SessionSettings {
 
   #valueSettings(): ValueSettings {
     const [style = "ISO", order = "MDY"] = this.get("DateStyle").split(", ");
+    const changed = extensionSettings.filter(({ name, value }) => this.get(name) !== value);
     // The casts are safe: `#check` rejects all other values.
     return {
       timeZone: this.get("TimeZone"),
@@ -391,6 +404,9 @@ export class SessionSettings {
       intervalStyle: this.get("IntervalStyle") as ValueSettings["intervalStyle"],
       extraFloatDigits: Number(this.get("extra_float_digits")),
       byteaOutput: this.get("bytea_output") as ValueSettings["byteaOutput"],
+      ...(changed.length === 0
+        ? {}
+        : { extensions: Object.fromEntries(changed.map(({ name }) => [name, this.get(name)])) }),
     };
   }
 

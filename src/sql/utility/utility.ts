@@ -3,7 +3,7 @@
  * administrative commands.
  * Source  standard_ProcessUtility() in src/backend/tcop/utility.c of PostgreSQL 15, for tags and messages.
  */
-import type { CreateExtensionStmt, Node, ReindexStmt, TransactionStmt, VariableSetStmt } from "@pgsql/types";
+import type { Node, ReindexStmt, TransactionStmt, VariableSetStmt } from "@pgsql/types";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import { queueNotification, textColumn, warn } from "../execution/notices.ts";
 import { isPlannable } from "../execution/planned-statement.ts";
@@ -119,7 +119,6 @@ async function runOther(
   }
   if ("ConstraintsSetStmt" in node) return done(await setConstraints(session, node.ConstraintsSetStmt));
   if ("LockStmt" in node) return done(await lockTables(session, node.LockStmt));
-  if ("CreateExtensionStmt" in node) return done(createExtension(session, node.CreateExtensionStmt));
   if ("CheckPointStmt" in node) return done("CHECKPOINT");
   if ("ReindexStmt" in node) return done(await reindex(session, node.ReindexStmt));
   throw notSupported(nameOfStatement(node));
@@ -338,21 +337,4 @@ async function reindex(session: SessionContext, { relation, kind }: ReindexStmt)
   if (indexes.some((it) => it !== undefined && it.state !== "public"))
     throw notSupported("REINDEX of an invalid index");
   return "REINDEX";
-}
-
-/** Functions of these extensions are built in. */
-const builtInExtensions: ReadonlySet<string> = new Set(["plpgsql"]);
-
-function createExtension(
-  session: SessionContext,
-  { extname: name = "", if_not_exists: isOptional }: CreateExtensionStmt,
-): string {
-  if (builtInExtensions.has(name)) {
-    if (isOptional !== true) throw new SqlError("42710", `extension "${name}" already exists`);
-    warn(session, "42710", `extension "${name}" already exists, skipping`, "NOTICE");
-    return "CREATE EXTENSION";
-  }
-  throw new SqlError("0A000", `extension "${name}" is not available`, {
-    hint: name === "uuid-ossp" || name === "pgcrypto" ? "gen_random_uuid() needs no extension." : undefined,
-  });
 }

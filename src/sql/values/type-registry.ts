@@ -131,7 +131,10 @@ export class TypeRegistry implements SqlTypes {
     const names = this.#byName.get(schema);
     // int4[][] is the same type as int4[].
     const found = names?.get(name) ?? (schema === "pg_catalog" ? families().byName.get(name) : undefined);
-    return found ?? (name.endsWith("[][]") ? this.byName(name.slice(0, -2), schema) : undefined);
+    if (found !== undefined) return found;
+    const oid = oidInSignature(name);
+    if (oid !== undefined) return this.byOid(oid);
+    return name.endsWith("[][]") ? this.byName(name.slice(0, -2), schema) : undefined;
   }
 
   /** Includes array types and pseudo-types. */
@@ -146,6 +149,10 @@ export class TypeRegistry implements SqlTypes {
 
   addComposite(definition: CompositeDefinition): SqlType {
     return this.#addWithArray(compositeType(definition, this));
+  }
+
+  addBaseType(type: SqlType): void {
+    this.#addWithArray(type);
   }
 
   #addWithArray(type: SqlType): SqlType {
@@ -164,6 +171,12 @@ export class TypeRegistry implements SqlTypes {
     for (const name of namesOf(type)) names.set(name, type);
   }
 }
+
+/** How the signature of a function names a type outside pg_catalog. No identifier contains NUL. */
+export const signatureNameOf = (oid: number): string => `\0${oid}`;
+
+export const oidInSignature = (name: string): number | undefined =>
+  name.startsWith("\0") ? Number(name.slice(1)) : undefined;
 
 interface TypeIndex {
   readonly byOid: ReadonlyMap<number, SqlType>;

@@ -21,6 +21,8 @@ export interface ValueSettings {
   readonly intervalStyle: "postgres" | "postgres_verbose" | "sql_standard" | "iso_8601";
   readonly extraFloatDigits: number;
   readonly byteaOutput: "hex" | "escape";
+  /** The settings of extensions that differ from their defaults. */
+  readonly extensions?: Readonly<Record<string, string>>;
 }
 
 /** PostgreSQL's defaults, with the time zone UTC. */

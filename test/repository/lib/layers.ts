@@ -36,6 +36,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["budget"],
     ["values"],
     ["functions"],
+    ["extensions"],
     ["storage"],
     ["catalog"],
     ["query"],

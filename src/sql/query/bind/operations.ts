@@ -14,7 +14,7 @@ import type { Expression } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, resolveUnknown } from "./coercion.ts";
-import { findOperator } from "./resolution.ts";
+import { findOperator, qualifiedOperator } from "./resolution.ts";
 import type { NameScope } from "./scope.ts";
 
 export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr): Expression {
@@ -25,7 +25,8 @@ export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr):
   const isRow = (child: Node | undefined): boolean => child !== undefined && "RowExpr" in child;
   switch (kind) {
     case "AEXPR_OP": {
-      if (lexpr === undefined) return operation(binding, name, undefined, bind(rexpr), location);
+      if (lexpr === undefined)
+        return operation(binding, qualifiedOperator(node.name), undefined, bind(rexpr), location);
       const query = as(rexpr, "SubLink");
       if (isRow(lexpr) && query?.subLinkType === "EXPR_SUBLINK") {
         const operName = node.name ?? [];
@@ -34,11 +35,18 @@ export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr):
       if (isRow(lexpr) && isRow(rexpr)) {
         return compareRows(binding, name, rowParts(bind(lexpr)), rowParts(bind(rexpr)), location);
       }
-      return operation(binding, name, bind(lexpr), bind(rexpr), location);
+      return operation(binding, qualifiedOperator(node.name), bind(lexpr), bind(rexpr), location);
     }
     case "AEXPR_OP_ANY":
     case "AEXPR_OP_ALL":
-      return quantified(binding, name, bind(lexpr), bind(rexpr), kind === "AEXPR_OP_ALL", location);
+      return quantified(
+        binding,
+        qualifiedOperator(node.name),
+        bind(lexpr),
+        bind(rexpr),
+        kind === "AEXPR_OP_ALL",
+        location,
+      );
     case "AEXPR_DISTINCT":
     case "AEXPR_NOT_DISTINCT": {
       const isNegated = kind === "AEXPR_NOT_DISTINCT";

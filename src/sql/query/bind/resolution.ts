@@ -1,5 +1,9 @@
 /** Resolves calls for the binder, among the built-ins in `functions/` and the session functions. */
+import type { Node } from "@pgsql/types";
+import { visibleExtensions } from "../../catalog/extensions.ts";
 import { findCast } from "../../functions/casts.ts";
+import type { FunctionDefinition } from "../../functions/define-function.ts";
+import { functionsNamed, operatorsNamed } from "../../functions/function-catalog.ts";
 import {
   type CallForm,
   kindOfFunction,
@@ -9,6 +13,7 @@ import {
 } from "../../functions/function-resolution.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
+import { namesOf } from "../../syntax/node-tag.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { SessionFunction } from "../query-plan.ts";
@@ -20,20 +25,45 @@ export type FoundRoutine =
   | { readonly type: "session"; readonly call: SessionFunction }
   | { readonly type: "missing"; readonly error: SqlError };
 
+/** The functions or operators of this name in `schema`, or without one, on the search path. */
+function visibleDefinitions(
+  binding: Binding,
+  schema: string | undefined,
+  name: string,
+  builtins: readonly FunctionDefinition[],
+): readonly FunctionDefinition[] {
+  const system = isUserSchema(binding, schema) ? [] : builtins;
+  const extensions = visibleExtensions(binding.catalog, binding.searchPath, schema);
+  return extensions.length === 0 ? system : [...system, ...extensions.flatMap(({ contents }) => contents.named(name))];
+}
+
+const isUserSchema = ({ catalog }: Binding, schema: string | undefined): boolean =>
+  schema !== undefined && catalog.schema(schema) !== undefined;
+
+/** `public.=` for `OPERATOR(public.=)`. No operator contains a period. */
+export const qualifiedOperator = (names: readonly Node[] | undefined): string => namesOf(names).slice(-2).join(".");
+
+/** `qualifiedName` may be a result of `qualifiedOperator`. */
 export function findOperator(
   binding: Binding,
-  name: string,
+  qualifiedName: string,
   left: Expression | undefined,
   right: Expression,
 ): ResolvedCall {
   spend(30);
   const { types } = binding.catalog;
+  const period = qualifiedName.lastIndexOf(".");
+  const name = qualifiedName.slice(period + 1);
+  const schema = period < 0 ? undefined : qualifiedName.slice(0, period);
+  const definitions = visibleDefinitions(binding, schema, name, operatorsNamed(name));
   try {
-    return resolveOperator(name, left?.dataType, right.dataType, types);
+    const call = resolveOperator(name, left?.dataType, right.dataType, types, definitions);
+    if (call.oid !== undefined) binding.context.onObject?.(call.oid);
+    return call;
   } catch (error) {
     const operands = left === undefined ? [right.dataType] : [left.dataType, right.dataType];
     const isMissing = error instanceof SqlError && error.sqlState === "42883";
-    if (!isMissing || !isPostgresCall("operators", name, operands, types)) throw error;
+    if (!isMissing || isUserSchema(binding, schema) || !isPostgresCall("operators", name, operands, types)) throw error;
     const prefix = left === undefined ? "" : `${left.dataType.sqlName} `;
     throw notSupported(`operator ${prefix}${name} ${right.dataType.sqlName}`);
   }
@@ -48,7 +78,12 @@ export function findFunction(
 ): FoundRoutine {
   spend(50);
   const name = names.at(-1) ?? "";
-  const acceptsArguments = ({ argumentTypes }: SessionFunction): boolean =>
+  const schema = names.at(-2);
+  const extensions = visibleExtensions(binding.catalog, binding.searchPath, schema);
+  const isVisible = (extension: string | undefined): boolean =>
+    extension === undefined ? !isUserSchema(binding, schema) : extensions.some((it) => it.object.name === extension);
+  const acceptsArguments = ({ argumentTypes, extension }: SessionFunction): boolean =>
+    isVisible(extension) &&
     argumentTypes.length === args.length &&
     argumentTypes.every((type, i) => {
       const { dataType } = args[i] as Expression; // the lengths are equal
@@ -59,17 +94,25 @@ export function findFunction(
   const call = binding.context.sessionFunctions?.get(name)?.find(acceptsArguments);
   if (call !== undefined) {
     binding.usesSession = true;
+    const owner = extensions.find(({ object }) => object.name === call.extension);
+    if (owner !== undefined) binding.context.onObject?.(owner.object.oid);
     return { type: "session", call };
   }
   const types = args.map(({ dataType }) => dataType);
   try {
-    return resolveFunction(name, types, binding.catalog.types, form);
+    const definitions = visibleDefinitions(binding, schema, name, functionsNamed(name));
+    const found = resolveFunction(name, types, binding.catalog.types, { ...form, schema, definitions });
+    if (found.call.oid !== undefined) binding.context.onObject?.(found.call.oid);
+    return found;
   } catch (error) {
     if (!(error instanceof SqlError) || (error.sqlState !== "42883" && error.sqlState !== "0A000")) throw error;
     // The name of a type with one argument is a cast: `date(x)`.
     if (args.length === 1 && binding.catalog.types.byName(name) !== undefined) return { type: "missing", error };
     const isKnown = kindOfFunction(name) !== undefined || binding.context.sessionFunctions?.has(name) === true;
-    if (!(isKnown ? isPostgresCall("functions", name, types, binding.catalog.types) : isPostgresFunction(name)))
+    const isBuiltin =
+      isVisible(undefined) &&
+      (isKnown ? isPostgresCall("functions", name, types, binding.catalog.types) : isPostgresFunction(name));
+    if (!isBuiltin && !extensions.some(({ contents }) => contents.unsupported.includes(name)))
       return { type: "missing", error };
     return {
       type: "missing",

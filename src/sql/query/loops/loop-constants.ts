@@ -1,12 +1,12 @@
 /** The arguments of a generated loop: the values of its row-independent subexpressions (loops/no-data-in-code). */
 import { ByteWriter, EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
+import { portableTypes } from "../../extensions/loaded-extension.ts";
 import { SqlError } from "../../sql-error.ts";
 import { withoutPadding } from "../../values/comparison.ts";
 import { Numeric } from "../../values/numeric.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
 import { writeStored } from "../../values/stored-value.ts";
-import { builtinTypes } from "../../values/type-registry.ts";
 import type { Compute } from "../run/compute.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { ANY_CHARACTER, ANY_STRING, DATE_FIELDS, SCALE_MAX } from "./loop-helpers.ts";
@@ -78,7 +78,7 @@ function plainConstant(value: SqlValue, type: SqlType): LoopConstant {
   if (typeof value === "string" || value instanceof Uint8Array) {
     if (value.length > STRING_BYTES_MAX) return UNFIT;
     const out = new ByteWriter(value.length + 16);
-    writeStored(out, value, type, builtinTypes);
+    writeStored(out, value, type, portableTypes);
     return constantOf({ bytes: out.finish() });
   }
   const number = Number(value);

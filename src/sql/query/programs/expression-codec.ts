@@ -2,26 +2,26 @@
  * Serializes expressions for another node. A call is sent as its name and argument types, and the receiver resolves it
  * again.
  *
- * pushdown/portable-expressions. Only expressions with the same meaning on every node are sent: built-in types, and
- *     functions that depend only on their arguments.
+ * pushdown/portable-expressions. Only expressions with the same meaning on every node are sent: built-in types,
+ *     including those of extensions, and functions that depend only on their arguments.
  * pushdown/send-constants. Subexpressions that are equal for all rows are evaluated first and sent as constants. So
  *     `created > now() - $1` can be sent.
  */
 import { assert } from "../../../base/assert.ts";
+import { loadExtensionOf, portableTypes } from "../../extensions/loaded-extension.ts";
 import { findCast } from "../../functions/casts.ts";
 import { resolveFunction, resolveOperator } from "../../functions/function-resolution.ts";
 import type { CallOrigin, ResolvedAggregate, ResolvedCall, ResolvedCast } from "../../functions/resolved-call.ts";
 import { decodeConstant, encodeConstant } from "../../values/row-codec.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
-import { builtinTypes } from "../../values/type-registry.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { childrenOf, constantOf, isVolatile, mapChildren, some } from "../bound/expression.ts";
 
 /** pushdown/portable-expressions. Records may contain user-defined types. */
 export function isBuiltIn(type: SqlType): boolean {
   const { kind, representation, oid } = type.element ?? type;
-  return kind !== "pseudo" && representation !== "record" && builtinTypes.byOid(oid) !== undefined;
+  return kind !== "pseudo" && representation !== "record" && portableTypes.byOid(oid) !== undefined;
 }
 
 /** pushdown/portable-expressions */
@@ -87,7 +87,7 @@ export function serialize(data: object): string {
     }
     if (!isConstant(value)) return value;
     const { dataType, value: constant } = value as Expression & { readonly type: "constant" };
-    return { type: "constant", dataType, stored: encodeConstant(constant, dataType, builtinTypes) };
+    return { type: "constant", dataType, stored: encodeConstant(constant, dataType, portableTypes) };
   });
 }
 
@@ -100,7 +100,7 @@ export function deserialize(text: string): unknown {
     if (field === "call" || field === "equal" || field === "aggregate") return callOf(value as StoredOrigin);
     if (!isConstant(value)) return value;
     const { dataType, stored } = value as StoredConstant;
-    return constantOf(decodeConstant(stored, dataType, builtinTypes), dataType);
+    return constantOf(decodeConstant(stored, dataType, portableTypes), dataType);
   });
 }
 
@@ -108,7 +108,7 @@ const isConstant = (value: unknown): boolean =>
   typeof value === "object" && value !== null && "type" in value && value.type === "constant";
 
 function typeOf(oid: number): SqlType {
-  const type = builtinTypes.byOid(oid);
+  const type = portableTypes.byOid(oid);
   assert(type !== undefined, "pushdown/portable-expressions: a built-in type", { oid });
   return type;
 }
@@ -119,11 +119,14 @@ function castOf([from, to]: readonly [number, number]): ResolvedCast {
   return cast;
 }
 
-function callOf({ name, isOperator, types: oids }: StoredOrigin): ResolvedCall | ResolvedAggregate {
+function callOf({ name, isOperator, oid, types: oids }: StoredOrigin): ResolvedCall | ResolvedAggregate {
   const types = oids.map(typeOf);
   const right = types.at(-1);
-  if (isOperator && right !== undefined) return resolveOperator(name, types.at(-2), right, builtinTypes);
-  const found = resolveFunction(name, types, builtinTypes);
+  const own = oid === undefined ? undefined : loadExtensionOf(oid)?.functionOf(oid);
+  assert(oid === undefined || own?.name === name, "pushdown/portable-expressions: a call of an extension", { name });
+  const definitions = own && [own];
+  if (isOperator && right !== undefined) return resolveOperator(name, types.at(-2), right, portableTypes, definitions);
+  const found = resolveFunction(name, types, portableTypes, definitions === undefined ? {} : { definitions });
   assert(
     found.type === "scalar" || found.type === "aggregate",
     "pushdown/portable-expressions: a function of one row, or an aggregate",

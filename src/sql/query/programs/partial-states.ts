@@ -1,12 +1,12 @@
 /** Encodes a group's partial aggregate states, which a tablet computes and the gateway merges into its own. */
 import { assert } from "../../../base/assert.ts";
 import { ByteReader, ByteWriter } from "../../../base/bytes.ts";
+import { portableTypes } from "../../extensions/loaded-extension.ts";
 import { Average } from "../../functions/aggregates.ts";
 import type { ResolvedAggregate } from "../../functions/resolved-call.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { storedReader, writeStored } from "../../values/stored-value.ts";
-import { builtinTypes } from "../../values/type-registry.ts";
 
 /** Aggregates whose states are defined in `functions/aggregates.ts`. */
 const names = new Set("count sum avg min max bool_and bool_or every bit_and bit_or bit_xor".split(" "));
@@ -42,7 +42,7 @@ function writeState(out: ByteWriter, state: unknown, type: SqlType | undefined):
   else {
     assert(type !== undefined, "any other state is a value of the argument's type");
     const stored = new ByteWriter(16);
-    writeStored(stored, state as SqlValue, type, builtinTypes);
+    writeStored(stored, state as SqlValue, type, portableTypes);
     out.u8(Tag.value).bytes(stored.finish());
   }
 }
@@ -55,5 +55,5 @@ function readState(input: ByteReader, type: SqlType | undefined): unknown {
   if (tag === Tag.average) return new Average(input.varint(), readState(input, type) ?? undefined);
   assert(type !== undefined, "any other state is a value of the argument's type");
   const stored = input.bytes();
-  return storedReader(type, builtinTypes)(stored, 0, stored.length);
+  return storedReader(type, portableTypes)(stored, 0, stored.length);
 }

@@ -21,12 +21,12 @@ import type { Kernels } from "../../../ports/kernels.ts";
 import type { ProgramRun } from "../../../txn/tablet/row-programs.ts";
 import { VALUE_OFFSET } from "../../../txn/tablet/stored-value.ts";
 import { Budget } from "../../budget/budget.ts";
+import { portableTypes } from "../../extensions/loaded-extension.ts";
 import type { MaybePromise } from "../../maybe-promise.ts";
 import type { StoredRow } from "../../storage/statement-reads.ts";
 import type { StoredColumn } from "../../values/row-codec.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import { byteaType } from "../../values/text-types.ts";
-import { builtinTypes } from "../../values/type-registry.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import type { Call } from "../loops/accumulators.ts";
 import { ColumnStore, ColumnWriter } from "../loops/column-writer.ts";
@@ -126,7 +126,7 @@ export function openRowProgram(bytes: Uint8Array, kernels: Kernels, limit: numbe
   const runtime = runtimeWith(kernels, budget, program.isGenerated ? loopOptions.on : loopOptions.off);
   const scan: ProgramScan = {
     input: { variables, layout },
-    buffer: new StoredRowBuffer(columns, builtinTypes, Math.min(limit, TYPED_ROWS_MAX)),
+    buffer: new StoredRowBuffer(columns, portableTypes, Math.min(limit, TYPED_ROWS_MAX)),
     filter: program.condition && new FilterRun(new FilterLoop(program.condition, { variables, layout }), runtime),
     budget,
     runtime,
@@ -307,7 +307,7 @@ const throwing = new Proxy({}, { get: unavailable });
 /** Some functions that PostgreSQL marks immutable do read a setting. They throw here, so the gateway evaluates them. */
 function runtimeWith(kernels: Kernels, budget: Budget, loops: LoopOptions): Runtime {
   // Own properties, because each call reads the budget and a proxy is slow.
-  const known = { __proto__: throwing, kernels, types: builtinTypes, budget };
+  const known = { __proto__: throwing, kernels, types: portableTypes, budget };
   const environment = known as unknown as SqlEnvironment; // missing properties throw
   const runtime = new Runtime({
     environment,

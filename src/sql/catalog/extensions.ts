@@ -1,0 +1,61 @@
+/** The extensions that a database has created, and which of their objects a search path makes visible. */
+import { availableExtension, plpgsql } from "../extensions/available.ts";
+import type { AvailableExtension } from "../extensions/define-extension.ts";
+import { type LoadedExtension, loadExtension } from "../extensions/loaded-extension.ts";
+import type { Catalog } from "./catalog.ts";
+import type { Extension, Oid } from "./relation.ts";
+
+/** The OID of pg_catalog, which has no object in a catalog. */
+export const SYSTEM_SCHEMA: Oid = 11;
+
+/** Every database has it, without a stored object. */
+export const plpgsqlExtension: Extension = {
+  oid: plpgsql.firstOid,
+  kind: "extension",
+  name: plpgsql.name,
+  schema: SYSTEM_SCHEMA,
+  owner: "althing",
+  version: plpgsql.version,
+  comment: plpgsql.comment,
+};
+
+export interface InstalledExtension {
+  readonly object: Extension;
+  readonly schemaName: string;
+  readonly available: AvailableExtension;
+  readonly contents: LoadedExtension;
+}
+
+const cache = new WeakMap<Catalog, readonly InstalledExtension[]>();
+
+/** The stored extensions, so not plpgsql. One that this release lacks has no objects. */
+export function installedExtensions(catalog: Catalog): readonly InstalledExtension[] {
+  const cached = cache.get(catalog);
+  if (cached !== undefined) return cached;
+  const found: InstalledExtension[] = [];
+  for (const object of catalog.objects()) {
+    if (object.kind !== "extension") continue;
+    const available = availableExtension(object.name);
+    const schemaName = catalog.schemaOf(object.schema)?.name ?? "pg_catalog";
+    if (available !== undefined) found.push({ object, schemaName, available, contents: loadExtension(available) });
+  }
+  cache.set(catalog, found);
+  return found;
+}
+
+export const findExtension = (catalog: Catalog, name: string): Extension | undefined =>
+  name === plpgsql.name
+    ? plpgsqlExtension
+    : installedExtensions(catalog).find(({ object }) => object.name === name)?.object;
+
+/** The extensions in which a name is looked up: those in its schema, or without one, those on the search path. */
+export function visibleExtensions(
+  catalog: Catalog,
+  path: readonly string[],
+  schema?: string,
+): readonly InstalledExtension[] {
+  const installed = installedExtensions(catalog);
+  if (installed.length === 0) return installed;
+  const schemas = schema === undefined ? new Set(["pg_catalog", ...path]) : [schema];
+  return [...schemas].flatMap((name) => installed.filter(({ schemaName }) => schemaName === name));
+}

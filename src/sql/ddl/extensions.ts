@@ -1,0 +1,173 @@
+/**
+ * CREATE, ALTER, DROP and COMMENT ON EXTENSION. The catalog stores only the name and the schema; the objects of an
+ * extension are built in (`extensions/`).
+ * Source  PostgreSQL 15, src/backend/commands/extension.c, for the messages.
+ */
+import type { AlterExtensionStmt, CreateExtensionStmt, Node } from "@pgsql/types";
+import { findExtension, plpgsqlExtension, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
+import type { CatalogObject, Extension, Oid } from "../catalog/relation.ts";
+import { availableExtension, availableExtensions } from "../extensions/available.ts";
+import type { AvailableExtension } from "../extensions/define-extension.ts";
+import { loadExtension } from "../extensions/loaded-extension.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { nameOf, nodesOf } from "../syntax/node-tag.ts";
+import type { DdlContext } from "./ddl-context.ts";
+import { dependsOn, type NamedKind, type ObjectKind, visibleName } from "./object-kind.ts";
+
+function optionsOf(ddl: DdlContext, options: readonly Node[] | undefined): ReadonlyMap<string, string> {
+  const found = new Map<string, string>();
+  for (const { defname = "", arg, location } of nodesOf(options, "DefElem")) {
+    if (found.has(defname)) throw ddl.error("42601", "conflicting or redundant options", location);
+    found.set(defname, nameOf(arg));
+  }
+  return found;
+}
+
+function notAvailable(name: string): SqlError {
+  const names = availableExtensions.map((extension) => extension.name).sort();
+  return new SqlError("0A000", `extension "${name}" is not available`, {
+    detail: `Extensions are built in. The available ones are ${names.join(", ")}.`,
+    hint: "The view pg_available_extensions lists them.",
+  });
+}
+
+export function createExtension(ddl: DdlContext, statement: CreateExtensionStmt): string {
+  const { extname: name = "" } = statement;
+  if (findExtension(ddl.change.catalog, name) !== undefined) {
+    ddl.skip(statement.if_not_exists, ddl.error("42710", `extension "${name}" already exists`));
+    return "CREATE EXTENSION";
+  }
+  const options = optionsOf(ddl, statement.options);
+  const available = availableExtension(name);
+  if (available === undefined) throw notAvailable(name);
+  const { version, comment } = available;
+  const requested = options.get("new_version") ?? version;
+  if (requested !== version) {
+    const message = `extension "${name}" has no installation script nor update path for version "${requested}"`;
+    throw new SqlError("22023", message, { hint: `The available version is "${version}".` });
+  }
+  const schemaName = options.get("schema");
+  const schema = schemaName === "pg_catalog" ? SYSTEM_SCHEMA : ddl.schemaFor(schemaName).oid;
+  checkTypeNames(ddl, available, schema, (type) => `type "${type}" already exists`);
+  ddl.change.put({ oid: ddl.change.newOid(), kind: "extension", name, schema, owner: ddl.user, version, comment });
+  return "CREATE EXTENSION";
+}
+
+function checkTypeNames(
+  ddl: DdlContext,
+  available: AvailableExtension,
+  schema: Oid,
+  message: (name: string) => string,
+): void {
+  const schemaName = ddl.change.catalog.schemaOf(schema)?.name ?? "pg_catalog";
+  for (const { name } of loadExtension(available).typesIn(schemaName)) {
+    if (ddl.change.catalog.types.byName(name, schemaName) !== undefined) throw ddl.error("42710", message(name));
+  }
+}
+
+const missing = (name: string): SqlError => new SqlError("42704", `extension "${name}" does not exist`);
+
+/** ALTER EXTENSION … UPDATE. There is only one version. */
+export function updateExtension(ddl: DdlContext, { extname: name = "", options }: AlterExtensionStmt): string {
+  const version = findExtension(ddl.change.catalog, name)?.version;
+  if (version === undefined) throw missing(name);
+  const requested = optionsOf(ddl, options).get("new_version") ?? version;
+  if (requested !== version) {
+    const message = `extension "${name}" has no update path from version "${version}" to version "${requested}"`;
+    throw ddl.error("22023", message);
+  }
+  ddl.notice("00000", `version "${version}" of extension "${name}" is already installed`);
+  return "ALTER EXTENSION";
+}
+
+export const extensionKind: ObjectKind<Extension> & NamedKind<Extension> = {
+  catalog: "pg_extension",
+  within: (holder) => (holder.kind === "extension" ? [holder] : []),
+  describe: ({ name }) => `extension ${name}`,
+  dependencies: ({ schema }) => dependsOn(schema),
+  find(ddl, node, { command }) {
+    const name = nameOf(node);
+    const found = findExtension(ddl.change.catalog, name);
+    if (found === plpgsqlExtension && command === "drop") throw notSupported("DROP EXTENSION plpgsql");
+    return found ?? missing(name);
+  },
+  put(ddl, extension) {
+    // Dumps of old PostgreSQL versions repeat the comment of plpgsql.
+    if (extension.oid !== plpgsqlExtension.oid) ddl.change.put(extension);
+    else if (extension.comment !== plpgsqlExtension.comment) throw notSupported("another comment on plpgsql");
+  },
+  setSchema(ddl, extension, schema) {
+    const available = availableExtension(extension.name);
+    if (schema === extension.schema) return;
+    if (available === undefined || extension === plpgsqlExtension)
+      throw ddl.error("0A000", `extension "${extension.name}" does not support SET SCHEMA`);
+    const where = ddl.schemaName(schema);
+    checkTypeNames(ddl, available, schema, (type) => `type "${type}" already exists in schema "${where}"`);
+    ddl.change.put({ ...extension, schema });
+  },
+};
+
+/** A type, function or operator of an extension. */
+interface Member {
+  readonly oid: Oid;
+  readonly extension: Extension;
+}
+
+const contentsOf = (holder: CatalogObject): ReturnType<typeof loadExtension> | undefined => {
+  const available = holder.kind === "extension" ? availableExtension(holder.name) : undefined;
+  return available && loadExtension(available);
+};
+
+function typeName(context: PlanContext, { schema }: Extension, oid: Oid): string {
+  const type = context.catalog.types.byOid(oid);
+  if (type === undefined || type.schema === "pg_catalog") return type?.sqlName ?? "";
+  const name = visibleName(context, { schema, name: (type.element ?? type).name });
+  return type.element === undefined ? name : `${name}[]`;
+}
+
+function describeRoutine({ oid, extension }: Member, context: PlanContext): string {
+  const definition = contentsOf(extension)?.functionOf(oid);
+  const { name = "", arguments: declared = [] } = definition ?? {};
+  const types = declared.map((it) => typeName(context, extension, context.catalog.types.byName(it)?.oid ?? 0));
+  const text = isOperator(name)
+    ? `operator ${name}`
+    : `function ${visibleName(context, { schema: extension.schema, name })}`;
+  return `${text}(${types.join(",")})`;
+}
+
+const isOperator = (name: string): boolean => !/^\w/.test(name);
+
+const memberKind = (
+  catalog: string,
+  oidsOf: (contents: ReturnType<typeof loadExtension>) => readonly Oid[],
+  describe: ObjectKind<Member>["describe"],
+): ObjectKind<Member> => ({
+  catalog,
+  within(extension) {
+    const contents = contentsOf(extension);
+    return contents === undefined || extension.kind !== "extension"
+      ? []
+      : oidsOf(contents).map((oid) => ({ oid, extension }));
+  },
+  describe,
+  dependencies: ({ extension }) => [{ oid: extension.oid, type: "extension" }],
+  remove: () => undefined,
+});
+
+const routineKind = (catalog: string, ofOperators: boolean): ObjectKind<Member> =>
+  memberKind(
+    catalog,
+    ({ functions }) => functions.filter(({ name }) => isOperator(name) === ofOperators).map(({ oid }) => oid),
+    describeRoutine,
+  );
+
+export const extensionMemberKinds: readonly ObjectKind[] = [
+  memberKind(
+    "pg_type",
+    ({ types }) => types.map(({ oid }) => oid),
+    ({ oid, extension }, context) => `type ${typeName(context, extension, oid)}`,
+  ),
+  routineKind("pg_proc", false),
+  routineKind("pg_operator", true),
+];

@@ -1,0 +1,40 @@
+/** The extensions that CREATE EXTENSION accepts. The next free range of OIDs follows the last entry's. */
+import { citext } from "./citext.ts";
+import { type AvailableExtension, EXTENSION_OIDS } from "./define-extension.ts";
+import { uuidOssp } from "./uuid-ossp.ts";
+
+/** extension/fixed-oids. The ranges end below the first OID of a user-defined object. */
+const FIRST_OID = 15_000;
+const range = (number: number): number => FIRST_OID + number * EXTENSION_OIDS;
+
+/** Installed in every database. */
+export const plpgsql: AvailableExtension = {
+  name: "plpgsql",
+  version: "1.0",
+  comment: "PL/pgSQL procedural language",
+  firstOid: range(0),
+};
+
+export const availableExtensions: readonly AvailableExtension[] = [
+  plpgsql,
+  {
+    name: "uuid-ossp",
+    version: "1.1",
+    comment: "generate universally unique identifiers (UUIDs)",
+    firstOid: range(1),
+    build: uuidOssp,
+  },
+  {
+    name: "citext",
+    version: "1.6",
+    comment: "data type for case-insensitive character strings",
+    firstOid: range(2),
+    build: citext,
+  },
+];
+
+export const availableExtension = (name: string): AvailableExtension | undefined =>
+  availableExtensions.find((extension) => extension.name === name);
+
+export const extensionOfOid = (oid: number): AvailableExtension | undefined =>
+  availableExtensions.find(({ firstOid }) => oid >= firstOid && oid < firstOid + EXTENSION_OIDS);

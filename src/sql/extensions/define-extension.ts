@@ -1,0 +1,54 @@
+/**
+ * How a built-in extension declares its objects.
+ *
+ * extension/fixed-oids. The objects of an extension have the same OIDs in every database, from a range that belongs to
+ *     the extension. So a tablet, which has no catalog, can resolve its types and calls.
+ */
+import type { FunctionDefinition } from "../functions/define-function.ts";
+import type { TypeDefinition } from "../values/define-type.ts";
+import type { TypeCast } from "../values/sql-type.ts";
+import type { ValueEnvironment } from "../values/value-environment.ts";
+
+export interface AvailableExtension {
+  readonly name: string;
+  /** The only version that exists here. */
+  readonly version: string;
+  readonly comment: string;
+  /** extension/fixed-oids: the first of `EXTENSION_OIDS` OIDs. It is stored in columns, so it must never change. */
+  readonly firstOid: number;
+  /** Creating it needs no superuser. Default: true. */
+  readonly isTrusted?: boolean;
+  /** They exist in all databases, as if the extension were preloaded. */
+  readonly settings?: readonly ExtensionSetting[];
+  /** Called on first use. */
+  readonly build?: () => ExtensionContents;
+}
+
+export const EXTENSION_OIDS = 120;
+
+export interface ExtensionContents {
+  /** Their order determines their OIDs, so a new type goes to the end. */
+  readonly types?: readonly Omit<TypeDefinition, "oid" | "arrayOid" | "schema" | "casts">[];
+  /** Functions, operators and aggregates. Signatures name the extension's types like built-in ones: `citext[]`. */
+  readonly functions?: readonly FunctionDefinition[];
+  /** One of the two types belongs to the extension. */
+  readonly casts?: readonly (Omit<TypeCast, "from" | "to"> & { readonly from: string; readonly to: string })[];
+  /** Functions of the original extension that fail with 0A000 here. */
+  readonly unsupported?: readonly string[];
+}
+
+export interface ExtensionSetting {
+  /** In lower case, with the extension's prefix: `pg_trgm.similarity_threshold`. */
+  readonly name: string;
+  readonly value: string;
+  readonly description: string;
+  readonly kind:
+    | { readonly type: "boolean" }
+    | { readonly type: "choice"; readonly values: readonly string[] }
+    | { readonly type: "integer"; readonly min: number; readonly max: number; readonly unit: undefined }
+    | { readonly type: "real"; readonly min: number; readonly max: number };
+}
+
+/** The value as SHOW writes it. A function that calls this is stable, not immutable. */
+export const settingOf = ({ settings }: ValueEnvironment, { name, value }: ExtensionSetting): string =>
+  settings.extensions?.[name] ?? value;
