@@ -40,6 +40,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["storage"],
     ["catalog"],
     ["query"],
+    ["definitions"],
     ["dml"],
     ["ddl"],
     ["contract"],

@@ -20,6 +20,7 @@ import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { PlanContext } from "../query-plan.ts";
+import type { BindTrace } from "./bind-trace.ts";
 import type { NameScope } from "./scope.ts";
 
 /** Above the 65,535 that a client can send: as in PostgreSQL, Bind then reports the missing parameters. */
@@ -66,6 +67,7 @@ export class Binding {
   readonly updatedTables: Oid[] = [];
   /** False if a constant depends on settings or the current time, so the plan is valid for one execution only. */
   isReusable = true;
+  trace: BindTrace | undefined;
   readonly #types = new Map<string, SqlType>();
   #variables = 0;
   #depth = 0;

@@ -20,12 +20,20 @@ import type { Clause, NameScope } from "./scope.ts";
 
 export const isUnknown = (e: Expression): boolean => e.dataType.name === "unknown";
 
+type CoerceOptions = { readonly typmod?: number; readonly context?: CastContext };
+
 /** Coerces the expression to this type. Returns undefined if there is no such cast. */
-export function coerce(
+export function coerce(binding: Binding, e: Expression, to: SqlType, options?: CoerceOptions): Expression | undefined {
+  const coerced = convert(binding, e, to, options);
+  if (coerced !== undefined && coerced.dataType.oid !== e.dataType.oid) binding.trace?.coercions.set(e, coerced);
+  return coerced;
+}
+
+function convert(
   binding: Binding,
   e: Expression,
   to: SqlType,
-  { typmod = -1, context = "implicit" }: { readonly typmod?: number; readonly context?: CastContext } = {},
+  { typmod = -1, context = "implicit" }: CoerceOptions = {},
 ): Expression | undefined {
   const isExplicit = context === "explicit";
   if (isUnknown(e)) {

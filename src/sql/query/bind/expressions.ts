@@ -27,7 +27,8 @@ import { bindSubscripts } from "./subscripts.ts";
 import { typeOf } from "./type-names.ts";
 
 export function bindExpression(binding: Binding, scope: NameScope, node: Node): Expression {
-  return binding.nested(() => bindNode(binding, scope, node));
+  const e = binding.nested(() => bindNode(binding, scope, node));
+  return binding.trace?.expression(node, e) ?? e;
 }
 
 function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {

@@ -60,7 +60,7 @@ function checkNames(before: readonly ScopeTable[], tables: readonly ScopeTable[]
 }
 
 function bindItem(binding: Binding, scope: NameScope, item: Node, left: readonly ScopeTable[]): FromItem {
-  return binding.nested(() => {
+  const bound = binding.nested(() => {
     if ("RangeVar" in item) return bindTable(binding, scope, item.RangeVar);
     if ("RangeSubselect" in item) return bindDerived(binding, scope, item.RangeSubselect, left);
     if ("RangeFunction" in item) return bindFunctions(binding, scope, item.RangeFunction, left);
@@ -68,6 +68,8 @@ function bindItem(binding: Binding, scope: NameScope, item: Node, left: readonly
     if ("RangeTableSample" in item) throw notSupported("TABLESAMPLE");
     throw notSupported("this FROM item");
   });
+  binding.trace?.fromItems.set(item, bound.tables);
+  return bound;
 }
 
 /** The scope of a FROM item: the outer queries and, with LATERAL, the preceding items. */

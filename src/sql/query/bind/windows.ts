@@ -14,18 +14,20 @@ import type { Clause, NameScope, ScopeWindow } from "./scope.ts";
 import { checkSortable, keyOfSort, sortKey } from "./sort-keys.ts";
 
 /** Bits of WindowDef.frameOptions, see src/include/nodes/parsenodes.h. */
-const frameBits = {
+export const frameBits = {
   nonDefault: 0x1,
   rows: 0x4,
   groups: 0x8,
+  between: 0x10,
   endUnbounded: 0x100,
   startCurrent: 0x200,
+  endCurrent: 0x400,
   startPreceding: 0x800,
   endPreceding: 0x1000,
   startFollowing: 0x2000,
   endFollowing: 0x4000,
 } as const;
-const excludeBits = { current: 0x8000, group: 0x10000, ties: 0x20000 } as const;
+export const excludeBits = { current: 0x8000, group: 0x10000, ties: 0x20000 } as const;
 
 const offsetBits =
   frameBits.startPreceding | frameBits.endPreceding | frameBits.startFollowing | frameBits.endFollowing;

@@ -1,0 +1,374 @@
+/**
+ * The text of views and subqueries.
+ * Source  PostgreSQL 15, src/backend/utils/adt/ruleutils.c, get_select_query_def(), for the layout.
+ */
+import type { JoinExpr, Node, RangeFunction, SelectStmt, WithClause } from "@pgsql/types";
+import type { StoredExpression } from "../catalog/relation.ts";
+import { quoteIdentifier } from "../functions/quote.ts";
+import { columnName } from "../query/bind/column-names.ts";
+import { NameScope, type ScopeTable } from "../query/bind/scope.ts";
+import { bareName } from "../query/bind/select-positions.ts";
+import { typeOf } from "../query/bind/type-names.ts";
+import { SqlError } from "../sql-error.ts";
+import { textOfNode } from "../syntax/deparse.ts";
+import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
+import { parseStatements } from "../syntax/parse-statement.ts";
+import { writeKey, writeOrder, writeWindow } from "./call-terms.ts";
+import { hasColumns, termOf, variableIdOf } from "./expression-terms.ts";
+import { type DefinitionOptions, INDENT, Printer, type Printers } from "./printer.ts";
+import { fullName, qualifiedName, relationName, typeName } from "./sql-names.ts";
+
+export const printers: Printers = { term: termOf, subquery: (p, select) => writeQuery(p, select, { isNamed: false }) };
+
+/** The query of a view, with its final semicolon. */
+export function viewText(
+  options: DefinitionOptions,
+  { query, columns }: { readonly query: StoredExpression; readonly columns: readonly { readonly name: string }[] },
+): string {
+  const select = as(parseStatements(query.sql)[0]?.node, "SelectStmt");
+  if (select === undefined) throw new SqlError("XX000", `the catalog has no query in "${query.sql}"`);
+  const p = new Printer(options, query, query.sql, printers);
+  p.binding.binders.query(p.binding, new NameScope(undefined), select);
+  writeQuery(p, select, { isNamed: true, names: columns.map(({ name }) => name) });
+  return `${p.text};`;
+}
+
+interface Output {
+  /** Whether the names of the result columns matter. */
+  readonly isNamed: boolean;
+  /** Replaces those names. */
+  readonly names?: readonly string[] | undefined;
+}
+
+const isSetOperation = ({ op }: SelectStmt): boolean => op !== undefined && op !== "SETOP_NONE";
+
+function writeQuery(p: Printer, select: SelectStmt, output: Output): void {
+  const { level, tableNames, cteNames, qualifiesColumns } = p;
+  p.qualifiesColumns = true;
+  if (select.withClause !== undefined) writeWith(p, select.withClause);
+  const from = new FromClause(p, select.fromClause ?? []);
+  const key = (node: Node): void => writeTargetKey(p, select, node);
+  if (isSetOperation(select)) writeSetOperation(p, select, output);
+  else writeSelect(p, select, from, output);
+  if (select.sortClause !== undefined) {
+    p.clause(" ORDER BY ", 1);
+    writeOrder(p, select.sortClause, key);
+  }
+  writeLimits(p, select);
+  from.writeLocks(select.lockingClause);
+  Object.assign(p, { level, tableNames, cteNames, qualifiesColumns });
+}
+
+function writeWith(p: Printer, { ctes, recursive }: WithClause): void {
+  const list = nodesOf(ctes, "CommonTableExpr");
+  p.cteNames = [...p.cteNames, ...list.map(({ ctename = "" }) => ctename)];
+  p.level += INDENT;
+  p.write(recursive === true ? " WITH RECURSIVE " : " WITH ");
+  p.list(list, ({ ctename = "", aliascolnames, ctematerialized, ctequery }) => {
+    p.write(`${quoteIdentifier(ctename)}${columnList(namesOf(aliascolnames))} AS `);
+    if (ctematerialized === "CTEMaterializeAlways") p.write("MATERIALIZED ");
+    if (ctematerialized === "CTEMaterializeNever") p.write("NOT MATERIALIZED ");
+    p.write("(");
+    p.line("");
+    writeQuery(p, as(ctequery, "SelectStmt") ?? {}, { isNamed: true });
+    p.line(")");
+  });
+  p.line("", -INDENT);
+}
+
+const columnList = (names: readonly string[]): string =>
+  names.length === 0 ? "" : `(${names.map(quoteIdentifier).join(", ")})`;
+
+const hasOwnClauses = (select: SelectStmt): boolean =>
+  (select.withClause ?? select.sortClause ?? select.limitCount ?? select.limitOffset ?? select.lockingClause) !==
+  undefined;
+
+function writeSetOperation(p: Printer, { op, all, larg = {}, rarg = {} }: SelectStmt, output: Output): void {
+  const isNested = (side: SelectStmt): boolean => isSetOperation(side) && !hasOwnClauses(side);
+  const writeSide = (side: SelectStmt, own: Output): void =>
+    isNested(side)
+      ? writeSetOperation(p, side, own)
+      : p.parenthesized(() => writeQuery(p, side, own), hasOwnClauses(side));
+  const isLeftEnclosed = isNested(larg) && (larg.op !== op || larg.all !== all);
+  if (isLeftEnclosed) {
+    p.write("(");
+    p.line("", INDENT);
+  }
+  writeSide(larg, output);
+  p.line(isLeftEnclosed ? ") " : "", isLeftEnclosed ? -INDENT : 0);
+  p.write(`${(op ?? "").slice("SETOP_".length)} ${all === true ? "ALL " : ""}${isNested(rarg) ? "(" : ""}`);
+  p.line("", isNested(rarg) ? INDENT : 0);
+  writeSide(rarg, { ...output, isNamed: false });
+  if (isNested(rarg)) p.line(")", -INDENT);
+}
+
+function writeSelect(p: Printer, select: SelectStmt, from: FromClause, output: Output): void {
+  const { valuesLists, distinctClause, whereClause, groupClause, havingClause, windowClause } = select;
+  p.level += INDENT;
+  if (valuesLists !== undefined) return writeValues(p, valuesLists, output);
+  p.write(" SELECT");
+  const on = distinctClause?.filter((node) => Object.keys(node).length > 0);
+  if (on !== undefined) p.write(on.length === 0 ? " DISTINCT" : " DISTINCT ON ");
+  if (on !== undefined && on.length > 0) p.parenthesized(() => p.list(on, (node) => writeTargetKey(p, select, node)));
+  for (const [i, { name, val }] of nodesOf(select.targetList, "ResTarget").entries()) {
+    p.write(i === 0 ? " " : ", ");
+    p.listItem(i === 0, () => writeTarget(p, val as Node, output.names?.[i] ?? name, output.isNamed));
+  }
+  from.write();
+  if (whereClause !== undefined) {
+    p.clause(" WHERE ", 1);
+    p.expression(whereClause, false);
+  }
+  if (groupClause !== undefined) {
+    p.clause(select.groupDistinct === true ? " GROUP BY DISTINCT " : " GROUP BY ", 1);
+    p.list(groupClause, (node) => writeGroup(p, select, node, false));
+  }
+  if (havingClause !== undefined) {
+    p.clause(" HAVING ", 0);
+    p.expression(havingClause, false);
+  }
+  if (windowClause === undefined) return;
+  p.clause(" WINDOW ", 1);
+  p.list(nodesOf(windowClause, "WindowDef"), (window) => {
+    p.write(`${quoteIdentifier(window.name ?? "")} AS `);
+    writeWindow(p, window);
+  });
+}
+
+function writeValues(p: Printer, lists: readonly Node[], { names = [] }: Output): void {
+  const rows = (): void => {
+    p.write("VALUES ");
+    p.list(nodesOf(lists, "List"), ({ items = [] }) =>
+      p.parenthesized(() => p.list(items, (item) => p.expression(item, false), ",")),
+    );
+  };
+  if (names.every((name, i) => name === `column${i + 1}`)) {
+    p.write(" ");
+    return rows();
+  }
+  // A bare VALUES cannot name its columns.
+  p.write(" SELECT ");
+  p.list(names, (name, i) =>
+    p.listItem(i === 0, () => p.write(`"*VALUES*".column${i + 1} AS ${quoteIdentifier(name)}`)),
+  );
+  p.clause(" FROM ", 2);
+  p.parenthesized(rows);
+  p.write(' "*VALUES*"');
+}
+
+function writeTarget(p: Printer, node: Node, alias: string | undefined, isNamed: boolean): void {
+  p.expression(node);
+  const last = (as(node, "ColumnRef")?.fields ?? as(node, "A_Indirection")?.indirection)?.at(-1);
+  if (last !== undefined && "A_Star" in last) return;
+  const name = alias ?? columnName(node);
+  const e = p.trace.expressions.get(node);
+  const isColumn = "ColumnRef" in node && e !== undefined;
+  const implied = isColumn ? (p.columns.get(variableIdOf(e))?.text ?? quoteIdentifier(columnName(node))) : undefined;
+  // In a select list, `t.*` would be expanded.
+  const isWholeRow = isColumn && p.text.endsWith(".*");
+  if (isWholeRow) p.write(`::${typeName(p.plan, e.dataType)}`);
+  if (isWholeRow || (implied === undefined ? isNamed || name !== "?column?" : implied !== quoteIdentifier(name)))
+    p.write(` AS ${quoteIdentifier(name)}`);
+}
+
+/** A key that may name a column of the select list, by its alias or position. */
+function writeTargetKey(p: Printer, select: SelectStmt, node: Node): void {
+  if (p.trace.expressions.has(node)) return writeKey(p, node);
+  let first = select;
+  while (first.larg !== undefined) first = first.larg;
+  const targets = nodesOf(first.targetList, "ResTarget");
+  const name = bareName(node);
+  const position =
+    as(node, "A_Const")?.ival?.ival ?? targets.findIndex((it) => (it.name ?? columnName(it.val as Node)) === name) + 1;
+  const target = first === select ? targets[position - 1]?.val : undefined;
+  if (target !== undefined) writeKey(p, target);
+  else p.write(position > 0 ? String(position) : textOfNode(node));
+}
+
+const groupingKeywords: Readonly<Record<string, string>> = {
+  GROUPING_SET_ROLLUP: "ROLLUP",
+  GROUPING_SET_CUBE: "CUBE",
+  GROUPING_SET_SETS: "GROUPING SETS ",
+};
+
+function writeGroup(p: Printer, select: SelectStmt, node: Node, isInSets: boolean): void {
+  const set = as(node, "GroupingSet");
+  const row = as(node, "RowExpr");
+  if (set !== undefined) {
+    p.write(groupingKeywords[set.kind ?? ""] ?? "");
+    const isSets = set.kind === "GROUPING_SET_SETS";
+    p.parenthesized(() => p.list(set.content ?? [], (item) => writeGroup(p, select, item, isSets)));
+  } else if (row !== undefined && !p.trace.expressions.has(node)) {
+    p.parenthesized(() => p.list(row.args ?? [], (item) => writeTargetKey(p, select, item)));
+  } else p.parenthesized(() => writeTargetKey(p, select, node), isInSets);
+}
+
+function writeLimits(p: Printer, { limitOffset, limitCount, limitOption }: SelectStmt): void {
+  if (limitOffset !== undefined) {
+    p.clause(" OFFSET ", 0);
+    p.expression(limitOffset, false);
+  }
+  if (limitCount === undefined) return;
+  const hasTies = limitOption === "LIMIT_OPTION_WITH_TIES";
+  p.clause(hasTies ? " FETCH FIRST " : " LIMIT ", 0);
+  if (as(limitCount, "A_Const")?.isnull === true) p.write("ALL");
+  else p.parenthesized(() => p.expression(limitCount, false), hasTies);
+  if (hasTies) p.write(" ROWS WITH TIES");
+}
+
+const joinKeywords: Readonly<Record<string, string>> = {
+  JOIN_LEFT: " LEFT JOIN ",
+  JOIN_RIGHT: " RIGHT JOIN ",
+  JOIN_FULL: " FULL JOIN ",
+};
+
+const lockKeywords: Readonly<Record<string, string>> = {
+  LCS_FORKEYSHARE: " FOR KEY SHARE",
+  LCS_FORSHARE: " FOR SHARE",
+  LCS_FORNOKEYUPDATE: " FOR NO KEY UPDATE",
+  LCS_FORUPDATE: " FOR UPDATE",
+};
+
+/** The FROM items of one query. Each gets a name that no enclosing query uses, so that all references are unambiguous. */
+class FromClause {
+  readonly #p: Printer;
+  readonly #items: readonly Node[];
+  readonly #names = new Map<Node, string>();
+
+  constructor(p: Printer, items: readonly Node[]) {
+    this.#p = p;
+    this.#items = items;
+    for (const item of items) this.#chooseNames(item);
+    for (const item of items) this.#declare(item);
+  }
+
+  #tableOf(item: Node): ScopeTable | undefined {
+    return this.#p.trace.fromItems.get(item)?.[0];
+  }
+
+  #chooseNames(item: Node): void {
+    const join = as(item, "JoinExpr");
+    if (join !== undefined) for (const side of [join.larg, join.rarg]) this.#chooseNames(side as Node);
+    if (join !== undefined && join.alias === undefined) return;
+    const base = this.#tableOf(item)?.name ?? "";
+    let name = base;
+    for (let i = 1; this.#p.tableNames.includes(name); i++) name = `${base}_${i}`;
+    this.#p.tableNames = [...this.#p.tableNames, name];
+    this.#names.set(item, name);
+  }
+
+  /** Makes references to the columns of the item use its name. */
+  #declare(item: Node): void {
+    const [table, join] = [this.#names.get(item), as(item, "JoinExpr")];
+    if (table === undefined) return this.#declareSides(join ?? {});
+    const { columns = [], systemColumns = [] } = this.#tableOf(item) ?? {};
+    for (const { name, expression } of [...columns, ...systemColumns])
+      if (expression.type === "variable")
+        this.#p.columns.set(expression.variable.id, { table, text: quoteIdentifier(name) });
+  }
+
+  #declareSides({ larg, rarg }: JoinExpr): void {
+    for (const side of [larg, rarg]) if (side !== undefined) this.#declare(side);
+  }
+
+  write(): void {
+    const p = this.#p;
+    if (this.#items.length > 0) p.clause(" FROM ", 2);
+    p.list(this.#items, (item, i) => p.listItem(i === 0, () => this.#writeItem(item)));
+  }
+
+  writeLocks(clauses: readonly Node[] | undefined): void {
+    for (const { strength = "LCS_FORUPDATE", waitPolicy, lockedRels } of nodesOf(clauses, "LockingClause")) {
+      const named = nodesOf(lockedRels, "RangeVar").map(({ relname }) => relname);
+      for (const [item, name] of this.#names) {
+        const isLockable = "RangeSubselect" in item || ("RangeVar" in item && this.#p.relations.has(item.RangeVar));
+        if (!isLockable || (named.length > 0 && !named.includes(this.#tableOf(item)?.name))) continue;
+        const wait = waitPolicy === "LockWaitError" ? " NOWAIT" : waitPolicy === "LockWaitSkip" ? " SKIP LOCKED" : "";
+        this.#p.clause(`${lockKeywords[strength] ?? ""} OF ${quoteIdentifier(name)}${wait}`, 0);
+      }
+    }
+  }
+
+  #writeItem(item: Node): void {
+    const p = this.#p;
+    const name = this.#names.get(item);
+    const columns = columnList(this.#tableOf(item)?.columns.map((column) => column.name) ?? []);
+    const writeAlias = (withColumns: boolean): void =>
+      p.write(name === undefined ? "" : ` ${quoteIdentifier(name)}${withColumns ? columns : ""}`);
+    if ("RangeVar" in item) {
+      const { relname = "", schemaname, alias, inh } = item.RangeVar;
+      const relation = p.plan.catalog.relationOf(p.relations.get(item.RangeVar) ?? 0);
+      if (inh !== true) p.write("ONLY ");
+      if (relation === undefined) p.write(qualifiedName(schemaname === undefined ? [relname] : [schemaname, relname]));
+      else p.write((p.cteNames.includes(relname) ? fullName : relationName)(p.plan, relation));
+      if (alias !== undefined || name !== relname) writeAlias(alias?.colnames !== undefined);
+    } else if ("RangeSubselect" in item) {
+      const { lateral, subquery, alias } = item.RangeSubselect;
+      if (lateral === true) p.write("LATERAL ");
+      p.parenthesized(() => writeQuery(p, as(subquery, "SelectStmt") ?? {}, { isNamed: true }));
+      writeAlias(alias?.colnames !== undefined);
+    } else if ("RangeFunction" in item) {
+      this.#writeFunctions(item.RangeFunction);
+      const definitions = nodesOf(item.RangeFunction.coldeflist, "ColumnDef");
+      writeAlias(definitions.length === 0);
+      if (definitions.length > 0) this.#writeDefinitions(item.RangeFunction.coldeflist);
+    } else if ("JoinExpr" in item) {
+      this.#declareSides(item.JoinExpr);
+      p.parenthesized(() => this.#writeJoin(item.JoinExpr), !p.isPretty || name !== undefined);
+      this.#declare(item);
+      writeAlias(item.JoinExpr.alias?.colnames !== undefined);
+    } else p.write(textOfNode(item));
+  }
+
+  #writeDefinitions(list: readonly Node[] | undefined): void {
+    const p = this.#p;
+    const definitions = nodesOf(list, "ColumnDef").map(({ colname = "", typeName: name }) => {
+      const { type, typmod } = typeOf(p.binding, name);
+      return `${quoteIdentifier(colname)} ${typeName(p.plan, type, typmod)}`;
+    });
+    p.write(`(${definitions.join(", ")})`);
+  }
+
+  #writeFunctions({ functions, is_rowsfrom: isRowsFrom, ordinality, lateral }: RangeFunction): void {
+    const p = this.#p;
+    const calls = nodesOf(functions, "List").map(({ items = [] }) => items);
+    const isSingle = calls.length === 1 && (isRowsFrom !== true || as(calls[0]?.[1], "List") === undefined);
+    if (lateral === true || calls.some(([call]) => call !== undefined && hasColumns(call))) p.write("LATERAL ");
+    if (!isSingle) p.write("ROWS FROM(");
+    p.list(calls, ([call, definitions]) => {
+      p.expression(call);
+      if (as(definitions, "List") === undefined) return;
+      p.write(" AS ");
+      this.#writeDefinitions(as(definitions, "List")?.items);
+    });
+    if (!isSingle) p.write(")");
+    if (ordinality === true) p.write(" WITH ORDINALITY");
+  }
+
+  #writeJoin(join: JoinExpr): void {
+    const p = this.#p;
+    const [left, right] = [join.larg as Node, join.rarg as Node]; // a join has both
+    const using = join.isNatural === true ? this.#commonColumns(left, right) : namesOf(join.usingClause);
+    const keyword = joinKeywords[join.jointype ?? ""];
+    const hasCondition = using.length > 0 || join.quals !== undefined;
+    this.#writeItem(left);
+    p.clause(keyword ?? (hasCondition ? " JOIN " : " CROSS JOIN "), 4);
+    p.parenthesized(() => this.#writeItem(right), p.isPretty && "JoinExpr" in right && !this.#names.has(right));
+    if (using.length > 0) {
+      const alias = join.join_using_alias?.aliasname;
+      p.write(` USING ${columnList(using)}${alias === undefined ? "" : ` AS ${quoteIdentifier(alias)}`}`);
+    } else if (join.quals !== undefined) {
+      p.write(" ON ");
+      p.parenthesized(() => p.expression(join.quals, false), !p.isPretty);
+    } else if (keyword !== undefined) p.write(" ON TRUE");
+  }
+
+  #commonColumns(left: Node, right: Node): readonly string[] {
+    const namesIn = (item: Node): readonly string[] =>
+      (this.#p.trace.fromItems.get(item) ?? [])
+        .flatMap((it) => (it.hasPlainColumns ? it.columns : []))
+        .map(({ name }) => name);
+    const rights = namesIn(right);
+    return namesIn(left).filter((name) => rights.includes(name));
+  }
+}
