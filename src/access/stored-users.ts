@@ -17,6 +17,7 @@
  *   2. The removal comes first in the log. It deletes the record and the keys that version 7 lists.
  *   3. The update of node 2 expects version 7 and changes nothing. Node 2 reads again, and returns NOT_FOUND.
  */
+
 import { AlthingError, hasCode } from "../base/errors.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
@@ -27,6 +28,7 @@ import { checkPermissions } from "./permissions.ts";
 import { isVerifier, SCRAM_SALT_BYTES, scramVerifier } from "./scram-verifier.ts";
 import { SecretBox } from "./secret-box.ts";
 import { StoredRoles } from "./stored-roles.ts";
+import { StoredSqlRoles } from "./stored-sql-roles.ts";
 import { TokenSigner } from "./token-signer.ts";
 import {
   AUTH_ENABLED_ROW,
@@ -62,6 +64,7 @@ const SECRET_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0
 
 export class StoredUsers implements Users {
   readonly roles: StoredRoles;
+  readonly sqlRoles: StoredSqlRoles;
   readonly #options: StoredUsersOptions;
   readonly #signer: TokenSigner;
   /** Keyed by entry: a change creates a new one (directory-state/immutable, users/no-stale-lookup). */
@@ -80,6 +83,7 @@ export class StoredUsers implements Users {
     this.roles = new StoredRoles(options.directory, options.ports.random, () =>
       this.list({ limit: Number.POSITIVE_INFINITY }).some(({ isAdmin }) => isAdmin),
     );
+    this.sqlRoles = new StoredSqlRoles(this, options.directory, options.ports.random);
     void this.#catchUp();
   }
 

@@ -4,9 +4,11 @@
  * than a hundred thousand.
  * Owns    the encoding, and the validation of names, passwords and keys.
  */
+
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { readList, readPermissions, unlessEmpty, writePermissions } from "./permissions.ts";
+import type { SqlAttributes } from "./sql-roles.ts";
 import type { Role, TokenInfo, User } from "./users.ts";
 
 export const USER_PREFIX = "user/";
@@ -41,6 +43,8 @@ export interface UserRecord extends Omit<User, "roles"> {
   readonly roles: readonly Pick<RoleRecord, "name" | "serial">[];
   readonly keys: readonly string[];
   readonly tokens: readonly TokenRecord[];
+  /** Undefined: SQL has never changed the user. */
+  readonly sql?: SqlAttributes | undefined;
 }
 
 export interface TokenRecord extends Omit<TokenInfo, "isUsable"> {
@@ -76,6 +80,7 @@ export function encodeUser(user: Omit<UserRecord, "name">): Uint8Array {
     if (permissions === undefined) out.u8(0);
     else writePermissions(out.u8(1), permissions);
   }
+  if (user.sql !== undefined) out.text(JSON.stringify(user.sql));
   return out.finish();
 }
 
@@ -98,6 +103,7 @@ export function decodeUser(name: string, bytes: Uint8Array): UserRecord {
       expiresAtMs: unlessEmpty(input.u53()),
       permissions: input.u8() === 0 ? undefined : readPermissions(input),
     })),
+    sql: input.remaining === 0 ? undefined : (JSON.parse(input.text()) as SqlAttributes), // from `encodeUser`
   };
 }
 

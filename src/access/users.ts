@@ -4,7 +4,9 @@
  * They are in the directory of the meta group, so every node has them in memory and lookups are synchronous.
  * `stored-users.ts` and `stored-roles.ts` implement it.
  */
+
 import type { Permission } from "./principal.ts";
+import type { SqlRoleStore } from "./sql-roles.ts";
 
 export interface User {
   readonly name: string;
@@ -72,6 +74,7 @@ export interface Roles {
 
 export interface Users {
   readonly roles: Roles;
+  readonly sqlRoles: SqlRoleStore;
   /** Undefined: there is no such user in this node's state, which may be stale. */
   user(name: string): User | undefined;
   /** Undefined: there is no such key, or its secret cannot be decrypted with this cluster's secret. */

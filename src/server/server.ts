@@ -309,7 +309,7 @@ function dataServices(
       observer,
       tasks: node.tasks,
       mirror: new ChildSchemaMirror(),
-      userNames: () => users.list({ limit: Number.POSITIVE_INFINITY }).map(({ name }) => name),
+      roles: users.sqlRoles,
       placement: (range) =>
         keyspace.descriptors
           .filter((tablet) => rangesOverlap(tablet.range, range))

@@ -1,10 +1,11 @@
 /** The permissions of a SQL session, for the PostgreSQL protocol and the console. */
 import type { Authorizer } from "../../access/authorizer.ts";
-import type { Principal, Resource } from "../../access/principal.ts";
+import { isUser, type Principal, type Resource } from "../../access/principal.ts";
 import type { SqlAction, SqlPermissions } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
 export class SessionPermissions implements SqlPermissions {
+  readonly client: SqlPermissions["client"];
   readonly #access: Authorizer;
   readonly #principal: Principal;
   readonly #database: Extract<Resource, { readonly name: string }>;
@@ -13,6 +14,7 @@ export class SessionPermissions implements SqlPermissions {
 
   /** Fails with 42501 unless the principal may connect to the database, whether or not it exists. */
   constructor(access: Authorizer, principal: Principal, database: string) {
+    this.client = isUser(principal) ? "user" : principal.credential.type === "node" ? "node" : "guest";
     this.#access = access;
     this.#principal = principal;
     this.#database = { type: "database", name: database };
@@ -28,6 +30,10 @@ export class SessionPermissions implements SqlPermissions {
     );
     if (isAllowed && isOwn) this.#used.add(action);
     return isAllowed;
+  }
+
+  isWithinToken(action: SqlAction, database: string): boolean {
+    return this.#access.isWithinRestrictions(this.#principal, action, { type: "database", name: database });
   }
 
   require(action: SqlAction, database: string): void {

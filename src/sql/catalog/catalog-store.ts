@@ -16,6 +16,7 @@
  * Without catalog/ids-not-reused: T1 creates a table with storage 7, fills it, and rolls back. Rows of a bulk load may
  * already be stored. If 7 were allocated again, the next table would start with these rows.
  */
+
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
@@ -25,6 +26,7 @@ import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
+import type { Acl } from "./acl.ts";
 import { CatalogVersion } from "./catalog-version.ts";
 import type { CatalogObject, Oid } from "./relation.ts";
 
@@ -37,6 +39,9 @@ export interface SqlDatabase {
   readonly oid: Oid;
   readonly name: string;
   readonly owner: string;
+  readonly acl?: Acl | undefined;
+  /** ALTER DATABASE … SET */
+  readonly settings?: readonly (readonly [name: string, value: string])[] | undefined;
   readonly comment?: string;
 }
 

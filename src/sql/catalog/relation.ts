@@ -6,6 +6,8 @@
  * Expressions are stored as SQL text with their author's search path. This gives them a single, readable form, and
  * parsing is fast.
  */
+
+import type { Acl } from "./acl.ts";
 import type { Routine } from "./routine.ts";
 
 /** An object identifier in pg_class, pg_type, … User-defined objects start at 16384. */
@@ -22,6 +24,7 @@ export interface Extension {
   /** The schema of its objects, which may be pg_catalog. */
   readonly schema: Oid;
   readonly owner: string;
+  readonly acl?: Acl | undefined;
   readonly version: string;
   readonly comment?: string;
 }
@@ -31,6 +34,7 @@ export interface Schema {
   readonly kind: "schema";
   readonly name: string;
   readonly owner: string;
+  readonly acl?: Acl | undefined;
   readonly comment?: string;
 }
 
@@ -42,6 +46,7 @@ export interface UserType {
   readonly schema: Oid;
   readonly name: string;
   readonly owner: string;
+  readonly acl?: Acl | undefined;
   /** Set for an enum. */
   readonly labels?: readonly { readonly label: string; readonly order: number }[];
   /** Set for a composite type. */
@@ -74,6 +79,10 @@ export interface Table extends Relation {
   readonly rows: StoredIndex;
   readonly indexes: readonly Index[];
   readonly constraints: readonly Constraint[];
+  /** ENABLE and FORCE ROW LEVEL SECURITY. */
+  readonly hasRowSecurity?: boolean;
+  readonly forcesRowSecurity?: boolean;
+  readonly policies?: readonly Policy[];
   /** Only recorded in the catalog: the rows are replicated like all others. */
   readonly isUnlogged?: boolean;
   /** Checks that writers already enforce while an ALTER TABLE validates them (`announced-checks.ts`). */
@@ -123,6 +132,18 @@ export const TEMPORARY_SCHEMA_OID: Oid = 0x3000_0000;
 export const isTemporary = (object: { readonly oid: Oid; readonly schema?: Oid }): boolean =>
   (object.schema ?? object.oid) === TEMPORARY_SCHEMA_OID;
 
+export interface Policy {
+  readonly oid: Oid;
+  readonly name: string;
+  readonly command: "all" | "select" | "insert" | "update" | "delete";
+  readonly isPermissive: boolean;
+  /** Names of roles, or only `PUBLIC`. */
+  readonly roles: readonly string[];
+  readonly using?: StoredExpression | undefined;
+  readonly check?: StoredExpression | undefined;
+  readonly comment?: string;
+}
+
 export interface Column {
   /** From 1, as pg_attribute.attnum; part of the stored rows. */
   readonly number: number;
@@ -139,6 +160,7 @@ export interface Column {
   /** The sequence that belongs to an identity or serial column. */
   readonly sequence?: Oid;
   readonly comment?: string;
+  readonly acl?: Acl | undefined;
   /** A name for the only text collation that Althing has. */
   readonly collation?: string | undefined;
   /** SET STORAGE and SET STATISTICS. Only recorded in the catalog. */
@@ -245,7 +267,7 @@ export type ReferenceAction = "no-action" | "restrict" | "cascade" | "set-null" 
 export interface View extends Relation {
   readonly kind: "view";
   readonly query: StoredExpression;
-  readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod" | "comment">[];
+  readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod" | "comment" | "acl">[];
   /** Relations that it reads: they cannot be dropped before it. */
   readonly reads: readonly Oid[];
 }

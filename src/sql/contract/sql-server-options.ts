@@ -1,4 +1,5 @@
 /** The dependencies of the SQL layer on its node. Types only. */
+import type { SqlRoleStore } from "../../access/sql-roles.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -48,8 +49,8 @@ export interface SqlServerOptions {
   readonly queryThreads?: QueryThreadOptions | undefined;
   /** Serves queries on `pg_catalog`. If absent, they are rejected. */
   readonly mirror?: SchemaMirror;
-  /** Names of the users of the cluster, for `pg_roles`. */
-  readonly userNames?: () => readonly string[];
+  /** The users of the cluster. If absent, this server has roles of its own, in memory. */
+  readonly roles?: SqlRoleStore;
   /** Parses large SQL strings off the main thread. If absent, all parsing happens on this thread. */
   readonly parser?: StatementParser;
   /**

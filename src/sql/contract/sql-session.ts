@@ -48,6 +48,10 @@ export type SqlAction = "connect" | "read" | "write" | "ddl";
 
 /** The current permissions of a session's client. `execution/statement-permissions.ts` maps statements to them. */
 export interface SqlPermissions {
+  /** `user`: the client has proven that it is the session's user. The others may choose any name. */
+  readonly client: "user" | "guest" | "node";
+  /** False if the client has a narrowed token that excludes the action. No GRANT overrides that. */
+  isWithinToken(action: SqlAction, database: string): boolean;
   allows(action: SqlAction, database: string): boolean;
   /** Fails with 42501. */
   require(action: SqlAction, database: string): void;

@@ -1,5 +1,7 @@
 /** The context of a DDL statement. */
+
 import type { Node, RangeVar, RoleSpec, TypeName } from "@pgsql/types";
+import type { Authority } from "../catalog/authority.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
 import type {
@@ -68,7 +70,7 @@ export interface DdlOptions {
   /** The SQL text that parse tree positions refer to. */
   readonly text: string;
   readonly user: string;
-  readonly userNames: UserNames;
+  readonly authority: Authority;
   readonly rows: RowChanges;
   /** For evaluating defaults. */
   readonly execution: Execution;
@@ -79,18 +81,19 @@ export class DdlContext {
   readonly change: CatalogChange;
   readonly text: string;
   readonly user: string;
+  /** That of the current user. `plan` has none, because DDL also binds the definitions of other owners. */
+  readonly authority: Authority;
   readonly rows: RowChanges;
   readonly execution: Execution;
   readonly #plan: PlanContext;
   #notice: DdlOptions["notice"];
-  readonly #userNames: UserNames;
 
-  constructor({ change, plan, text, user, userNames, rows, execution, notice }: DdlOptions) {
+  constructor({ change, plan, text, user, authority, rows, execution, notice }: DdlOptions) {
     this.change = change;
     this.#plan = plan;
     this.text = text;
     this.user = user;
-    this.#userNames = userNames;
+    this.authority = authority;
     this.rows = rows;
     this.execution = execution;
     this.#notice = notice;
@@ -100,7 +103,7 @@ export class DdlContext {
   owner(role: RoleSpec | undefined): string {
     const name = role?.roletype === "ROLESPEC_PUBLIC" ? "public" : (role?.rolename ?? this.user);
     const owners = Array.from(this.change.catalog.objects(), ({ owner }) => owner);
-    checkRole(name, [this.user, ...owners], this.#userNames);
+    checkRole(name, [this.user, ...owners], this.authority);
     return name;
   }
 
@@ -229,11 +232,9 @@ export const isSystemSchema = (name: string): boolean => name.startsWith("pg_") 
 export const nameOfRange = (name: RangeVar | undefined): string =>
   name?.schemaname === undefined ? (name?.relname ?? "") : `${name.schemaname}.${name.relname ?? ""}`;
 
-type UserNames = (() => readonly string[]) | undefined;
-
-/** The roles are the cluster's users, two built-in roles, and `others`. */
-export function checkRole(name: string, others: readonly string[], userNames: UserNames): void {
-  if (["althing", "pg_database_owner", ...others, ...(userNames?.() ?? [])].includes(name)) return;
+/** Fails with 42704. `others`: names that own objects without being users. */
+export function checkRole(name: string, others: readonly string[], { scope }: Authority): void {
+  if (scope.roles.role(name) !== undefined || others.includes(name)) return;
   throw new SqlError("42704", `role "${name}" does not exist`, {
     hint: "Create it with `althing user create`. pg_dump omits owners with --no-owner.",
   });

@@ -3,11 +3,10 @@
  * the schema mirror.
  * Source  regclassin(), regclassout() and related functions in src/backend/utils/adt/regproc.c of PostgreSQL 15.
  */
-import { utf8 } from "../../base/bytes.ts";
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
-import { hashBytes } from "../functions/hash-text.ts";
+import { oidOfRole } from "../catalog/roles.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { SqlError } from "../sql-error.ts";
 import { schemasOf } from "../state/settings.ts";
@@ -73,7 +72,7 @@ export class SessionNames implements CatalogNames {
 
   #roles(): readonly string[] {
     const owners = Array.from(this.#catalog?.objects() ?? [], ({ owner }) => owner);
-    return [...fixedRoles.keys(), ...this.#users(), ...owners];
+    return [...this.#users(), ...owners];
   }
 
   /** 3F000 for a schema that does not exist. */
@@ -161,12 +160,3 @@ function qualified(text: string): { readonly name: string; readonly schema: stri
   if (name === undefined || parts.some(({ length }) => length !== 1)) throw invalidName();
   return { name, schema };
 }
-
-/** As in PostgreSQL, where the first user has OID 10. */
-const fixedRoles: ReadonlyMap<string, number> = new Map([
-  ["althing", 10],
-  ["pg_database_owner", 6_171],
-]);
-
-/** Cluster users have no OIDs, so the OID is a hash of the name: at least 2^30, and the same on every node. */
-const oidOfRole = (name: string): number => fixedRoles.get(name) ?? 2 ** 30 + (hashBytes(utf8(name)) >>> 2);

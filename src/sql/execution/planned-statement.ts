@@ -63,7 +63,7 @@ export function planStatement(
     given.statistics?.version,
     databaseOid,
     database,
-    user,
+    given.authority?.key ?? user,
     JSON.stringify(searchPath),
     parameterTypes.join(","),
   ].join("\u0000");

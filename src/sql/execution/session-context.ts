@@ -1,5 +1,7 @@
 /** The interfaces between the parts of a session. Types only: `session.ts` and `statement-runner.ts` implement them. */
+
 import type { RangeVar } from "@pgsql/types";
+import type { SqlRoleStore } from "../../access/sql-roles.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { Budget } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
@@ -33,10 +35,14 @@ import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { RowNumbers } from "./row-numbers.ts";
+import type { SessionRoles } from "./session-roles.ts";
 import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
 
 /** The components shared by all sessions of a node. */
 export interface SharedServices extends SqlServerOptions {
+  readonly roles: SqlRoleStore;
+  /** The names of the committed roles. */
+  readonly userNames: () => readonly string[];
   readonly store: CatalogStore;
   readonly leases: CatalogLeases;
   readonly analyzer: Analyzer;
@@ -63,7 +69,9 @@ export interface SessionContext {
   readonly processId: number;
   readonly services: SharedServices;
   readonly database: SqlDatabase;
+  /** The current user. `roles` has the session user, and the privileges. */
   readonly user: string;
+  readonly roles: SessionRoles;
   readonly permissions: SqlPermissions | undefined;
   readonly listener: SqlListener;
   readonly acceptsDataRows: boolean;

@@ -108,7 +108,7 @@ function lastValue({ owner }: SessionExecution): SqlValue {
 function sessionToSignal(owner: SessionContext, id: SqlValue): SessionContext | undefined {
   const found = [...owner.services.sessions()].find(({ processId }) => processId === id);
   if (found !== undefined)
-    owner.permissions?.require(found.user === owner.user ? "connect" : "ddl", found.database.name);
+    owner.permissions?.require(found.roles.login === owner.roles.login ? "connect" : "ddl", found.database.name);
   return found;
 }
 
@@ -184,9 +184,8 @@ const all: readonly SessionFunction[] = [
   define("set_config(text,text,bool)", "text", setSetting, false),
   define("pg_backend_pid()", "int4", ({ owner }) => owner.processId),
   define("version()", "text", () => `PostgreSQL ${serverVersion} (Althing)`),
-  ...["current_user", "session_user", "user", "current_role"].map((name) =>
-    define(`${name}()`, "name", ({ owner }) => owner.user),
-  ),
+  define("session_user()", "name", ({ owner }) => owner.roles.sessionUser),
+  ...["current_user", "user", "current_role"].map((name) => define(`${name}()`, "name", ({ owner }) => owner.user)),
   ...["current_database", "current_catalog"].map((name) =>
     define(`${name}()`, "name", ({ owner }) => owner.database.name),
   ),

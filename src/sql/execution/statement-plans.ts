@@ -3,7 +3,7 @@
  * checked again, and needs no key for `plan-cache.ts`.
  *
  * statement-plan/same-context. Sessions share parse trees (`statement-cache.ts`), so a plan is used only with the
- *     catalog version, statistics, user, search path and parameter types that it was made for.
+ *     catalog version, statistics, authority, search path and parameter types that it was made for.
  */
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { DatabaseStatistics } from "../catalog/relation.ts";
@@ -13,13 +13,14 @@ import type { SqlType } from "../values/sql-type.ts";
 import { type PlannedStatement, shapeOf } from "./planned-statement.ts";
 import type { SessionContext } from "./session-context.ts";
 
-type PlanningSession = Pick<SessionContext, "user" | "settings" | "services" | "database">;
+type PlanningSession = Pick<SessionContext, "roles" | "settings" | "services" | "database">;
 
 interface StatementPlan {
   readonly planned: PlannedStatement;
   readonly catalog: CatalogVersion;
   readonly statistics: DatabaseStatistics;
-  readonly user: string;
+  /** authority/in-plan-key */
+  readonly authority: string;
   readonly path: readonly string[];
   /** As the client has declared them. */
   readonly parameterTypes: readonly number[];
@@ -49,8 +50,8 @@ export class StatementPlans {
     described?: StatementDescription,
   ): PlannedStatement | undefined {
     const known = plans.get(statement);
-    const { user, settings } = this.#session;
-    if (known === undefined || known.catalog !== catalog || known.user !== user) return undefined;
+    const { roles, settings } = this.#session;
+    if (known === undefined || known.catalog !== catalog || known.authority !== roles.authority.key) return undefined;
     if (known.statistics !== this.statistics) return undefined;
     if (!isSameList(known.path, settings.path) || !isSameList(known.parameterTypes, parameterTypes)) return undefined;
     const { planned, isInferred } = known;
@@ -59,9 +60,9 @@ export class StatementPlans {
     return isValid ? planned : undefined;
   }
 
-  set(statement: ParsedStatement, plan: Omit<StatementPlan, "user" | "path" | "statistics">): void {
-    const { user, settings } = this.#session;
-    plans.set(statement, { ...plan, user, path: settings.path, statistics: this.statistics });
+  set(statement: ParsedStatement, plan: Omit<StatementPlan, "authority" | "path" | "statistics">): void {
+    const { roles, settings } = this.#session;
+    plans.set(statement, { ...plan, authority: roles.authority.key, path: settings.path, statistics: this.statistics });
   }
 }
 

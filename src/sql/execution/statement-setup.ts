@@ -125,7 +125,7 @@ export class StatementSetup {
         catalog: known,
         clock: () => this.now(),
         types: known?.types ?? builtinTypes,
-        names: new SessionNames(known, this.path, () => [this.#session.user, ...(services.userNames?.() ?? [])]),
+        names: new SessionNames(known, this.path, () => this.#session.roles.catalog.list().map(({ name }) => name)),
       };
     }
     const { clock, types, names } = this.#fixed;
@@ -172,6 +172,7 @@ export class StatementSetup {
       parameterTypes,
       sessionFunctions,
       user,
+      authority: this.#session.roles.authority,
       database: database.name,
       databaseOid: database.oid,
     };

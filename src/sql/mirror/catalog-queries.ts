@@ -92,7 +92,7 @@ export class CatalogQueries {
       schema: `${database.oid} ${catalog.version}${catalog.version < 0 ? ` ${processId} ${this.#setup.now()}` : ""}`,
       statements: () => new SchemaText(catalog).statements(),
       databases: [database.name, ...others],
-      roles: [...new Set([user, ...owners, ...(services.userNames?.() ?? [])])].sort(),
+      roles: [...new Set([user, ...owners, ...services.userNames().filter((name) => !name.startsWith("pg_"))])].sort(),
       sizes: {},
       statistics: await this.#statistics(text, catalog),
       searchPath: path

@@ -4,8 +4,10 @@
  *
  * A plan is immutable and holds no session state, so all sessions share it. It is valid for one catalog version.
  */
+
 import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
+import type { Authority } from "../catalog/authority.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { DatabaseStatistics, Oid, Table } from "../catalog/relation.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
@@ -55,6 +57,8 @@ export interface PlanContext {
   readonly onLiteral?: (literal: Literal) => void;
   /** The user, for current_user and related functions. */
   readonly user?: string;
+  /** The privileges and policies that apply. Undefined: none do, as for the checks of foreign keys. */
+  readonly authority?: Authority | undefined;
   readonly database?: string;
   /** The OID, because another database may reuse the name later. */
   readonly databaseOid?: Oid;

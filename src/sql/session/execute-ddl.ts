@@ -76,7 +76,6 @@ async function attemptDdl<T>(
   { announced, lock, notice }: AttemptOptions,
 ): Promise<DdlAttempt<T>> {
   const { services, database, user } = session;
-  const { userNames } = services;
   const plain = block.transaction.statement();
   const change = await CatalogChange.begin(database.oid, services.store, plain, block.state.draft, lock);
   if (block.state.draft === undefined) withdrawChecks(change, announced);
@@ -90,7 +89,7 @@ async function attemptDdl<T>(
       return change.catalog;
     },
   };
-  const context = (): PlanContext => setup.context(block, change.catalog, []);
+  const context = (): PlanContext => ({ ...setup.context(block, change.catalog, []), authority: undefined });
   const rows = new StoredRows({
     context,
     execution,
@@ -102,7 +101,7 @@ async function attemptDdl<T>(
     plan: context(),
     text: statement.text,
     user,
-    userNames,
+    authority: session.roles.authority,
     rows,
     execution,
     notice,

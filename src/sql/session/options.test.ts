@@ -36,7 +36,6 @@ describe("an option that Althing has not", () => {
       "update t set id = 1 returning xmax",
       "set session_replication_role = replica",
       "set transform_null_equals = on",
-      "set role althing",
       "select row_to_json(t, true) from t",
       "select textcat('a', 'b')",
       "select rank(1) within group (order by id) from t",

@@ -25,6 +25,7 @@ import type {
 } from "../contract/sql-session.ts";
 import { internalError } from "../execution/notices.ts";
 import type { RunOptions, SessionContext, SharedServices } from "../execution/session-context.ts";
+import { SessionRoles } from "../execution/session-roles.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
@@ -66,7 +67,7 @@ export class Session implements SqlSession, SessionContext {
   readonly cancelKey: number;
   readonly services: SharedServices;
   readonly database: SqlDatabase;
-  readonly user: string;
+  readonly roles: SessionRoles;
   readonly permissions: SqlPermissions | undefined;
   readonly listener: SqlListener;
   readonly acceptsDataRows: boolean;
@@ -104,14 +105,14 @@ export class Session implements SqlSession, SessionContext {
   constructor(services: SharedServices, database: SqlDatabase, options: SqlSessionOptions, identity: SessionIdentity) {
     this.services = services;
     this.database = database;
-    this.user = options.user;
     this.permissions = options.permissions;
+    this.roles = new SessionRoles(this, services.roles, options.user);
     this.listener = options.listener;
     this.acceptsDataRows = options.acceptsDataRows === true;
     this.processId = identity.processId;
     this.cancelKey = identity.cancelKey;
     this.#closed = identity.closed;
-    this.#settings = SessionSettings.begin(options.user, services.timeZones, options.settings);
+    this.#settings = SessionSettings.begin(options.user, services.timeZones, options.settings, this.roles);
     this.budget = new Budget(services);
     this.#memory = new SessionMemory(services.pool);
     this.prepared = new PreparedStatements(this.#memory);
@@ -134,6 +135,10 @@ export class Session implements SqlSession, SessionContext {
     const block = this.#block;
     if (block === undefined || !block.isExplicit) return "none";
     return block.isFailed ? "failed" : "open";
+  }
+
+  get user(): string {
+    return this.roles.user;
   }
 
   get environment(): SqlEnvironment {

@@ -3,6 +3,7 @@
  * Owns    session ids, cancel keys, and the caches of plans, sequence values and catalogs.
  * Leaves  each session to `session.ts`.
  */
+
 import { isCoreError } from "../../base/errors.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import type { BackgroundTask } from "../../ports/background-task.ts";
@@ -10,6 +11,8 @@ import { withdrawAbandoned } from "../catalog/announced-checks.ts";
 import { CatalogLeases } from "../catalog/catalog-leases.ts";
 import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
+import { MemoryRoles } from "../catalog/memory-roles.ts";
+import { RoleCatalog } from "../catalog/roles.ts";
 import { outlineOf, type RelationOutline } from "../contract/outline.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
@@ -63,8 +66,11 @@ export class LocalSqlServer implements SqlServer {
       [...this.#sessions.values()].flatMap(({ block }) => block ?? []),
     );
     this.#threads = options.queryThreads && new QueryThreads(options.queryThreads, options);
+    const { roles = new MemoryRoles() } = options;
     this.#services = {
       ...options,
+      roles,
+      userNames: () => new RoleCatalog(roles, undefined, undefined).list().map(({ name }) => name),
       store,
       leases,
       analyzer,

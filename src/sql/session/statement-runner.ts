@@ -454,7 +454,7 @@ export class StatementRunner implements StatementServices {
     return await this.runInside(sql, [], [], block, await this.setup.catalog(block));
   }
 
-  /** Runs a nested statement. It sees the outer statement's writes so far. */
+  /** Runs a nested statement of the engine, without privileges or policies. It sees the outer statement's writes so far. */
   async runInside(
     sql: string,
     parameters: readonly SqlValue[],
@@ -467,12 +467,8 @@ export class StatementRunner implements StatementServices {
     assert(statement !== undefined, "an inner statement is not empty");
     let catalog = known;
     for (const attempts = new Attempts(); ; ) {
-      const planned = planStatement(
-        statement,
-        0,
-        this.setup.context(block, catalog, types),
-        this.session.services.plans,
-      );
+      const context = { ...this.setup.context(block, catalog, types), authority: undefined };
+      const planned = planStatement(statement, 0, context, this.session.services.plans);
       const latest = isLatest ? block.transaction.statement(isLatest) : undefined;
       const execution = this.setup.execution(block, catalog, parameters, latest);
       const rows = new BufferedRows(execution);

@@ -115,7 +115,7 @@ const definitions: readonly Definition[] = [
     "How intervals are written.",
     reported,
   ),
-  define("is_superuser", boolean, "on", "SQL privileges are not implemented yet.", reportedFixed),
+  define("is_superuser", boolean, "on", "Whether the current user is a superuser.", reportedFixed),
   define("jit", boolean, "off"),
   define("lc_collate", text, "C", "Text is ordered by code points.", fixed),
   define("lc_ctype", text, "C.UTF-8", "Upper and lower case follow Unicode.", fixed),
@@ -129,14 +129,14 @@ const definitions: readonly Definition[] = [
   define("max_index_keys", integer(32, 32), "32", "Columns of an index.", fixed),
   define("max_prepared_transactions", integer(0, 0), "0", "PREPARE TRANSACTION is not supported.", fixed),
   define("password_encryption", text, "scram-sha-256", "Always scram-sha-256."),
-  define("role", text, "none", "Always none."),
+  define("role", text, "none", "The current user, if it is not the session user."),
   define("session_replication_role", text, "origin", "Always origin."),
-  define("row_security", boolean, "on"),
+  define("row_security", boolean, "on", "off: a query that policies would filter fails instead."),
   define("search_path", { type: "path" }, '"$user", public', "Schemas where names are looked up."),
   define("server_encoding", text, "UTF8", "Text is stored as UTF-8.", reportedFixed),
   define("server_version", text, serverVersion, "The PostgreSQL version that Althing follows.", reportedFixed),
   define("server_version_num", integer(0, INT_MAX), "150000", "The server version as an integer.", fixed),
-  define("session_authorization", text, "", "The user who logged in.", reportedFixed),
+  define("session_authorization", text, "", "The session user.", reported),
   define("standard_conforming_strings", boolean, "on", "A backslash in '…' is a backslash. Always on.", reported),
   define("statement_timeout", integer(0, INT_MAX, "ms"), "0", "Maximum duration of a statement; 0: no limit."),
   define("synchronize_seqscans", boolean, "on"),
@@ -168,7 +168,6 @@ function hints(kind: Kind, value: string, names: string): readonly Definition[] 
 /** Settings that can only have their default. */
 const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
   ["password_encryption", ["scram-sha-256"]],
-  ["role", ["none"]],
   ["session_replication_role", ["origin"]],
   ["default_tablespace", ["", "pg_default"]],
   ["default_table_access_method", ["heap"]],
@@ -186,8 +185,18 @@ export interface SettingRow {
   readonly description: string;
 }
 
+/** `execution/session-roles.ts` */
+export interface RoleRules {
+  /** Fails unless the session may assign this value. Undefined: it resets the setting. */
+  checkChange(name: "role" | "session_authorization", value: string | undefined, sessionUser: string): void;
+  isSuperuser(user: string): boolean;
+}
+
+/** They are assigned only together, and RESET ALL leaves them. */
+const identityKeys: readonly string[] = ["role", "session_authorization", "is_superuser"];
+
 interface SettingsState {
-  readonly user: string;
+  readonly rules: RoleRules;
   readonly zones: TimeZones;
   /** The values at session start, which RESET restores. Keyed by lowercase name. */
   readonly initial: ReadonlyMap<string, string>;
@@ -215,6 +224,8 @@ export class SessionSettings {
   /** Computed lazily. */
   #values: ValueSettings | undefined;
   #path: readonly string[] | undefined;
+  #user: string | undefined;
+  #appliesPolicies: boolean | undefined;
   #allowsDirectReads: boolean | undefined;
   #timeouts: Timeouts | undefined;
   /** Caches lookups by the name as given, because every statement reads the same settings. */
@@ -226,11 +237,19 @@ export class SessionSettings {
   }
 
   /** Fails with 42704 or 22023. */
-  static begin(user: string, zones: TimeZones, startup: ReadonlyMap<string, string>): SessionSettings {
+  static begin(
+    user: string,
+    zones: TimeZones,
+    startup: ReadonlyMap<string, string>,
+    rules: RoleRules,
+  ): SessionSettings {
     let settings = new SessionSettings({
-      user,
+      rules,
       zones,
-      initial: new Map([["session_authorization", user]]),
+      initial: new Map([
+        ["session_authorization", user],
+        ["is_superuser", rules.isSuperuser(user) ? "on" : "off"],
+      ]),
       session: empty,
       local: empty,
     });
@@ -285,10 +304,8 @@ export class SessionSettings {
         detail: "Custom parameter names must be two or more simple identifiers separated by dots.",
       });
     }
-    if (definition?.isReadOnly === true) {
-      if (key !== "session_authorization") throw fixedSetting(definition.name);
-      if (value !== this.#state.user) throw notSupported("SET SESSION AUTHORIZATION to another user");
-    }
+    if (definition?.isReadOnly === true) throw fixedSetting(definition.name);
+    if (key === "role" || key === "session_authorization") return this.#withIdentity(key, value, isLocal);
     this.#checkSize(key, value);
     const checked = definition === undefined ? value : this.#check(definition, value);
     return this.#with(key, checked, isLocal);
@@ -322,12 +339,33 @@ export class SessionSettings {
     const value = this.#state.initial.get(key) ?? byName.get(key)?.value ?? (key.includes(".") ? "" : undefined);
     if (value === undefined) throw unknownSetting(name);
     this.#checkSize(key, "");
-    if (byName.get(key)?.isReadOnly === true && key !== "session_authorization") throw fixedSetting(name);
+    if (byName.get(key)?.isReadOnly === true) throw fixedSetting(name);
+    if (key === "role" || key === "session_authorization") return this.#withIdentity(key, undefined, isLocal);
     return this.#with(key, value, isLocal);
   }
 
   resetAll(): SessionSettings {
-    return new SessionSettings({ ...this.#state, session: empty, local: empty });
+    const kept = (values: ReadonlyMap<string, string>): ReadonlyMap<string, string> =>
+      new Map([...values].filter(([key]) => identityKeys.includes(key)));
+    return new SessionSettings({ ...this.#state, session: kept(this.#state.session), local: kept(this.#state.local) });
+  }
+
+  /** session-roles/checked-change. `given` undefined: RESET. */
+  #withIdentity(key: "role" | "session_authorization", given: string | undefined, isLocal: boolean): SessionSettings {
+    const { rules, initial } = this.#state;
+    rules.checkChange(key, given, this.get("session_authorization"));
+    const changed = this.#with(key, given ?? initial.get(key) ?? "none", isLocal);
+    const settings = key === "role" ? changed : changed.#with("role", "none", isLocal);
+    return settings.#with("is_superuser", rules.isSuperuser(settings.user) ? "on" : "off", isLocal);
+  }
+
+  /** The current user, outside SECURITY DEFINER functions. */
+  get user(): string {
+    return (this.#user ??= this.get(this.get("role") === "none" ? "session_authorization" : "role"));
+  }
+
+  get appliesPolicies(): boolean {
+    return (this.#appliesPolicies ??= this.isOn("row_security"));
   }
 
   /** Drops the SET LOCAL values at the end of a transaction. */
@@ -412,7 +450,7 @@ export class SessionSettings {
 
   /** Schemas of `search_path`, whether they exist or not. */
   get path(): readonly string[] {
-    this.#path ??= schemasOf(this.get("search_path")).map((name) => (name === "$user" ? this.#state.user : name));
+    this.#path ??= schemasOf(this.get("search_path")).map((name) => (name === "$user" ? this.user : name));
     return this.#path;
   }
 

@@ -8,10 +8,12 @@
  *     settings, deferred checks, notifications. Cursors opened since then are closed, because they would read
  *     rolled-back rows.
  */
+
 import { assert } from "../../base/assert.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { CatalogDraft } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { RoleDraft } from "../catalog/roles.ts";
 import type { ConstraintCheck } from "../dml/constraint-check.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -25,6 +27,8 @@ export interface BlockState {
   readonly settings: SessionSettings;
   /** The catalog with the transaction's own changes; undefined: it has made none. */
   readonly draft: CatalogDraft | undefined;
+  /** The roles that the transaction has created, changed or dropped. */
+  readonly roles?: RoleDraft | undefined;
   /** Sent after the commit, each channel and payload once. */
   readonly notifications: PendingNotifications;
   /** LISTEN and UNLISTEN take effect at commit. undefined: the transaction ran neither. */

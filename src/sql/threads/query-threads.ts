@@ -303,7 +303,7 @@ class MovableQuery implements QueryRows {
       formats: this.#formats,
       searchPath: owner.settings.path,
       user: owner.user,
-      userNames: userNames?.() ?? [],
+      userNames: userNames(),
       database: { oid: owner.database.oid, name: owner.database.name },
       statistics: this.#statistics(),
       ...{ settings, transactionTimestamp, statementTimestamp, batchSizes, loops },

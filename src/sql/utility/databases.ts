@@ -36,7 +36,7 @@ export async function createDatabase(session: SessionContext, node: CreatedbStmt
     else if (!Object.hasOwn(supportedOptions, defname) || supportedOptions[defname]?.test(value) !== true)
       throw notSupported(`CREATE DATABASE with ${defname.toUpperCase()} ${value}`);
   }
-  checkRole(owner, [session.user], session.services.userNames);
+  checkRole(owner, [session.user], session.roles.authority);
   if (await session.services.store.createDatabases([dbname], owner)) return "CREATE DATABASE";
   throw new SqlError("42P04", `database "${dbname}" already exists`);
 }

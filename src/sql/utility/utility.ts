@@ -288,7 +288,7 @@ function show(session: SessionContext, name: string): StatementRun {
 function discard(session: SessionContext, target: string | undefined): string {
   if (target === "DISCARD_ALL") {
     checkOutsideBlock(session, "DISCARD ALL");
-    session.settings = session.settings.resetAll();
+    session.settings = session.settings.reset("session_authorization").reset("role").resetAll();
     deallocate(session, { isall: true });
     session.closePortals(0);
     session.sequenceValues.clear();

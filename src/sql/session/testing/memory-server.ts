@@ -1,6 +1,8 @@
 /** SQL over in-memory tablets, for tests. The clock advances while a test waits. */
+
 import { MemoryCluster } from "../../../database/testing/memory-database.ts";
 import { noopObserver } from "../../../ports/observer.ts";
+import { MemoryRoles } from "../../catalog/memory-roles.ts";
 import type { QueryThreadOptions } from "../../contract/query-threads.ts";
 import type { SqlServerOptions } from "../../contract/sql-server-options.ts";
 import type { SqlNotification, SqlResult, SqlSession } from "../../contract/sql-session.ts";
@@ -41,6 +43,7 @@ export const eightTablets: readonly string[] = [1, 2, 3, 4, 5, 6, 7].map((id) =>
 export class MemoryServer {
   readonly cluster: MemoryCluster;
   readonly server: LocalSqlServer;
+  readonly #roles = new MemoryRoles();
 
   constructor(splits: readonly string[] = [], options: Partial<SqlServerOptions> = {}) {
     this.cluster = new MemoryCluster(splits);
@@ -60,6 +63,7 @@ export class MemoryServer {
         timeZones,
         node,
         observer: noopObserver,
+        roles: this.#roles,
         firstDatabase: { name: "althing", owner: "althing" },
         queryThreads: path === "threads" ? this.queryThreads({ heavySlices: 0, chunkBytes: 40 }) : undefined,
         ...options,
@@ -75,13 +79,13 @@ export class MemoryServer {
     return { start: localThreads({ ...ports, ...faults }), threadsMax: 2, ...options };
   }
 
-  async connect(server: LocalSqlServer = this.server, database = "althing"): Promise<TestSession> {
+  async connect(server: LocalSqlServer = this.server, database = "althing", user = "althing"): Promise<TestSession> {
     const notices: SqlNotice[] = [];
     const notifications: SqlNotification[] = [];
     const settings = new Map<string, string>();
     const session = await this.until(
       server.open({
-        user: "althing",
+        user,
         database,
         settings: new Map(),
         listener: {

@@ -1,0 +1,111 @@
+/**
+ * The cluster's users as the roles of SQL (ADR 132). Every user is a role, and CREATE ROLE creates a user.
+ * `stored-sql-roles.ts` implements the interface on the directory.
+ */
+import type { ActionOn } from "./principal.ts";
+
+export type DatabaseAction = ActionOn<"database">;
+
+/** What only SQL knows about a user. The names follow `pg_authid`. */
+export interface SqlAttributes {
+  /** Who has created the user. `guest`: a guest, or a role that a guest has created. */
+  readonly origin: "cluster" | "sql" | "guest";
+  readonly isSuperuser: boolean;
+  readonly inherits: boolean;
+  readonly canCreateRole: boolean;
+  readonly canCreateDatabase: boolean;
+  readonly canLogin: boolean;
+  readonly isReplication: boolean;
+  readonly bypassesRowSecurity: boolean;
+  /** −1: none. */
+  readonly connectionLimit: number;
+  /** When the password expires: a `timestamptz` in microseconds since 2000, as a decimal string. */
+  readonly validUntil?: string | undefined;
+  /** May name roles that were removed. */
+  readonly memberOf: readonly Membership[];
+  /** ALTER ROLE … SET. */
+  readonly settings: readonly RoleSettings[];
+  /** The OIDs of the databases in which a user of the origin `cluster` has been granted a privilege. */
+  readonly grantedIn: readonly number[];
+  readonly comment?: string | undefined;
+}
+
+export interface Membership {
+  readonly role: string;
+  /** `SqlRole.serial`, so that a later role with the same name has no members. */
+  readonly serial: number;
+  readonly grantor: string;
+  readonly hasAdminOption: boolean;
+}
+
+export interface RoleSettings {
+  /** The OID of a database. 0: all databases. */
+  readonly database: number;
+  readonly values: readonly (readonly [name: string, value: string])[];
+}
+
+/** Those of a user whom SQL has never changed. */
+export const defaultSqlAttributes: SqlAttributes = {
+  origin: "cluster",
+  isSuperuser: false,
+  inherits: true,
+  canCreateRole: false,
+  canCreateDatabase: false,
+  canLogin: true,
+  isReplication: false,
+  bypassesRowSecurity: false,
+  connectionLimit: -1,
+  memberOf: [],
+  settings: [],
+  grantedIn: [],
+};
+
+export interface SqlRole extends SqlAttributes {
+  readonly name: string;
+  /** Distinguishes the role from an earlier one with the same name. */
+  readonly serial: number;
+  /** `scram-verifier.ts` */
+  readonly verifier: string | undefined;
+  /** An administrator of the cluster. SQL cannot change this. */
+  readonly isAdmin: boolean;
+  /**
+   * The database, or `ANY`, on which the user has `connect`. Undefined: the user has other permissions, cluster roles,
+   * keys or tokens, so that the password is worth more than a SQL session.
+   */
+  readonly connectsTo: string | undefined;
+}
+
+/** Without `before` the role is created, and without `after` it is removed. */
+export interface RoleChange {
+  readonly name: string;
+  readonly before: SqlRole | undefined;
+  readonly after: SqlRole | undefined;
+}
+
+export interface SqlRoles {
+  /** Increases when a user or a permission changes, and only then. */
+  readonly version: number;
+  role(name: string): SqlRole | undefined;
+  /** Sorted by name. */
+  list(): readonly SqlRole[];
+  /** Whether the user has this permission of the cluster. */
+  holds(name: string, action: DatabaseAction, database: string): boolean;
+}
+
+export interface SqlRoleStore extends SqlRoles {
+  /** As `Users.refresh`. */
+  refresh(): Promise<void>;
+  /** Applies all changes or none. False: a role differs from its `before`. Fails as `Directory.update` does. */
+  apply(changes: readonly RoleChange[]): Promise<boolean>;
+}
+
+/** Whether the two are the same state of one role. */
+export const isSameRole = (a: SqlRole | undefined, b: SqlRole | undefined): boolean =>
+  a === b || (a !== undefined && b !== undefined && textOf(a) === textOf(b));
+
+const textOf = (role: SqlRole): string =>
+  JSON.stringify(
+    Object.entries(role)
+      .filter(([, value]) => value !== undefined)
+      .sort(([a], [b]) => (a < b ? -1 : 1)),
+  );

@@ -1,0 +1,115 @@
+/**
+ * The roles of SQL, as a view of the users' entries in the directory.
+ *
+ * sql-roles/connect-only. A change through this view gives a new user only `connect`, and never changes the
+ *     permissions, the cluster roles or the administrator flag of an existing one.
+ */
+import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
+import type { Random } from "../ports/random.ts";
+import { newSerial, replaceEntry } from "./entry-updates.ts";
+import { Grants } from "./grants.ts";
+import {
+  type DatabaseAction,
+  defaultSqlAttributes,
+  isSameRole,
+  type RoleChange,
+  type SqlRole,
+  type SqlRoleStore,
+} from "./sql-roles.ts";
+import type { StoredUsers } from "./stored-users.ts";
+import { accessKeyRow, encodeUser, ROLE_PREFIX, USER_PREFIX, type UserRecord, userRow } from "./user-rows.ts";
+
+export class StoredSqlRoles implements SqlRoleStore {
+  readonly #users: Pick<StoredUsers, "record" | "roles" | "refresh">;
+  readonly #directory: Directory;
+  readonly #random: Random;
+  readonly #roles = new WeakMap<UserRecord, SqlRole>();
+  /** `entries`: those of users and cluster roles at the directory version `seen`. */
+  #state = { seen: -1, version: 0, entries: [] as readonly DirectoryEntry[] };
+
+  constructor(users: Pick<StoredUsers, "record" | "roles" | "refresh">, directory: Directory, random: Random) {
+    this.#users = users;
+    this.#directory = directory;
+    this.#random = random;
+  }
+
+  /** Most changes of the directory concern tablets, and must not invalidate plans. */
+  get version(): number {
+    const directory = this.#directory;
+    const before = this.#state;
+    if (before.seen === directory.version) return before.version;
+    const entries = [...directory.list(ROLE_PREFIX), ...directory.list(USER_PREFIX)];
+    const isSame = entries.length === before.entries.length && entries.every((one, i) => one === before.entries[i]);
+    this.#state = { seen: directory.version, version: before.version + (isSame ? 0 : 1), entries };
+    return this.#state.version;
+  }
+
+  role(name: string): SqlRole | undefined {
+    const record = this.#users.record(name);
+    if (record === undefined) return undefined;
+    let role = this.#roles.get(record);
+    if (role === undefined) this.#roles.set(record, (role = roleOf(record)));
+    return role;
+  }
+
+  list(): readonly SqlRole[] {
+    return this.#directory.list(USER_PREFIX).flatMap(({ name }) => this.role(name.slice(USER_PREFIX.length)) ?? []);
+  }
+
+  holds(name: string, action: DatabaseAction, database: string): boolean {
+    const record = this.#users.record(name);
+    if (record === undefined) return false;
+    const permissions = [record, ...this.#users.roles.resolve(record.roles)].flatMap((one) => one.permissions);
+    return new Grants(permissions, record.isAdmin).covers(action, { type: "database", name: database });
+  }
+
+  refresh(): Promise<void> {
+    return this.#users.refresh();
+  }
+
+  async apply(changes: readonly RoleChange[]): Promise<boolean> {
+    if (!changes.every(({ name, before }) => isSameRole(this.role(name), before))) return false;
+    const updates = changes.map((change) => this.#updateOf(change));
+    return await this.#directory.update({
+      expect: updates.flatMap(({ expect }) => expect),
+      changes: updates.flatMap((update) => update.changes),
+    });
+  }
+
+  #updateOf({ name, after }: RoleChange): DirectoryUpdate {
+    const stored = this.#users.record(name);
+    const kept = stored?.serial === after?.serial ? stored : undefined;
+    const { expect, changes } = replaceEntry(
+      this.#directory,
+      userRow(name),
+      after && encodeUser(this.#recordOf(after, kept)),
+    );
+    // users/key-has-user
+    const keys = kept === undefined ? (stored?.keys ?? []) : [];
+    return { expect, changes: [...changes, ...keys.map((id) => ({ name: accessKeyRow(id), bytes: undefined }))] };
+  }
+
+  /** sql-roles/connect-only */
+  #recordOf(role: SqlRole, stored: UserRecord | undefined): UserRecord {
+    const { name, serial, verifier, isAdmin: _, connectsTo, ...sql } = role;
+    const passwordSerial =
+      stored !== undefined && stored.verifier === verifier ? stored.passwordSerial : newSerial(this.#random);
+    const changed = { name, serial, verifier, passwordSerial, sql };
+    if (stored !== undefined) return { ...stored, ...changed };
+    const permissions: UserRecord["permissions"] =
+      connectsTo === undefined ? [] : [{ actions: ["connect"], resource: { type: "database", name: connectsTo } }];
+    return { ...changed, isAdmin: false, permissions, roles: [], keys: [], tokens: [] };
+  }
+}
+
+function roleOf(record: UserRecord): SqlRole {
+  const { name, serial, verifier, isAdmin, sql = defaultSqlAttributes } = record;
+  return { ...sql, name, serial, verifier, isAdmin, connectsTo: connectsTo(record) };
+}
+
+/** As `SqlRole.connectsTo`. */
+export function connectsTo({ isAdmin, permissions, roles, keys, tokens }: UserRecord): string | undefined {
+  const [only] = permissions;
+  if (isAdmin || permissions.length + roles.length + keys.length + tokens.length !== 1) return undefined;
+  return only?.resource.type === "database" && only.actions.join() === "connect" ? only.resource.name : undefined;
+}

@@ -1,0 +1,122 @@
+/**
+ * The roles that a session sees: the cluster's users, the predefined roles, and the changes of its open transaction.
+ * Source  PostgreSQL 15, section 22.5 of its documentation (predefined roles).
+ */
+import {
+  type DatabaseAction,
+  defaultSqlAttributes,
+  type RoleChange,
+  type SqlRole,
+  type SqlRoles,
+} from "../../access/sql-roles.ts";
+import { utf8 } from "../../base/bytes.ts";
+import { hashBytes } from "../functions/hash-text.ts";
+
+/** The owner of the built-in objects. A superuser, unless the cluster has a user with this name. */
+export const BOOTSTRAP_ROLE = "althing";
+export const DATABASE_OWNER = "pg_database_owner";
+
+/** With PostgreSQL's OIDs. */
+const predefinedOids: ReadonlyMap<string, number> = new Map([
+  [DATABASE_OWNER, 6_171],
+  ["pg_read_all_data", 6_181],
+  ["pg_write_all_data", 6_182],
+  ["pg_monitor", 3_373],
+  ["pg_read_all_settings", 3_374],
+  ["pg_read_all_stats", 3_375],
+  ["pg_stat_scan_tables", 3_377],
+  ["pg_read_server_files", 4_569],
+  ["pg_write_server_files", 4_570],
+  ["pg_execute_server_program", 4_571],
+  ["pg_signal_backend", 4_200],
+  ["pg_checkpoint", 4_544],
+]);
+
+export const isPredefinedRole = (name: string): boolean => predefinedOids.has(name);
+
+/** Users have no OIDs, so the OID is a hash of the name: at least 2^30, and the same on every node. */
+export const oidOfRole = (name: string): number =>
+  name === BOOTSTRAP_ROLE ? 10 : (predefinedOids.get(name) ?? 2 ** 30 + (hashBytes(utf8(name)) >>> 2));
+
+/** A role that is not stored, and has no attributes. */
+export const plainRole = (name: string): SqlRole => ({
+  ...defaultSqlAttributes,
+  name,
+  serial: 0,
+  verifier: undefined,
+  isAdmin: false,
+  connectsTo: undefined,
+  canLogin: false,
+});
+
+/** The role of a name that a guest or the node itself has chosen. */
+const implicitSuperuser = (name: string): SqlRole => ({
+  ...plainRole(name),
+  isSuperuser: true,
+  canCreateRole: true,
+  canCreateDatabase: true,
+  canLogin: true,
+  isReplication: true,
+  bypassesRowSecurity: true,
+});
+
+function predefinedRole(name: string): SqlRole {
+  const parents = name === "pg_monitor" ? ["pg_read_all_settings", "pg_read_all_stats", "pg_stat_scan_tables"] : [];
+  const memberOf = parents.map((role) => ({ role, serial: 0, grantor: BOOTSTRAP_ROLE, hasAdminOption: false }));
+  return { ...plainRole(name), memberOf };
+}
+
+/** The uncommitted changes of a transaction. Immutable, so a savepoint can keep it. */
+export interface RoleDraft {
+  /** Unique in the process. */
+  readonly id: number;
+  readonly changes: ReadonlyMap<string, RoleChange>;
+}
+
+export class RoleCatalog implements SqlRoles {
+  readonly version: number;
+  readonly draft: RoleDraft | undefined;
+  /** The name of a session that is a superuser whatever the store says: that of a guest, or of the node itself. */
+  readonly implicitUser: string | undefined;
+  readonly #stored: SqlRoles;
+
+  constructor(stored: SqlRoles, draft: RoleDraft | undefined, implicitUser: string | undefined) {
+    this.version = stored.version;
+    this.#stored = stored;
+    this.draft = draft;
+    this.implicitUser = implicitUser;
+  }
+
+  /** Undefined also for the roles that exist without being users. */
+  stored(name: string): SqlRole | undefined {
+    const change = this.draft?.changes.get(name);
+    return change === undefined ? this.#stored.role(name) : change.after;
+  }
+
+  role(name: string): SqlRole | undefined {
+    if (isPredefinedRole(name)) return predefinedRole(name);
+    const stored = this.stored(name);
+    if (name === this.implicitUser && stored !== undefined) return { ...stored, isSuperuser: true };
+    return stored ?? (name === this.implicitUser || name === BOOTSTRAP_ROLE ? implicitSuperuser(name) : undefined);
+  }
+
+  list(): readonly SqlRole[] {
+    const names = [
+      BOOTSTRAP_ROLE,
+      ...predefinedOids.keys(),
+      ...this.#stored.list().map(({ name }) => name),
+      ...(this.draft?.changes.keys() ?? []),
+      this.implicitUser ?? BOOTSTRAP_ROLE,
+    ];
+    return [...new Set(names)].flatMap((name) => this.role(name) ?? []);
+  }
+
+  holds(name: string, action: DatabaseAction, database: string): boolean {
+    return this.stored(name)?.serial === this.#stored.role(name)?.serial && this.#stored.holds(name, action, database);
+  }
+
+  /** The direct memberships in roles that still exist. */
+  membershipsOf(role: SqlRole): SqlRole["memberOf"] {
+    return role.memberOf.filter((membership) => this.role(membership.role)?.serial === membership.serial);
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * The identities of a session: the user who logged in, the session user, and the current user.
+ * Source  PostgreSQL's documentation: SET ROLE, SET SESSION AUTHORIZATION.
+ *
+ * session-roles/checked-change. The session user and the current user are settings, so that they roll back with a
+ *     transaction. Every assignment of these settings is checked here, whichever statement or function makes it.
+ */
+import type { SqlRoleStore } from "../../access/sql-roles.ts";
+import { Authority } from "../catalog/authority.ts";
+import type { SqlDatabase } from "../catalog/catalog-store.ts";
+import { plainRole, RoleCatalog, type RoleDraft } from "../catalog/roles.ts";
+import type { SqlPermissions } from "../contract/sql-session.ts";
+import type { MaybePromise } from "../maybe-promise.ts";
+import { SqlError } from "../sql-error.ts";
+import type { RoleRules, SessionSettings } from "../state/settings.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
+
+interface RoleSession {
+  readonly database: SqlDatabase;
+  readonly settings: SessionSettings;
+  readonly block: TransactionBlock | undefined;
+  readonly permissions: SqlPermissions | undefined;
+}
+
+export class SessionRoles implements RoleRules {
+  /** The user who logged in. */
+  readonly login: string;
+  readonly #session: RoleSession;
+  readonly #store: SqlRoleStore;
+  readonly #implicitUser: string | undefined;
+  /** The owner of the running SECURITY DEFINER function. */
+  #definer: string | undefined;
+  #catalog: RoleCatalog | undefined;
+  /** The last authorities of `#catalog`, by user. */
+  readonly #authorities = new Map<string, Authority>();
+
+  constructor(session: RoleSession, store: SqlRoleStore, login: string) {
+    this.#session = session;
+    this.#store = store;
+    this.login = login;
+    // A guest may choose any name. With that of a role from CREATE ROLE, it is that role.
+    const isUser = session.permissions?.client === "user";
+    this.#implicitUser = isUser || (store.role(login)?.origin ?? "cluster") !== "cluster" ? undefined : login;
+  }
+
+  /** `current_user` */
+  get user(): string {
+    return this.#definer ?? this.#session.settings.user;
+  }
+
+  /** `session_user` */
+  get sessionUser(): string {
+    return this.#session.settings.get("session_authorization");
+  }
+
+  /** The roles, with the changes of the open transaction. */
+  get catalog(): RoleCatalog {
+    const draft: RoleDraft | undefined = this.#session.block?.state.roles;
+    if (this.#catalog?.version !== this.#store.version || this.#catalog.draft !== draft) {
+      this.#catalog = new RoleCatalog(this.#store, draft, this.#implicitUser);
+      this.#authorities.clear();
+    }
+    return this.#catalog;
+  }
+
+  /** That of the current user. */
+  get authority(): Authority {
+    return this.authorityOf(this.user, this.#session.settings.appliesPolicies);
+  }
+
+  authorityOf(user: string, appliesPolicies = true): Authority {
+    const roles = this.catalog;
+    const { database } = this.#session;
+    const known = this.#authorities.get(user);
+    if (known?.scope.appliesPolicies === appliesPolicies && known.scope.database === database) return known;
+    const authority = new Authority({ roles, database, appliesPolicies }, user);
+    if (this.#authorities.size >= AUTHORITIES_MAX) this.#authorities.clear();
+    this.#authorities.set(user, authority);
+    return authority;
+  }
+
+  /**
+   * Runs `work` with `owner` as the current user, as for a SECURITY DEFINER function. The session must evaluate nothing
+   * else until it has ended.
+   */
+  runAs<T>(owner: string, work: () => MaybePromise<T>): MaybePromise<T> {
+    const before = this.#definer;
+    const restore = (): void => {
+      this.#definer = before;
+    };
+    this.#definer = owner;
+    let result: MaybePromise<T> | undefined;
+    try {
+      result = work();
+      return result instanceof Promise ? result.finally(restore) : result;
+    } finally {
+      if (!(result instanceof Promise)) restore();
+    }
+  }
+
+  /**
+   * Whether SQL privileges decide what the client may do, and not only its permissions of the cluster. That is so for a
+   * role from CREATE ROLE, and for a user whom GRANT has named in this database.
+   */
+  get usesPrivileges(): boolean {
+    const role = this.catalog.stored(this.login) ?? plainRole(this.login);
+    return role.origin !== "cluster" || role.isSuperuser || role.grantedIn.includes(this.#session.database.oid);
+  }
+
+  isSuperuser(user: string): boolean {
+    const role = this.catalog.role(user);
+    return role !== undefined && (role.isSuperuser || role.isAdmin);
+  }
+
+  /** session-roles/checked-change */
+  checkChange(name: "role" | "session_authorization", value: string | undefined, sessionUser: string): void {
+    if (this.#definer !== undefined)
+      throw new SqlError("42501", `cannot set parameter "${name}" within security-definer function`);
+    if (value === undefined || (name === "role" && value === "none")) return;
+    if (this.catalog.role(value) === undefined) throw new SqlError("22023", `role "${value}" does not exist`);
+    if (name === "role" && !this.authorityOf(sessionUser).isMemberOf(value))
+      throw new SqlError("42501", `permission denied to set role "${value}"`);
+    if (name === "session_authorization" && value !== this.login && !this.isSuperuser(this.login))
+      throw new SqlError("42501", `permission denied to set session authorization "${value}"`);
+  }
+}
+
+const AUTHORITIES_MAX = 16;
