@@ -213,6 +213,11 @@ export class AlthingNode {
     });
   }
 
+  /** Whether a node has been removed from the cluster permanently. Its id is never used again. */
+  isRemoved(node: number): boolean {
+    return [...this.#runtime.peers.removed.keys()].some((id) => id === node);
+  }
+
   /** `host:port` of the peer port. */
   get peerAddress(): string {
     return this.#runtime.peers.address ?? this.config.peerListen;

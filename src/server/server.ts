@@ -305,6 +305,7 @@ function dataServices(
       kernels: ports.kernels,
       timeZones: nodeTimeZones,
       node: Number(node.group.nodeId),
+      isRemoved: (id) => node.isRemoved(id),
       firstDatabase: { name: "althing", owner: "althing" },
       observer,
       tasks: node.tasks,

@@ -244,7 +244,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       cockroachdb: yes,
       ...later,
     },
-    { name: "temporary tables", sql: "create temporary table x (id int)", ...later },
+    { name: "temporary tables, views and sequences", sql: "create temporary table x (id serial) on commit drop" },
     { name: "materialized views", sql: "create materialized view m as select 1", cockroachdb: yes, ...later },
     { name: "partitions", sql: "create table parts (id int) partition by range (id)", ...later },
   ],

@@ -7,6 +7,8 @@
  * catalog/table-lock. A transaction that alters a table locks and writes the table's first key; a transaction that
  *     writes rows holds a weaker lock on the same key. So no row is written under an outdated schema: the writer waits
  *     for the change, or the change waits for the writer.
+ * catalog/temporary-unlocked. A statement that changes only temporary objects takes neither lock, revokes no lease, and
+ *     leaves the version of the shared catalog unchanged.
  *
  * Without catalog/table-lock: T1 plans an INSERT. T2 adds an index and backfills it. If T1 could commit now, its row
  * would be missing from the index.
@@ -24,10 +26,12 @@ import {
   garbageKey,
   headerKey,
   objectKey,
+  storageIdsOf,
 } from "./catalog-store.ts";
 import type { CatalogVersion, CatalogChange as Change } from "./catalog-version.ts";
 import { type DdlLock, waitingLock } from "./ddl-locks.ts";
-import type { CatalogObject, Oid, Table } from "./relation.ts";
+import { type CatalogObject, isTemporary, type Oid, type Table } from "./relation.ts";
+import { asShared, TemporaryObjects, type TemporarySchema } from "./temporary-objects.ts";
 
 const BOOL = 16;
 
@@ -41,12 +45,32 @@ export interface CatalogDraft {
   readonly storageIds: ReadonlySet<number>;
 }
 
+/** The temporary schema of the statement's session, and its objects in the statement's transaction. */
+export interface TemporaryState {
+  readonly schema: TemporarySchema;
+  readonly objects: TemporaryObjects;
+}
+
+/** catalog/temporary-unlocked: the statement changes a shared object, so it has to start again with `begin`. */
+export class CatalogLockNeeded extends Error {
+  override readonly name = "CatalogLockNeeded";
+}
+
+interface ChangeContext extends Pick<CatalogChange, "database" | "store" | "statement"> {
+  /** undefined: the statement may change only temporary objects. */
+  readonly lock: DdlLock | undefined;
+  readonly temporary: TemporaryState | undefined;
+}
+
 export class CatalogChange {
   readonly database: Oid;
   readonly store: CatalogStore;
   readonly statement: SqlStatement;
-  readonly #lock: DdlLock;
+  readonly #lock: DdlLock | undefined;
+  /** Without the temporary objects. */
   #catalog: CatalogVersion;
+  readonly #session: TemporaryState | undefined;
+  #temporary: TemporaryObjects;
   #nextOid: Oid;
   readonly #committedVersion: number;
   readonly #storageIds: Set<number>;
@@ -57,11 +81,9 @@ export class CatalogChange {
   /** Names of the tables that must not be altered, keyed by their row storage. */
   readonly #busy = new Map<number, string>();
 
-  private constructor(
-    context: Pick<CatalogChange, "database" | "store" | "statement"> & { readonly lock: DdlLock },
-    draft: CatalogDraft,
-    hadDraft: boolean,
-  ) {
+  private constructor(context: ChangeContext, draft: CatalogDraft, hadDraft: boolean) {
+    this.#session = context.temporary;
+    this.#temporary = context.temporary?.objects.pruned(draft.catalog) ?? TemporaryObjects.none;
     this.#hadDraft = hadDraft;
     this.database = context.database;
     this.store = context.store;
@@ -80,8 +102,9 @@ export class CatalogChange {
     statement: SqlStatement,
     draft: CatalogDraft | undefined,
     lock: DdlLock = waitingLock,
+    temporary?: TemporaryState,
   ): Promise<CatalogChange> {
-    const context = { database, store, statement, lock };
+    const context = { database, store, statement, lock, temporary };
     if (draft !== undefined) return new CatalogChange(context, draft, true);
     const bytes = await lock(statement, headerKey(database));
     assert(bytes !== undefined, "a database has a catalog as long as sessions use it", { database });
@@ -95,8 +118,28 @@ export class CatalogChange {
     );
   }
 
+  /** catalog/temporary-unlocked. The methods fail with `CatalogLockNeeded` for any other object. */
+  static beginTemporary(
+    context: Omit<ChangeContext, "lock">,
+    catalog: CatalogVersion,
+    draft: CatalogDraft | undefined,
+  ): CatalogChange {
+    const unchanged = draft ?? { catalog, nextOid: 0, committedVersion: 0, storageIds: new Set<number>() };
+    return new CatalogChange({ ...context, lock: undefined }, unchanged, draft !== undefined);
+  }
+
   get catalog(): CatalogVersion {
-    return this.#catalog;
+    return this.#temporary.over(this.#catalog);
+  }
+
+  /** The session's temporary objects after the statement. */
+  get temporary(): TemporaryObjects {
+    return this.#temporary.pruned(this.#catalog);
+  }
+
+  #requireLock(): DdlLock {
+    if (this.#lock === undefined) throw new CatalogLockNeeded();
+    return this.#lock;
   }
 
   /** undefined if the transaction has changed nothing and still uses the shared catalog. */
@@ -115,31 +158,46 @@ export class CatalogChange {
    * and the commit would fail too. Only for the first statement of a transaction.
    */
   async checkNoOtherChange(reads: StatementReads): Promise<void> {
+    this.#requireLock();
     const [bytes] = await reads.get([headerKey(this.database)]);
     if (bytes !== undefined && decodeHeader(bytes).version === this.#committedVersion - 1) return;
     throw concurrentUpdate();
   }
 
   newOid(): Oid {
+    if (this.#lock === undefined && this.#session !== undefined) return this.#session.schema.newOid(this.catalog);
+    this.#isChanged = true; // the header has to record the OID, even if a temporary object gets it
     return this.#nextOid++;
   }
 
   put(...objects: readonly CatalogObject[]): void {
-    this.#change(objects);
-    for (const object of objects) {
+    for (const object of this.#temporary.isEmpty ? [] : objects) {
+      const before = this.catalog.objectOf(object.oid);
+      if (before !== undefined && isTemporary(before) !== isTemporary(object))
+        throw new SqlError("0A000", "cannot move objects into or out of temporary schemas");
+    }
+    const others = objects.filter((object) => !isTemporary(object));
+    if (others.length > 0) this.#requireLock();
+    const shared = this.#temporary.isEmpty ? others : others.map(asShared);
+    this.#change(shared);
+    this.#changeTemporary(objects.filter(isTemporary));
+    for (const object of shared) {
       this.statement.update(objectKey(this.database, object.oid), encodeCatalogValue(object));
     }
   }
 
   drop(...oids: readonly Oid[]): void {
-    this.#change(oids.map((oid) => ({ kind: "dropped", oid })));
-    for (const oid of oids) this.statement.remove(objectKey(this.database, oid));
+    const dropped = (oid: Oid): Change => ({ kind: "dropped", oid });
+    const shared = oids.filter((oid) => !this.#temporary.objects.has(oid));
+    this.#change(shared.map(dropped));
+    this.#changeTemporary(oids.filter((oid) => this.#temporary.objects.has(oid)).map(dropped));
+    for (const oid of shared) this.statement.remove(objectKey(this.database, oid));
   }
 
   /** Allocates a storage id for new rows or index entries. */
   async newStorage(): Promise<number> {
     const storage = await this.store.allocateStorageId();
-    this.#storageIds.add(storage);
+    if (this.#lock !== undefined) this.#storageIds.add(storage);
     this.#created.add(storage);
     return storage;
   }
@@ -179,18 +237,26 @@ export class CatalogChange {
 
   /** Like `lockTable`, for a table that is not altered and so may have pending checks. */
   async blockWriters({ storage }: { readonly storage: number }): Promise<void> {
+    if (storagesOf(this.#temporary).has(storage)) return;
     const key = storagePrefix(storage);
     await this.revokeLeases();
-    await this.#lock(this.statement, key);
+    await this.#requireLock()(this.statement, key);
     this.statement.remove(key); // the key has no value; only the new version matters
   }
 
   /** catalog-lease/gate: writers may hold the lock of a table under a lease, which no tablet knows. */
   async revokeLeases(): Promise<void> {
+    this.#requireLock();
     await this.store.leases.revoke(this.database, this.statement);
   }
 
+  #changeTemporary(changes: readonly Change[]): void {
+    if (changes.length > 0) this.#temporary = this.#temporary.with(changes, this.#catalog);
+  }
+
   #change(changes: readonly Change[]): void {
+    if (changes.length === 0) return;
+    this.#requireLock();
     // A negative version is private: only this transaction uses it and its plans.
     const version = Math.min(this.#catalog.version, 0) - 1;
     this.#catalog = this.#catalog.with(version, changes);
@@ -199,6 +265,7 @@ export class CatalogChange {
 
   /** Call once, after the last change and before the statement's own `finish`. */
   async finish(): Promise<void> {
+    this.#listTemporaryStorages();
     if (!this.#isChanged) return;
     await this.revokeLeases();
     // A catalog with a missing type could not even be repaired. Fail this statement rather than all later ones.
@@ -206,4 +273,17 @@ export class CatalogChange {
     const header: CatalogHeader = { version: this.#committedVersion, nextOid: this.#nextOid };
     this.statement.update(headerKey(this.database), encodeCatalogValue(header));
   }
+
+  /** dropped-storage/owned */
+  #listTemporaryStorages(): void {
+    if (this.#session === undefined) return;
+    const [before, after] = [storagesOf(this.#session.objects), storagesOf(this.temporary)];
+    for (const storage of before) if (!after.has(storage)) this.discardStorage(storage);
+    for (const storage of after)
+      if (!before.has(storage))
+        this.statement.update(garbageKey(storage), encodeCatalogValue(this.#session.schema.owner));
+  }
 }
+
+const storagesOf = ({ objects }: TemporaryObjects): ReadonlySet<number> =>
+  new Set([...objects.values()].flatMap((object) => [...storageIdsOf(object)]));

@@ -6,7 +6,7 @@
  *     60 00000000 · 00000000 · OID           a database
  *     60 00000000 · fffffff0 · …             catalog leases (`lease-rows.ts`)
  *     60 00000000 · fffffff1 · …             table statistics (`statistics/statistics-store.ts`)
- *     60 00000000 · ffffffff · storage id    a dropped storage whose rows have to be removed
+ *     60 00000000 · ffffffff · storage id    a dropped or temporary storage (`dropped-storages.ts`)
  *
  * catalog/own-snapshot. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the
  *     version there is the one it was planned with. A lease that covers the snapshot replaces that read.

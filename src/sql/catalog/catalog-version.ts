@@ -17,6 +17,9 @@ export type CatalogChange = CatalogObject | { readonly kind: "dropped"; readonly
 
 export class CatalogVersion implements Catalog {
   readonly version: number;
+  readonly overlay: number;
+  /** This version without the session's temporary objects. */
+  readonly shared: CatalogVersion;
   readonly #objects: ReadonlyMap<Oid, CatalogObject>;
   readonly #schemas = new Map<string, Schema>();
   /** Keyed by schema and name. */
@@ -25,8 +28,10 @@ export class CatalogVersion implements Catalog {
   readonly #routines = new Map<string, Routine[]>();
   #types: SqlTypes | undefined;
 
-  constructor(version: number, objects: ReadonlyMap<Oid, CatalogObject>) {
+  constructor(version: number, objects: ReadonlyMap<Oid, CatalogObject>, overlay = 0, shared?: CatalogVersion) {
     this.version = version;
+    this.overlay = overlay;
+    this.shared = shared ?? this;
     this.#objects = objects;
     for (const object of objects.values()) if (object.kind === "schema") this.#schemas.set(object.name, object);
     for (const object of objects.values()) this.#addNames(object);
@@ -40,6 +45,11 @@ export class CatalogVersion implements Catalog {
       else objects.set(change.oid, change);
     }
     return new CatalogVersion(version, objects);
+  }
+
+  /** Adds the temporary objects of a session (`temporary-objects.ts`). */
+  withOverlay(overlay: number, objects: ReadonlyMap<Oid, CatalogObject>): CatalogVersion {
+    return new CatalogVersion(this.version, new Map([...this.#objects, ...objects]), overlay, this);
   }
 
   #addNames(object: CatalogObject): void {

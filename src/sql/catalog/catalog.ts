@@ -9,6 +9,8 @@ import type { Routine } from "./routine.ts";
 export interface Catalog {
   /** Increases with each committed change. A plan is valid for one version. Uncommitted versions are negative. */
   readonly version: number;
+  /** Identifies the temporary objects that it includes, among all sessions of the node. 0: there are none. */
+  readonly overlay?: number;
   /** Built-in types, and the enums, composite types and row types of this database. */
   readonly types: SqlTypes;
   schema(name: string): Schema | undefined;

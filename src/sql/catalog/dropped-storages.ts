@@ -3,24 +3,38 @@
  *
  * dropped-storage/listed. The transaction that gives up a storage also lists it as garbage. The entry is removed only
  *     after every tablet has cleared the storage's range and that of its chunks (clear-range/after-horizon).
+ * dropped-storage/owned. The transaction that creates a temporary storage lists it with its session. The entry becomes
+ *     garbage when the session's own node no longer has that session, or when that node has left the cluster. No
+ *     timeout decides it, because a session that is only cut off would then find its tables empty.
  */
+
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { chunkRange, storageRange } from "../storage/row-keys.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
-import { databaseRange, garbageDatabase, oidOfKey } from "./catalog-store.ts";
+import { databaseRange, decodeCatalogValue, encodeCatalogValue, garbageDatabase, oidOfKey } from "./catalog-store.ts";
+import type { StorageOwner } from "./temporary-objects.ts";
 
 const options = { level: "read-committed", lockTimeoutMs: 30_000 } as const;
+const NO_OWNER: Partial<StorageOwner> = {};
 /** Between two storages, so that a dropped database does not compete with queries. */
 const PAUSE_MS = 5;
 const INTERVAL_MS = 20_000;
 /** All writers are waiting for the space. */
 const DISK_FULL_INTERVAL_MS = 2_000;
 
-export function cleanDroppedStorages(ports: TaskPorts & { clock: Clock }, service: TransactionService): BackgroundTask {
-  const cleaner = new StorageCleaner(service, ports.clock);
+/** dropped-storage/owned. Whether the session has certainly ended. */
+type HasEnded = (owner: StorageOwner) => boolean;
+
+export function cleanDroppedStorages(
+  ports: TaskPorts & { clock: Clock },
+  service: TransactionService,
+  hasEnded?: HasEnded,
+): BackgroundTask {
+  const cleaner = new StorageCleaner(service, ports.clock, hasEnded);
   return new BackgroundTask(ports, {
     name: "sql-dropped-tables",
     step: async (signal): Promise<StepResult> => {
@@ -35,10 +49,12 @@ export function cleanDroppedStorages(ports: TaskPorts & { clock: Clock }, servic
 export class StorageCleaner {
   readonly #service: TransactionService;
   readonly #clock: Clock;
+  readonly #hasEnded: HasEnded;
   /** The number of listed storages that are not cleared yet. */
   backlog = 0;
 
-  constructor(service: TransactionService, clock: Clock) {
+  constructor(service: TransactionService, clock: Clock, hasEnded: HasEnded = () => false) {
+    this.#hasEnded = hasEnded;
     this.#service = service;
     this.#clock = clock;
   }
@@ -47,12 +63,21 @@ export class StorageCleaner {
   async cleanAll(signal: AbortSignal = new AbortController().signal): Promise<void> {
     const listing = new SqlTransaction(this.#service, options);
     const keys: Uint8Array[] = [];
+    const abandoned: Uint8Array[] = [];
     try {
-      for await (const page of listing.statement().scan(databaseRange(garbageDatabase)))
-        keys.push(...page.map(([key]) => key));
+      for await (const page of listing.statement().scan(databaseRange(garbageDatabase))) {
+        for (const [key, value] of page) {
+          const { node, session } = value.length === 0 ? NO_OWNER : decodeCatalogValue<Partial<StorageOwner>>(value);
+          if (node === undefined || session === undefined) keys.push(key);
+          else if (this.#hasEnded({ node, session })) abandoned.push(key);
+        }
+      }
     } finally {
       listing.rollBack();
     }
+    // The horizon has to pass the time of this write, not that of the table's creation.
+    for (const key of abandoned) await this.#write((statement) => statement.update(key, encodeCatalogValue(NO_OWNER)));
+    keys.push(...abandoned);
     this.backlog = keys.length;
     for (const key of keys) {
       if (signal.aborted) return;
@@ -66,13 +91,17 @@ export class StorageCleaner {
   }
 
   async #unlist(key: Uint8Array): Promise<void> {
+    await this.#write((statement) => statement.remove(key));
+    this.backlog--;
+  }
+
+  async #write(write: (statement: SqlStatement) => unknown): Promise<void> {
     const transaction = new SqlTransaction(this.#service, options);
     try {
       const statement = transaction.statement();
-      statement.remove(key);
+      write(statement);
       await statement.finish();
       await transaction.commit();
-      this.backlog--;
     } finally {
       transaction.rollBack();
     }

@@ -229,6 +229,10 @@ export interface Index extends StoredIndex {
   readonly method?: Exclude<AccessMethod, "btree">;
   /** Set for the index of an EXCLUDE constraint: the name of the operator for each part of `key`. */
   readonly exclusionOperators?: readonly string[];
+  /** For an index of a partition: the index of the parent table to which it is attached. */
+  readonly inheritedFrom?: Oid;
+  /** For an index of a partitioned table: a partition has no attached index yet, so `indisvalid` is false. */
+  readonly isIncomplete?: boolean;
   readonly parameters?: StorageParameters;
   readonly comment?: string;
 }

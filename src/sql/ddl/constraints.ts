@@ -10,6 +10,7 @@ import {
   type ForeignKey,
   type Index,
   type IndexPart,
+  isTemporary,
   namesOfColumns,
   type ReferenceAction,
   type Table,
@@ -213,8 +214,7 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
     parentName?.relname === table.name &&
     (parentName.schemaname ?? ddl.schemaName(table.schema)) === ddl.schemaName(table.schema);
   const parent = isOwn ? table : ddl.table(parentName === undefined ? undefined : { ...parentName, location: -1 });
-  if (parent.isUnlogged === true && table.isUnlogged !== true)
-    throw ddl.error("42P16", "constraints on permanent tables may reference only permanent tables");
+  checkPersistence(ddl, table, parent);
   const names = namesOf(node.fk_attrs);
   const columnsIn = (of: Table, list: readonly string[]): readonly Column[] =>
     list.map((name) => columnOf(ddl, of, name, `column "${name}" referenced in foreign key constraint does not exist`));
@@ -270,6 +270,17 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
   if (!isOwn) await ddl.change.lockTable(parent.rows);
   const constraint: Constraint = { oid: ddl.change.newOid(), name, ...common(node), ...reference };
   return { table: { ...table, constraints: [...table.constraints, constraint] }, constraint, index: undefined };
+}
+
+/** The rows of the parent must last at least as long as those of the child. */
+function checkPersistence(ddl: DdlContext, child: Table, parent: Table): void {
+  const reject = (kind: string, allowed: string): never => {
+    throw ddl.error("42P16", `constraints on ${kind} tables may reference only ${allowed} tables`);
+  };
+  if (isTemporary(child) && !isTemporary(parent)) reject("temporary", "temporary");
+  if (child.isUnlogged === true && isTemporary(parent)) reject("unlogged", "permanent or unlogged");
+  if (!isTemporary(child) && child.isUnlogged !== true && (isTemporary(parent) || parent.isUnlogged === true))
+    reject("permanent", "permanent");
 }
 
 /** No referential action may set a generated column. */

@@ -1,6 +1,6 @@
 /** CREATE TABLE. A table's rows are the entries of its primary key, or else are keyed by a hidden row number. */
 import type { Constraint as ConstraintNode, CreateStmt, Node } from "@pgsql/types";
-import type { Index, Sequence, Table } from "../catalog/relation.ts";
+import { type Index, isTemporary, type Sequence, type Table } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { tagOf } from "../syntax/node-tag.ts";
 import { type ColumnResult, checkGenerated, defineColumn } from "./column-definitions.ts";
@@ -13,19 +13,28 @@ import { checkAccessMethod, checkTablespace, withParameters } from "./storage-op
 const COLUMNS_MAX = 1_600;
 
 export async function createTable(ddl: DdlContext, statement: CreateStmt): Promise<string> {
+  await defineTable(ddl, statement);
+  return "CREATE TABLE";
+}
+
+const commitActions: Readonly<Record<string, Pick<Table, "onCommit">>> = {
+  ONCOMMIT_DELETE_ROWS: { onCommit: "delete-rows" },
+  ONCOMMIT_DROP: { onCommit: "drop" },
+};
+
+/** Returns undefined if IF NOT EXISTS finds the name in use. */
+export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promise<Table | undefined> {
   const { relation: name, tableElts: elements = [] } = statement;
-  if (name?.relpersistence === "t") throw notSupported("a temporary table");
   if (statement.inhRelations !== undefined && statement.inhRelations.length > 0) throw notSupported("INHERITS");
   if (statement.partspec !== undefined || statement.partbound !== undefined) throw notSupported("PARTITION");
   if (statement.ofTypename !== undefined) throw notSupported("CREATE TABLE … OF");
-  if ((statement.oncommit ?? "ONCOMMIT_NOOP") !== "ONCOMMIT_NOOP")
+  const schema = ddl.schemaOfRelation(name);
+  if ((statement.oncommit ?? "ONCOMMIT_NOOP") !== "ONCOMMIT_NOOP" && !isTemporary(schema))
     throw ddl.error("42P16", "ON COMMIT can only be used on temporary tables");
-  ddl.checkDatabase(name);
-  const schema = ddl.schemaFor(name?.schemaname, name?.location);
   const plain = name?.relname ?? "";
   if (ddl.isTaken(schema, plain)) {
     ddl.skip(statement.if_not_exists, ddl.error("42P07", `relation "${plain}" already exists`));
-    return "CREATE TABLE";
+    return undefined;
   }
   ddl.checkNoType(schema, plain);
   checkTablespace(statement.tablespacename);
@@ -33,6 +42,7 @@ export async function createTable(ddl: DdlContext, statement: CreateStmt): Promi
   const empty: Table = {
     ...(await emptyTable(ddl, schema.oid, plain)),
     ...withParameters("table", statement.options),
+    ...commitActions[statement.oncommit ?? ""],
     ...(name?.relpersistence === "u" ? { isUnlogged: true } : {}),
   };
   const { constraints, sequences, models, ...created } = await readElements(ddl, empty, elements);
@@ -44,8 +54,9 @@ export async function createTable(ddl: DdlContext, statement: CreateStmt): Promi
   for (const node of constraints.filter((constraint) => !isKey(constraint))) {
     ({ table } = await addConstraint(ddl, table, { ...node, skip_validation: false }));
   }
-  ddl.change.put(...sequences, withRows(table));
-  return "CREATE TABLE";
+  table = withRows(table);
+  ddl.change.put(...sequences, table);
+  return table;
 }
 
 interface Elements {

@@ -15,11 +15,13 @@ import type {
   UserType,
   View,
 } from "../catalog/relation.ts";
+import { TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
+import { explicitPath, searchPathIn } from "../catalog/temporary-objects.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import type { Execution, PlanContext } from "../query/query-plan.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
 import type { SqlNotice } from "../values/sql-row.ts";
@@ -109,11 +111,11 @@ export class DdlContext {
 
   /** The planning context, with the statement's catalog changes so far. */
   get plan(): PlanContext {
-    return { ...this.#plan, catalog: this.change.catalog };
+    return { ...this.#plan, catalog: this.change.catalog, searchPath: this.path };
   }
 
   get path(): readonly string[] {
-    return this.#plan.searchPath;
+    return searchPathIn(this.change.catalog, this.#plan.searchPath);
   }
 
   /** The form in which the catalog stores an expression or a query. */
@@ -152,7 +154,8 @@ export class DdlContext {
   schemaFor(name: string | undefined, location?: number): Schema {
     const { catalog } = this.change;
     if (name === undefined) {
-      for (const candidate of this.path) {
+      for (const candidate of explicitPath(this.path)) {
+        if (candidate === TEMPORARY_SCHEMA) return this.schemaFor(candidate);
         const schema = catalog.schema(candidate);
         if (schema !== undefined) return schema;
       }
@@ -160,10 +163,28 @@ export class DdlContext {
     }
     const schema = catalog.schema(name);
     if (schema === undefined) {
-      if (name === "pg_temp") throw notSupported("the temporary schema");
+      if (name === TEMPORARY_SCHEMA) return this.#newTemporarySchema();
       if (isSystemSchema(name)) throw this.error("42501", `permission denied for schema ${name}`, location);
       throw this.error("3F000", `schema "${name}" does not exist`, location);
     }
+    return schema;
+  }
+
+  #newTemporarySchema(): Schema {
+    const schema: Schema = { oid: TEMPORARY_SCHEMA_OID, kind: "schema", name: TEMPORARY_SCHEMA, owner: this.user };
+    this.change.put(schema);
+    return schema;
+  }
+
+  /** The schema of a new table, view or sequence, which may be declared TEMPORARY. */
+  schemaOfRelation(name: RangeVar | undefined): Schema {
+    this.checkDatabase(name);
+    const isDeclared = name?.relpersistence === "t";
+    const schema = this.schemaFor(name?.schemaname ?? (isDeclared ? TEMPORARY_SCHEMA : undefined), name?.location);
+    if (isDeclared && schema.oid !== TEMPORARY_SCHEMA_OID)
+      throw this.error("42P16", "cannot create temporary relation in non-temporary schema", name.location);
+    if (name?.relpersistence === "u" && schema.oid === TEMPORARY_SCHEMA_OID)
+      throw this.error("42P16", "only temporary relations may be created in temporary schemas", name.location);
     return schema;
   }
 

@@ -4,8 +4,10 @@
  *
  * Stored expressions are SQL text, so renaming a column rewrites them too.
  */
+
 import type { AlterObjectSchemaStmt, AlterOwnerStmt, CommentStmt, Node, RenameStmt } from "@pgsql/types";
 import type { Schema, StoredExpression, Table, UserType, View } from "../catalog/relation.ts";
+import { isTemporary } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
 import { isSystemColumn } from "./column-definitions.ts";
@@ -175,6 +177,8 @@ export async function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStm
   }
   if (found.kind === "sequence" && found.ownedBy !== undefined)
     throw ddl.error("0A000", "cannot move an owned sequence into another schema");
+  if (isTemporary(found) || isTemporary(schema))
+    throw ddl.error("0A000", "cannot move objects into or out of temporary schemas");
   if (found.schema === schema.oid) return alterTag(objectType);
   const owned = [...ddl.change.catalog.objects()].filter(
     (it) => it.kind === "sequence" && it.ownedBy?.table === found.oid,

@@ -82,10 +82,8 @@ export function sequenceParameters(ddl: DdlContext, options: readonly Node[], be
 
 export async function createSequence(ddl: DdlContext, statement: CreateSeqStmt): Promise<string> {
   const { sequence: name, options = [], if_not_exists: isOptional } = statement;
-  if (name?.relpersistence === "t") throw notSupported("a temporary sequence");
   if (name?.relpersistence === "u") throw notSupported("an unlogged sequence");
-  ddl.checkDatabase(name);
-  const schema = ddl.schemaFor(name?.schemaname, name?.location);
+  const schema = ddl.schemaOfRelation(name);
   const plain = name?.relname ?? "";
   if (ddl.isTaken(schema, plain)) {
     ddl.skip(isOptional, ddl.error("42P07", `relation "${plain}" already exists`));

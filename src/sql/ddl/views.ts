@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, DefineView() and checkViewColumns() in src/backend/commands/view.c.
  */
 import type { Node, ViewStmt } from "@pgsql/types";
-import type { View } from "../catalog/relation.ts";
+import { isTemporary, type View } from "../catalog/relation.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { StarColumn } from "../query/query-plan.ts";
 import { notSupported } from "../sql-error.ts";
@@ -14,18 +14,19 @@ import { putWithViews } from "./view-columns.ts";
 
 export function createView(ddl: DdlContext, statement: ViewStmt): string {
   const { view: name, query, aliases, replace } = statement;
-  if (name?.relpersistence === "t") throw notSupported("a temporary view");
   if (query === undefined || !("SelectStmt" in query)) throw notSupported("a view that is not a query");
   if (statement.withCheckOption !== undefined && statement.withCheckOption !== "NO_CHECK_OPTION") {
     throw notSupported("WITH CHECK OPTION");
   }
-  ddl.checkDatabase(name);
-  const schema = ddl.schemaFor(name?.schemaname, name?.location);
   const plain = name?.relname ?? "";
   const stars = new Map<object, readonly StarColumn[]>();
   const onStar = (star: object, found: readonly StarColumn[]): void => void stars.set(star, found);
   const plan = planQuery(query.SelectStmt, ddl.text, { ...ddl.plan, onStar });
   if (plan.parameterTypes.length > 0) throw ddl.error("42P02", "there is no parameter $1");
+  const isDemoted =
+    name?.relpersistence !== "t" && plan.reads.some((oid) => isTemporary(ddl.change.catalog.objectOf(oid) ?? { oid }));
+  if (isDemoted) ddl.notice("00000", `view "${plain}" will be a temporary view`);
+  const schema = ddl.schemaOfRelation(isDemoted ? { ...name, relpersistence: "t", location: -1 } : name);
   const names = namesOf(aliases);
   if (names.length > plan.columns.length)
     throw ddl.error("42601", "CREATE VIEW specifies more column names than columns");

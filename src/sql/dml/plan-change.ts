@@ -23,6 +23,8 @@ export interface StatementChange extends PlannedChange {
   readonly parameterTypes: readonly SqlType[];
   /** As in `QueryPlan`. */
   readonly reads: QueryPlan["reads"];
+  /** The relations that it may change besides its own table: with WITH or a locking clause, all that it reads. */
+  readonly written: QueryPlan["reads"];
 }
 
 export const isChange = (node: Node): boolean => "InsertStmt" in node || "UpdateStmt" in node || "DeleteStmt" in node;
@@ -36,7 +38,12 @@ function planWithinSteps({ node, text, more }: ParsedStatement, context: PlanCon
   const planned = planNode(node, change, outer);
   const verb = "InsertStmt" in node ? "INSERT 0" : "UpdateStmt" in node ? "UPDATE" : "DELETE";
   const run = more === undefined ? planned.run : withMoreRows(planned, more, { node, text, context: outer });
-  return { ...planned, run, verb, parameterTypes: parameterTypesOf(change.binding), reads: [...change.binding.reads] };
+  const reads = [...change.binding.reads];
+  const hasChanges = statementOf(node).withClause?.ctes?.some((cte) =>
+    isChange(as(cte, "CommonTableExpr")?.ctequery ?? cte),
+  );
+  const written = hasChanges === true || change.binding.locksRows ? reads : [];
+  return { ...planned, run, verb, parameterTypes: parameterTypesOf(change.binding), reads, written };
 }
 
 /** Runs the statement with the first rows and then with the rest, planning each batch just before it runs. */

@@ -60,6 +60,7 @@ export function planStatement(
   if (catalog.version < 0 || !cache.mayCache(text)) return build().plan;
   const where = [
     catalog.version,
+    catalog.overlay,
     given.statistics?.version,
     databaseOid,
     database,

@@ -155,8 +155,10 @@ export interface StatementServices {
   select(sql: string): Promise<readonly SqlRow[]>;
   /** A binding with the current catalog, for types and expressions outside a query. Positions refer to `text`. */
   binding(text: string): Promise<Binding>;
-  /** Whether the open transaction created this table. */
-  hasCreated(range: RangeVar): boolean;
+  /** Runs DDL in the session's transaction. `work` may be called again. Error positions refer to `statement`. */
+  define<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T>;
+  /** DISCARD TEMP. */
+  discardTemporary(): Promise<void>;
   /** Changes rows in a separate READ COMMITTED transaction. `work` is retried after a conflict. */
   runDmlSeparately<T>(work: (execution: SessionExecution, context: PlanContext) => Promise<T>): Promise<T>;
   /** Like `runDmlSeparately`, for DDL. Error positions refer to `statement`. */
@@ -168,6 +170,8 @@ export interface StatementServices {
   readonly setup: {
     /** Wall-clock time in microseconds. */
     now(): bigint;
+    /** The search path, with the temporary schema. */
+    readonly path: readonly string[];
     /** The transaction's catalog version, or the newest one that this node has cached. */
     knownCatalog(block: TransactionBlock): CatalogVersion | undefined;
     /** Reads the catalog version of a new statement's snapshot. */

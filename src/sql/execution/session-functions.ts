@@ -5,6 +5,8 @@
 
 import { sleep } from "../../ports/clock.ts";
 import type { Sequence } from "../catalog/relation.ts";
+import { isTemporary } from "../catalog/relation.ts";
+import { searchPathIn } from "../catalog/temporary-objects.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { andThen } from "../maybe-promise.ts";
 import type { Execution, SessionFunction } from "../query/query-plan.ts";
@@ -57,8 +59,8 @@ function sequenceOf({ catalog }: SessionExecution, oid: SqlValue): Sequence {
 const sequencesOf = ({ sequences, owner }: SessionExecution): Sequences => sequences ?? owner.services.sequences;
 
 function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promise<SqlValue> {
-  checkWritable(execution.owner, execution.block, "nextval()");
   const sequence = sequenceOf(execution, oid);
+  if (!isTemporary(sequence)) checkWritable(execution.owner, execution.block, "nextval()");
   const { owner } = execution;
   const note = (value: bigint): bigint => {
     owner.sequenceValues.set(sequence.oid, value);
@@ -77,8 +79,8 @@ async function setValue(
   value: SqlValue,
   isCalled: boolean,
 ): Promise<SqlValue> {
-  checkWritable(execution.owner, execution.block, "setval()");
   const sequence = sequenceOf(execution, oid);
+  if (!isTemporary(sequence)) checkWritable(execution.owner, execution.block, "setval()");
   await execution.checked.check();
   await sequencesOf(execution).set(sequence, value as bigint, isCalled);
   if (isCalled) execution.owner.sequenceValues.set(sequence.oid, value as bigint);
@@ -131,7 +133,8 @@ function setSetting({ owner }: SessionExecution, name: SqlValue, value: SqlValue
 /** Returns the schemas of the search path that exist. */
 function schemas({ owner, catalog }: SessionExecution, hasSystem: boolean): readonly string[] {
   const found = owner.settings.path.filter((name) => name === "pg_catalog" || catalog.schema(name) !== undefined);
-  return hasSystem && !found.includes("pg_catalog") ? ["pg_catalog", ...found] : found;
+  if (!hasSystem) return found;
+  return searchPathIn(catalog, found.includes("pg_catalog") ? found : ["pg_catalog", ...found]);
 }
 
 /** `pg_advisory_lock`, `pg_try_advisory_xact_lock_shared`, …: each for one 64-bit key and for two 32-bit keys. */

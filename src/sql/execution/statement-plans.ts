@@ -62,6 +62,7 @@ export class StatementPlans {
 
   set(statement: ParsedStatement, plan: Omit<StatementPlan, "authority" | "path" | "statistics">): void {
     const { roles, settings } = this.#session;
+    if (plan.catalog.overlay !== 0) return; // it would displace the plan that all other sessions use
     plans.set(statement, { ...plan, authority: roles.authority.key, path: settings.path, statistics: this.statistics });
   }
 }

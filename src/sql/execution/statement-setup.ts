@@ -5,10 +5,12 @@
  */
 
 import type { RangeVar } from "@pgsql/types";
+import { newSessionId } from "../../database/liveness.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import { searchPathIn, TemporarySchema } from "../catalog/temporary-objects.ts";
 import { nameOfRange } from "../ddl/ddl-context.ts";
 import { ChangeWork } from "../dml/change-work.ts";
 import { loopOptionsOf } from "../query/loops/loop-options.ts";
@@ -62,6 +64,7 @@ export class StatementSetup {
   readonly #session: SessionContext;
   readonly #inner: InnerStatements;
   readonly header: CatalogHeaderRow;
+  readonly temporary: TemporarySchema;
   #fixed: FixedEnvironment | undefined;
   readonly #pause = (): Promise<void> | undefined => this.#session.budget.pause();
 
@@ -69,6 +72,8 @@ export class StatementSetup {
     this.#session = session;
     this.#inner = inner;
     this.header = new CatalogHeaderRow(session.database.oid, session.services.leases);
+    const { node, random } = session.services;
+    this.temporary = new TemporarySchema(() => ({ node, session: newSessionId(random) }));
   }
 
   now(): bigint {
@@ -89,6 +94,7 @@ export class StatementSetup {
       state: {
         settings,
         draft: undefined,
+        temporary: this.temporary.committed,
         notifications: PendingNotifications.none,
         channels: undefined,
         deferredChecks: [],
@@ -117,15 +123,17 @@ export class StatementSetup {
   }
 
   environment(block: TransactionBlock | undefined, catalog?: CatalogVersion): SqlEnvironment {
-    const { services, settings, database } = this.#session;
-    const known = catalog ?? block?.state.draft?.catalog ?? services.store.newest(database.oid);
+    const { services, settings } = this.#session;
+    const known = catalog ?? this.newestCatalog(block);
     if (this.#fixed?.of !== settings || this.#fixed.catalog !== known) {
       this.#fixed = {
         of: settings,
         catalog: known,
         clock: () => this.now(),
         types: known?.types ?? builtinTypes,
-        names: new SessionNames(known, this.path, () => this.#session.roles.catalog.list().map(({ name }) => name)),
+        names: new SessionNames(known, searchPathIn(known, settings.path), () =>
+          this.#session.roles.catalog.list().map(({ name }) => name),
+        ),
       };
     }
     const { clock, types, names } = this.#fixed;
@@ -149,17 +157,30 @@ export class StatementSetup {
 
   /** The search path. `pg_catalog` comes first unless the setting lists it. */
   get path(): readonly string[] {
-    return this.#session.settings.path;
+    const { settings, block } = this.#session;
+    return (block?.state.temporary ?? this.temporary.committed).isEmpty
+      ? settings.path
+      : searchPathIn(this.newestCatalog(block), settings.path);
+  }
+
+  /** The newest version that this node has cached, with the changes of the transaction and the temporary objects. */
+  newestCatalog(block?: TransactionBlock): CatalogVersion | undefined {
+    const { services, database } = this.#session;
+    const shared = block?.state.draft?.catalog ?? services.store.newest(database.oid);
+    return shared && (block?.state.temporary ?? this.temporary.committed).over(shared);
   }
 
   knownCatalog(block: TransactionBlock): CatalogVersion | undefined {
-    const { services, database } = this.#session;
-    return block.state.draft?.catalog ?? block.catalog ?? services.store.newest(database.oid);
+    const { draft, temporary } = block.state;
+    return draft === undefined && block.catalog !== undefined
+      ? temporary.over(block.catalog)
+      : this.newestCatalog(block);
   }
 
   async catalog(block: TransactionBlock): Promise<CatalogVersion> {
     const { services, database } = this.#session;
-    return this.knownCatalog(block) ?? (await services.store.load(database.oid, block.transaction.statement()));
+    const known = this.knownCatalog(block);
+    return known ?? block.state.temporary.over(await services.store.load(database.oid, block.transaction.statement()));
   }
 
   context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext {
@@ -167,7 +188,7 @@ export class StatementSetup {
     return {
       catalog,
       statistics: services.analyzer.statistics(database.oid),
-      searchPath: this.path,
+      searchPath: searchPathIn(catalog, this.#session.settings.path),
       environment: this.environment(block, catalog),
       parameterTypes,
       sessionFunctions,
@@ -181,14 +202,14 @@ export class StatementSetup {
   /** Loads the current catalog, including changes that another node has just committed. */
   async current(block: TransactionBlock): Promise<CatalogVersion> {
     const { services, database } = this.#session;
-    if (block.state.draft !== undefined) return block.state.draft.catalog;
+    if (block.state.draft !== undefined) return block.state.temporary.over(block.state.draft.catalog);
     const statement = block.transaction.statement();
     const known = services.store.newest(database.oid);
     const checked = known && new CheckedStatement(statement, { header: this.header, version: known.version });
     const isLeased = known !== undefined && (await checked?.checkByLease()) === true;
     const found = isLeased ? known : await services.store.load(database.oid, statement);
     if (block.level !== "read-committed") block.catalog = found; // fixed by the snapshot, whatever other sessions load
-    return found;
+    return block.state.temporary.over(found);
   }
 
   /** For statements without a plan: retries `work` if the catalog changes before its first read. */

@@ -2,9 +2,11 @@
  * Executes one DDL statement in a transaction: changes a draft of the catalog, and then writes it.
  * At READ COMMITTED a statement that has to wait for a lock releases its other locks and starts again (ADR 55).
  */
+import type { Node } from "@pgsql/types";
 import { withdrawChecks } from "../catalog/announced-checks.ts";
-import { CatalogChange } from "../catalog/catalog-change.ts";
+import { CatalogChange, CatalogLockNeeded } from "../catalog/catalog-change.ts";
 import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
+import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
 import { DdlContext, type DdlOptions } from "../ddl/ddl-context.ts";
 import { nameOfDdl, preservingReferences } from "../ddl/run-ddl.ts";
 import type { ConstraintChecks } from "../execution/constraint-checks.ts";
@@ -16,6 +18,7 @@ import { StoredRows } from "../schema-change/stored-rows.ts";
 import { NewSequences } from "../services/sequence-values.ts";
 import { readOnly } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
+import { as, tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlNotice } from "../values/sql-row.ts";
 
@@ -25,7 +28,11 @@ export interface DdlRunner {
   readonly constraints: ConstraintChecks;
 }
 
-type AttemptOptions = Pick<DdlOptions, "notice"> & { readonly announced: number | undefined; readonly lock: DdlLock };
+type AttemptOptions = Pick<DdlOptions, "notice"> & {
+  readonly announced: number | undefined;
+  /** undefined: the attempt may change only temporary objects. */
+  readonly lock: DdlLock | undefined;
+};
 
 /** A DDL statement before its writes. */
 interface DdlAttempt<T> {
@@ -46,7 +53,7 @@ export async function executeDdl<T>(
   if (block.isReadOnly) throw readOnly(nameOfDdl(statement.node));
   const { services, database } = runner.session;
   let sent = 0;
-  const attempt = (lock: DdlLock): Promise<DdlAttempt<T>> => {
+  const attempt = (lock: DdlLock | undefined): Promise<DdlAttempt<T>> => {
     let count = 0;
     const notice = (one: SqlNotice): void => {
       if (++count <= sent) return; // an earlier attempt has sent it
@@ -55,17 +62,42 @@ export async function executeDdl<T>(
     };
     return attemptDdl(runner, statement, block, work, { announced, lock, notice });
   };
-  const { result, change, sequences, execution } = await (block.level === "read-committed"
-    ? withDdlLocks(block.transaction, attempt, (plain) => services.leases.revoke(database.oid, plain))
-    : attempt(waitingLock));
+  const unlocked = mayBeTemporary(runner.setup, block, statement.node)
+    ? await attempt(undefined).catch(ignoreLockNeeded)
+    : undefined;
+  const { result, change, sequences, execution } =
+    unlocked ??
+    (await (block.level === "read-committed"
+      ? withDdlLocks(block.transaction, attempt, (plain) => services.leases.revoke(database.oid, plain))
+      : attempt(waitingLock)));
   if (isSingleStatement) sequences.writeWith(change.statement);
   else await sequences.commit();
   await change.finish();
   const duplicate = await change.statement.finish();
   if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);
-  block.state = { ...block.state, draft: change.draft };
+  block.state = { ...block.state, draft: change.draft, temporary: change.temporary };
   await runner.constraints.afterStatement(execution.work.takeChecks(), block);
   return result;
+}
+
+function ignoreLockNeeded(error: unknown): undefined {
+  if (!(error instanceof CatalogLockNeeded)) throw error;
+}
+
+/** The table that ALTER TABLE or CREATE INDEX names, according to the cached catalog. */
+export function alteredRelation(setup: StatementSetup, block: TransactionBlock, node: Node): Relation | undefined {
+  const range = (as(node, "AlterTableStmt") ?? as(node, "IndexStmt"))?.relation;
+  const catalog = range && setup.knownCatalog(block);
+  return catalog && setup.relation(catalog, range);
+}
+
+/** Whether an attempt without the catalog lock is worthwhile (catalog/temporary-unlocked). */
+function mayBeTemporary(setup: StatementSetup, block: TransactionBlock, node: Node): boolean {
+  if (/Role|Owned|Database|Extension|DefaultPrivileges|CreateSchema/.test(tagOf(node))) return false;
+  if (block.state.temporary.isEmpty)
+    return setup.path.includes(TEMPORARY_SCHEMA) || /"relpersistence":"t"|"pg_temp"/.test(JSON.stringify(node));
+  const altered = alteredRelation(setup, block, node);
+  return altered === undefined || isTemporary(altered);
 }
 
 async function attemptDdl<T>(
@@ -76,9 +108,16 @@ async function attemptDdl<T>(
   { announced, lock, notice }: AttemptOptions,
 ): Promise<DdlAttempt<T>> {
   const { services, database, user } = session;
+  const { store } = services;
+  const { draft } = block.state;
+  const temporary = { schema: setup.temporary, objects: block.state.temporary };
+  const shared = lock === undefined ? (await setup.current(block)).shared : undefined;
   const plain = block.transaction.statement();
-  const change = await CatalogChange.begin(database.oid, services.store, plain, block.state.draft, lock);
-  if (block.state.draft === undefined) withdrawChecks(change, announced);
+  const change =
+    shared === undefined
+      ? await CatalogChange.begin(database.oid, store, plain, draft, lock, temporary)
+      : CatalogChange.beginTemporary({ database: database.oid, store, statement: plain, temporary }, shared, draft);
+  if (draft === undefined && lock !== undefined) withdrawChecks(change, announced);
   for (const { table } of block.state.deferredChecks) change.markPendingChecks(table);
   const sequences = new NewSequences(services.sequences, (storage) => change.hasCreated(storage));
   const execution: SessionExecution = {

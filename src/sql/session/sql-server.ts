@@ -59,7 +59,11 @@ export class LocalSqlServer implements SqlServer {
     });
     this.#tasks = [
       analyzer.task,
-      cleanDroppedStorages(options, transactions),
+      cleanDroppedStorages(options, transactions, (owner) =>
+        owner.node === options.node
+          ? ![...sessions()].some(({ runner }) => runner.setup.temporary.owns(owner))
+          : options.isRemoved?.(owner.node) === true,
+      ),
       withdrawAbandoned(options, transactions, store),
     ];
     this.#longTransactions = new LongTransactions(options, () =>

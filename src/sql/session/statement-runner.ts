@@ -13,13 +13,14 @@
  *     T2 read 5 before that, and waits for the lock. Then the row has changed, so it reads again: 6. It writes 7.
  */
 
-import type { RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import { isTemporary } from "../catalog/relation.ts";
 import type { DirectResult, ParameterReader, StatementDescription } from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
 import { isDdl, runDdl } from "../ddl/run-ddl.ts";
 import { finishWrites } from "../dml/large-writes.ts";
+import type { StatementChange } from "../dml/plan-change.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
@@ -53,10 +54,11 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows } from "./buffered-rows.ts";
 import { DirectReads } from "./direct-reads.ts";
-import { executeDdl } from "./execute-ddl.ts";
+import { alteredRelation, executeDdl } from "./execute-ddl.ts";
 import { runFrom, withFirst } from "./first-rows.ts";
 import { FollowerReads } from "./follower-reads.ts";
 import { TemplatePlans } from "./template-plans.ts";
+import { discardTemporary, runCommitActions } from "./temporary-tables.ts";
 
 /** A simple query has no description. */
 export type DirectStatement = Pick<Prepared, "statement" | "parameterTypes"> & Partial<Prepared>;
@@ -115,8 +117,7 @@ export class StatementRunner implements StatementServices {
 
   /** `describe` with this node's cached catalog, outside a transaction. undefined: the statement has no plan yet. */
   describeCached(statement: ParsedStatement, given: readonly number[]): StatementDescription | undefined {
-    const { services, database } = this.session;
-    const catalog = services.store.newest(database.oid);
+    const catalog = this.setup.newestCatalog();
     const planned = catalog && this.#plans.get(statement, catalog, given);
     return planned && descriptionOf(planned, true);
   }
@@ -139,12 +140,15 @@ export class StatementRunner implements StatementServices {
       return session.utility(statement, options);
     }
     const isSingleStatement = options.mayCommit && session.begin().isUntouched;
+    const altered = alteredRelation(this.setup, session.begin(), node);
+    const isShared = altered === undefined || !isTemporary(altered);
     if ("IndexStmt" in node && node.IndexStmt.concurrent === true) {
       checkOutsideBlock(session, "CREATE INDEX CONCURRENTLY");
-      return createIndexOnline(session, statement, node.IndexStmt).then((tag) => ({ type: "done", tag }));
+      if (isShared) return createIndexOnline(session, statement, node.IndexStmt).then((tag) => ({ type: "done", tag }));
     }
     if (
       isSingleStatement &&
+      isShared &&
       ("AlterTableStmt" in node || "IndexStmt" in node) &&
       session.begin().level === "read-committed"
     ) {
@@ -275,7 +279,8 @@ export class StatementRunner implements StatementServices {
     if (staleAt !== undefined) execution.statement.readAt(staleAt);
     if (planned.type === "query")
       return yield* this.#query(planned.plan, statement, execution, isSingleStatement, options);
-    if (block.isReadOnly) throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
+    if (block.isReadOnly && !changesOnlyTemporary(planned.plan, catalog))
+      throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
     const { columns, verb, byKey } = planned.plan;
     // A deposed leader would fail the commit. Clients do not expect that without BEGIN, so the statement must remain
     // retryable (sql-session/safe-retry).
@@ -291,7 +296,7 @@ export class StatementRunner implements StatementServices {
     read: ParameterReader,
   ): MaybePromise<DirectResult | undefined> {
     const { services, database, settings, permissions } = this.session;
-    const catalog = services.store.newest(database.oid);
+    const catalog = this.setup.newestCatalog();
     if (statement === undefined || catalog === undefined) return undefined;
     if (permissions?.allows("read", database.name) === false) return undefined;
     const planned = this.#plans.get(statement, catalog, parameterTypes, described);
@@ -422,6 +427,8 @@ export class StatementRunner implements StatementServices {
   *commit(block: TransactionBlock): Coroutine<void> {
     const { services, database } = this.session;
     if (block.state.deferredChecks.length > 0) yield* awaited(this.constraints.beforeCommit(block));
+    const actions = runCommitActions(this, block);
+    if (actions !== undefined) yield* awaited(actions);
     const { notifications, channels } = block.state;
     if (channels !== undefined && channels.size > 0) yield* awaited(services.notifications.listen(this.session));
     if (notifications.length > 0)
@@ -434,14 +441,19 @@ export class StatementRunner implements StatementServices {
     } finally {
       if (block.transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown
     }
-    const { draft } = block.state;
+    const { draft, temporary } = block.state;
+    if (block === this.session.block) this.setup.temporary.committed = temporary;
     if (draft !== undefined) services.store.cacheVersion(database.oid, draft.catalog.with(draft.committedVersion, []));
   }
 
-  hasCreated(range: RangeVar): boolean {
-    const draft = this.session.block?.state.draft;
-    const table = draft === undefined ? undefined : this.setup.relation(draft.catalog, range);
-    return table?.kind === "table" && draft?.storageIds.has(table.rows.storage) === true;
+  async define<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
+    const block = this.session.begin();
+    block.isUsed = true;
+    return await executeDdl(this, statement, block, work, false);
+  }
+
+  discardTemporary(): Promise<void> {
+    return discardTemporary(this);
   }
 
   async binding(text: string): Promise<Binding> {
@@ -485,6 +497,11 @@ export class StatementRunner implements StatementServices {
       }
     }
   }
+}
+
+/** A read-only transaction may change temporary tables. */
+function changesOnlyTemporary({ table, written }: StatementChange, catalog: CatalogVersion): boolean {
+  return isTemporary(table) && written.every((oid) => isTemporary(catalog.objectOf(oid) ?? { oid }));
 }
 
 function descriptionOf(planned: PlannedStatement, usesCachedCatalog: boolean): StatementDescription {

@@ -14,6 +14,7 @@ import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { CatalogDraft } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { RoleDraft } from "../catalog/roles.ts";
+import type { TemporaryObjects } from "../catalog/temporary-objects.ts";
 import type { ConstraintCheck } from "../dml/constraint-check.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -29,6 +30,7 @@ export interface BlockState {
   readonly draft: CatalogDraft | undefined;
   /** The roles that the transaction has created, changed or dropped. */
   readonly roles?: RoleDraft | undefined;
+  readonly temporary: TemporaryObjects;
   /** Sent after the commit, each channel and payload once. */
   readonly notifications: PendingNotifications;
   /** LISTEN and UNLISTEN take effect at commit. undefined: the transaction ran neither. */

@@ -301,7 +301,7 @@ class MovableQuery implements QueryRows {
       parameterTypes: this.#plan.parameterTypes.map(({ oid }) => oid),
       columnTypes: this.#plan.columns.map(({ type }) => type.oid),
       formats: this.#formats,
-      searchPath: owner.settings.path,
+      searchPath: owner.runner.setup.path,
       user: owner.user,
       userNames: userNames(),
       database: { oid: owner.database.oid, name: owner.database.name },

@@ -7,6 +7,7 @@ import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
 import { LONG_WORK } from "../budget/budget.ts";
 import { checkRowLength } from "../budget/size-limits.ts";
 import { PIECE_LENGTH, runSteps } from "../budget/steps.ts";
+import { isTemporary } from "../catalog/relation.ts";
 import type { CopyInResult, CopyOutResult, LongLine } from "../contract/sql-session.ts";
 import { copiedColumns, TableLoader } from "../dml/table-loader.ts";
 import type { SessionContext } from "../execution/session-context.ts";
@@ -343,9 +344,9 @@ async function openLoader(
   const { setup } = session.runner;
   const block = session.begin();
   block.isUsed = true;
-  checkWritable(session, block, "COPY FROM");
   return await setup.withCurrent(block, async (catalog) => {
     const table = setup.relation(catalog, range);
+    if (table === undefined || !isTemporary(table)) checkWritable(session, block, "COPY FROM");
     if (table === undefined) throw missingRelation(range);
     if (table.kind !== "table") throw new SqlError("42809", `cannot copy to ${table.kind} "${table.name}"`);
     const execution = setup.execution(block, catalog, []);

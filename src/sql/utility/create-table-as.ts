@@ -1,7 +1,13 @@
 /** CREATE TABLE … AS, and SELECT … INTO. */
-import type { CreateTableAsStmt, Node, SelectStmt, TypeName } from "@pgsql/types";
+
+import type { CreateStmt, CreateTableAsStmt, Node, RangeVar, SelectStmt, TypeName } from "@pgsql/types";
+import type { Relation } from "../catalog/relation.ts";
+import { defineTable } from "../ddl/create-table.ts";
+import type { DdlContext } from "../ddl/ddl-context.ts";
+import { changesInWith } from "../dml/plan-change.ts";
 import { intoOf } from "../execution/planned-statement.ts";
 import type { BoundParameters, SessionContext } from "../execution/session-context.ts";
+import { planQuery } from "../query/plan-query.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, firstTarget, namesOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
@@ -47,32 +53,46 @@ export async function createTargetTable(
   const { columns = [] } = await session.runner.describe(select, given.parameterTypes);
   const names = namesOf(into?.colNames);
   if (names.length > columns.length) throw new SqlError("42601", "too many column names were specified");
-  const table: Node = {
-    CreateStmt: {
-      relation: rel,
-      tableElts: columns.map((column, i) => ({
-        ColumnDef: {
-          colname: names[i] ?? column.name,
-          typeName: typeNameOf(column),
-          is_local: true,
-        },
-      })),
-      oncommit: into?.onCommit ?? "ONCOMMIT_NOOP",
-      options: into?.options ?? [],
-      tablespacename: into?.tableSpaceName ?? "pg_default",
-      accessMethod: into?.accessMethod ?? "heap",
-      ...(isOptional === true ? { if_not_exists: true } : {}),
-    },
+  const table: CreateStmt = {
+    relation: rel,
+    tableElts: columns.map((column, i) => ({
+      ColumnDef: { colname: names[i] ?? column.name, typeName: typeNameOf(column), is_local: true },
+    })),
+    oncommit: into?.onCommit ?? "ONCOMMIT_NOOP",
+    options: into?.options ?? [],
+    tablespacename: into?.tableSpaceName ?? "pg_default",
+    accessMethod: into?.accessMethod ?? "heap",
+    ...(isOptional === true ? { if_not_exists: true } : {}),
   };
-  // IF NOT EXISTS may find a table that another node has just created. No rows are inserted then.
-  const existed = session.runner.hasCreated(rel);
-  await session.runner.run(innerStatement(table, enclosing), { index: 0, ...given, mayCommit: false });
-  if (existed || !session.runner.hasCreated(rel) || into?.skipData === true) return undefined;
+  let source = select.node.SelectStmt;
+  const relation = await session.runner.define(innerStatement({ CreateStmt: table }, enclosing), async (ddl) => {
+    const hidden = ddl.find({ relname: rel.relname ?? "" });
+    if (hidden !== undefined) source = withSchemaOf(ddl, select, hidden, given.parameterTypes);
+    const created = await defineTable(ddl, table);
+    if (created === undefined) return undefined;
+    return { schemaname: ddl.schemaName(created.schema), relname: created.name, inh: true };
+  });
+  if (relation === undefined || into?.skipData === true) return undefined;
   // Data-modifying WITH clauses must be at the top level of the statement.
-  const { withClause, ...rest } = select.node.SelectStmt;
-  const source = { selectStmt: { SelectStmt: rest }, ...(withClause === undefined ? {} : { withClause }) };
-  const insert: Node = { InsertStmt: { relation: rel, ...source, override: "OVERRIDING_NOT_SET" } };
+  const { withClause, ...rest } = source;
+  const rows = { selectStmt: { SelectStmt: rest }, ...(withClause === undefined ? {} : { withClause }) };
+  const insert: Node = { InsertStmt: { relation, ...rows, override: "OVERRIDING_NOT_SET" } };
   return { statement: innerStatement(insert, select), given };
+}
+
+/** Qualifies the references to a relation, so that the query still reads it when the new table hides its name. */
+function withSchemaOf(
+  ddl: DdlContext,
+  { node, text }: ParsedStatement,
+  hidden: Relation,
+  parameterTypes: readonly number[],
+): SelectStmt {
+  const select = JSON.parse(JSON.stringify(as(node, "SelectStmt"))) as SelectStmt; // a copy, because trees are shared
+  const onRelation = (range: RangeVar, oid: number): void => {
+    if (oid === hidden.oid) range.schemaname = ddl.schemaName(hidden.schema);
+  };
+  planQuery(select, text, { ...ddl.plan, parameterTypes, changes: changesInWith(text), onRelation });
+  return select;
 }
 
 function typeNameOf({ type, typmod }: ResultColumn): TypeName {

@@ -1,8 +1,10 @@
 /** LOCK TABLE. */
+
 import type { Node, RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { strengthsConflict } from "../../txn/lock-strength.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { isTemporary } from "../catalog/relation.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
@@ -51,6 +53,7 @@ async function lockTable(
     const table = setup.relation(catalog, range);
     if (table === undefined) throw missingRelation(range);
     if (table.kind !== "table") throw notSupported(`LOCK TABLE of a ${table.kind}`);
+    if (isTemporary(table)) return; // no other session can use it
     const key = storagePrefix(table.rows.storage);
     const statement = block.transaction.statement();
     await statement.get([key]);

@@ -85,7 +85,7 @@ async function runOther(
   const bound = { parameters, parameterTypes: described?.parameterTypes.map(({ oid }) => oid) ?? [] };
   if ("VariableSetStmt" in node) return done(setVariable(session, node.VariableSetStmt));
   if ("VariableShowStmt" in node) return show(session, node.VariableShowStmt.name ?? "");
-  if ("DiscardStmt" in node) return done(discard(session, node.DiscardStmt.target));
+  if ("DiscardStmt" in node) return done(await discard(session, node.DiscardStmt.target));
   if ("PrepareStmt" in node) return done(await prepare(session, node.PrepareStmt, statement));
   if ("ExecuteStmt" in node) return await execute(session, node.ExecuteStmt, statement, mayCommit);
   if ("DeallocateStmt" in node) return done(deallocate(session, node.DeallocateStmt));
@@ -285,7 +285,7 @@ function show(session: SessionContext, name: string): StatementRun {
   return { type: "rows", columns: showColumns(name), rows: inMemoryRows(rows), tag: "SHOW", isCompleteTag: true };
 }
 
-function discard(session: SessionContext, target: string | undefined): string {
+async function discard(session: SessionContext, target: string | undefined): Promise<string> {
   if (target === "DISCARD_ALL") {
     checkOutsideBlock(session, "DISCARD ALL");
     session.settings = session.settings.reset("session_authorization").reset("role").resetAll();
@@ -295,8 +295,10 @@ function discard(session: SessionContext, target: string | undefined): string {
     session.channels.clear();
     session.services.notifications.forget(session);
     session.advisoryLocks.releaseAll();
+    await session.runner.discardTemporary();
     return "DISCARD ALL";
   }
+  if (target === "DISCARD_TEMP") await session.runner.discardTemporary();
   if (target === "DISCARD_SEQUENCES") session.sequenceValues.clear();
   return (target ?? "DISCARD_TEMP").replace("_", " ");
 }

@@ -1,0 +1,157 @@
+/**
+ * The temporary objects of one session, as an overlay of the shared catalog (ADR 125). Their descriptors are only in
+ * memory. Their rows are stored like all others.
+ *
+ * temporary/private. No descriptor of the shared catalog refers to a temporary object or to its schema.
+ * temporary/no-dangling. Other sessions may drop what a temporary object needs. The object then disappears too, as if
+ *     the DROP had CASCADE.
+ */
+import { notSupported } from "../sql-error.ts";
+import type { Catalog } from "./catalog.ts";
+import { FIRST_OID } from "./catalog-store.ts";
+import type { CatalogChange, CatalogVersion } from "./catalog-version.ts";
+import { type CatalogObject, type Oid, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "./relation.ts";
+
+/** Temporary OIDs stay below this, and then start again. */
+const OID_END = 0x4000_0000;
+/** Fields whose numbers may be as large as OIDs. */
+const otherNumbers = /^(storage|typmod|modulus|remainder|cost|rows)$/;
+/** The OIDs that an object defines. */
+const ownOids = /^(oid|rowType|rowArrayType|arrayOid)$/;
+
+let overlayCount = 0;
+
+/** Immutable, so a savepoint can keep it. */
+export class TemporaryObjects {
+  static readonly none: TemporaryObjects = new TemporaryObjects(new Map(), new Set());
+
+  /** Includes the schema. */
+  readonly objects: ReadonlyMap<Oid, CatalogObject>;
+  /** The shared objects and types that they referred to when they were stored. */
+  readonly #needed: ReadonlySet<Oid>;
+  readonly hasCommitActions: boolean;
+  readonly #id = ++overlayCount;
+  #merged: CatalogVersion | undefined;
+
+  private constructor(objects: ReadonlyMap<Oid, CatalogObject>, needed: ReadonlySet<Oid>) {
+    this.objects = objects;
+    this.#needed = needed;
+    this.hasCommitActions = [...objects.values()].some((it) => it.kind === "table" && it.onCommit !== undefined);
+  }
+
+  get isEmpty(): boolean {
+    return this.objects.size === 0;
+  }
+
+  /** `shared`: the catalog against which the changes were made. */
+  with(changes: readonly CatalogChange[], shared: Catalog): TemporaryObjects {
+    const [objects, needed] = [new Map(this.objects), new Set(this.#needed)];
+    for (const change of changes) {
+      if (change.kind === "dropped") objects.delete(change.oid);
+      else objects.set(change.oid, change);
+      for (const oid of oidsIn(change)) if (oid < TEMPORARY_SCHEMA_OID && exists(shared, oid)) needed.add(oid);
+    }
+    return new TemporaryObjects(objects, needed);
+  }
+
+  /** Without the objects that have disappeared. If only the schema is left, the session shares all plans again. */
+  pruned(shared: Catalog): TemporaryObjects {
+    const objects = this.#visible(shared);
+    if (objects.size <= 1) return TemporaryObjects.none;
+    return objects === this.objects ? this : new TemporaryObjects(objects, this.#needed);
+  }
+
+  /** The catalog as the session sees it. */
+  over(shared: CatalogVersion): CatalogVersion {
+    if (this.isEmpty) return shared;
+    if (this.#merged?.shared !== shared) this.#merged = shared.withOverlay(this.#id, this.#visible(shared));
+    return this.#merged;
+  }
+
+  /** temporary/no-dangling */
+  #visible(shared: Catalog): ReadonlyMap<Oid, CatalogObject> {
+    const gone = new Set([...this.#needed].filter((oid) => !exists(shared, oid)));
+    if (gone.size === 0) return this.objects;
+    const objects = new Map(this.objects);
+    for (let before = -1; objects.size !== before; ) {
+      before = objects.size;
+      for (const object of objects.values()) {
+        if (!oidsIn(object).some((oid) => gone.has(oid))) continue;
+        objects.delete(object.oid);
+        for (const [field, oid] of Object.entries(object)) if (ownOids.test(field)) gone.add(Number(oid));
+      }
+    }
+    return objects;
+  }
+}
+
+/** The state of a session's temporary schema between its transactions. */
+export class TemporarySchema {
+  committed: TemporaryObjects = TemporaryObjects.none;
+  readonly #newOwner: () => StorageOwner;
+  #owner: StorageOwner | undefined;
+  #lastOid = TEMPORARY_SCHEMA_OID;
+
+  constructor(newOwner: () => StorageOwner) {
+    this.#newOwner = newOwner;
+  }
+
+  get owner(): StorageOwner {
+    return (this.#owner ??= this.#newOwner());
+  }
+
+  owns({ session }: StorageOwner): boolean {
+    return this.#owner?.session === session;
+  }
+
+  /** A rollback does not return the OID, because `currval` remembers sequences by OID. */
+  newOid(catalog: Catalog): Oid {
+    do this.#lastOid = this.#lastOid + 1 < OID_END ? this.#lastOid + 1 : TEMPORARY_SCHEMA_OID + 1;
+    while (catalog.objectOf(this.#lastOid) !== undefined);
+    return this.#lastOid;
+  }
+}
+
+/** The session that uses a temporary storage (dropped-storage/owned). `session` is random, and never reused. */
+export interface StorageOwner {
+  readonly node: number;
+  readonly session: string;
+}
+
+const exists = (catalog: Catalog, oid: Oid): boolean =>
+  (catalog.objectOf(oid) ?? catalog.types.byOid(oid)) !== undefined;
+
+/** The OIDs of user-defined objects anywhere in a descriptor. */
+function oidsIn(value: unknown, found: Oid[] = []): Oid[] {
+  if (typeof value === "number" && value >= FIRST_OID) found.push(value);
+  if (typeof value !== "object" || value === null) return found;
+  for (const [field, inner] of Object.entries(value)) if (!otherNumbers.test(field)) oidsIn(inner, found);
+  return found;
+}
+
+/** temporary/private. Returns the descriptor for the shared catalog, of a session that has temporary objects. */
+export function asShared(object: CatalogObject): CatalogObject {
+  if (oidsIn(object).some((oid) => oid >= TEMPORARY_SCHEMA_OID && oid < OID_END))
+    throw notSupported("a permanent object that depends on a temporary one");
+  const text = JSON.stringify(object, (field, value: unknown) =>
+    field === "searchPath" && Array.isArray(value) ? value.filter((name) => name !== TEMPORARY_SCHEMA) : value,
+  );
+  return JSON.parse(text) as CatalogObject; // the same descriptor
+}
+
+const implicitPaths = new WeakMap<readonly string[], readonly string[]>();
+const explicitPaths = new WeakMap<readonly string[], readonly string[]>();
+
+/** The temporary schema is searched first, unless `search_path` gives it another position. */
+export function searchPathIn(catalog: Catalog | undefined, path: readonly string[]): readonly string[] {
+  if (catalog?.schemaOf(TEMPORARY_SCHEMA_OID) === undefined || path.includes(TEMPORARY_SCHEMA)) return path;
+  let implicit = implicitPaths.get(path);
+  if (implicit === undefined) {
+    implicitPaths.set(path, (implicit = [TEMPORARY_SCHEMA, ...path]));
+    explicitPaths.set(implicit, path);
+  }
+  return implicit;
+}
+
+/** The inverse of `searchPathIn`. */
+export const explicitPath = (path: readonly string[]): readonly string[] => explicitPaths.get(path) ?? path;

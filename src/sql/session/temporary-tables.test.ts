@@ -1,0 +1,62 @@
+/** Temporary tables with several sessions and nodes. `test/sql/statements/temporary-tables.slt` has one session. */
+import { expect, test } from "vitest";
+import { databaseRange, garbageDatabase } from "../catalog/catalog-store.ts";
+import { SqlTransaction } from "../storage/sql-transaction.ts";
+import { MemoryServer } from "./testing/memory-server.ts";
+
+test("catalog/temporary-unlocked: open transactions with temporary tables and with DDL do not wait", async () => {
+  const server = new MemoryServer();
+  const [a, b, c] = [await server.connect(), await server.connect(), await server.connect()];
+  await c.run("begin; create table shared (n int)");
+  await a.run("begin; create temp table t (n int); insert into t values (1); create index on t (n)");
+  await b.run("begin; create temp table t (s text); insert into t values ('b'); alter table t add n serial");
+  expect([await a.run("table t"), await b.run("table t")]).toEqual([["1"], ["b|1"]]);
+  for (const session of [a, b, c]) expect(await session.run("commit")).toEqual(["COMMIT"]);
+  expect([await a.run("table t"), await b.run("table t")]).toEqual([["1"], ["b|1"]]);
+  expect(await c.run("table t")).toEqual(['42P01 relation "t" does not exist']);
+});
+
+test("temporary/private: a shared object neither uses a temporary one nor searches its schema", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run("create temp table t (n int); create table s (n int); insert into s values (1)");
+  expect((await session.run("create table u (r t)")).join()).toMatch(/^0A000 /);
+  await session.run("create view v as table s; create temp table s (other text)");
+  expect(await session.run("table v")).toEqual(["1"]);
+});
+
+test("temporary/no-dangling: a temporary table disappears with a type that another session drops", async () => {
+  const server = new MemoryServer();
+  const [a, b] = [await server.connect(), await server.connect()];
+  await a.run("create type e as enum ('x'); create temp table t (id serial, e e); create temp table kept (n int)");
+  await a.run("create view v as table t");
+  expect(await b.run("drop type e")).toEqual(["DROP TYPE"]);
+  for (const name of ["t", "v", "t_id_seq"]) expect((await a.run(`table ${name}`)).join()).toMatch(/^42P01 /);
+  expect(await a.run("create temp table t (n int); insert into kept values (1)")).toEqual([
+    "CREATE TABLE",
+    "INSERT 0 1",
+  ]);
+});
+
+test("dropped-storage/owned: rows are removed when their session ends or its node is removed, not before", async () => {
+  const removed = new Set<number>();
+  const server = new MemoryServer([], { isRemoved: (node) => removed.has(node) });
+  const { cluster } = server;
+  const listed = async (): Promise<number> => {
+    for (let round = 0; round < 3; round++) {
+      cluster.link.collectGarbage();
+      await cluster.pass(21_000);
+    }
+    const transaction = new SqlTransaction(cluster.gateway, { level: "read-committed", lockTimeoutMs: 0 });
+    const page = await server.until(transaction.statement().scan(databaseRange(garbageDatabase)).next());
+    transaction.rollBack();
+    return page?.length ?? 0;
+  };
+  const [own, remote] = [await server.connect(), await server.connect(server.newServer(2))];
+  for (const session of [own, remote]) await session.run("create temp table t as select 1");
+  expect(await listed()).toBe(2);
+  expect([await own.run("table t"), await remote.run("table t")]).toEqual([["1"], ["1"]]);
+  await server.until(own.session.close());
+  expect(await listed()).toBe(1);
+  removed.add(2);
+  expect(await listed()).toBe(0);
+});
