@@ -5,9 +5,8 @@
 import type { FuncCall, Node, WindowDef } from "@pgsql/types";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { excludeBits, frameBits } from "../query/bind/windows.ts";
-import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
+import { as, nameOf, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import type { Printer } from "./printer.ts";
-import { functionName, operatorName } from "./sql-names.ts";
 import type { Term } from "./term.ts";
 
 /** Calls that SQL writes with keywords, by function name and argument count. `$n`: an argument; `%n`: an operand. */
@@ -35,11 +34,12 @@ function keywordFormOf({ funcformat, funcname, args = [] }: FuncCall): string | 
   return keywordForms[`${name}/${args.length}`];
 }
 
-export function callTerm(p: Printer, call: FuncCall): Term {
+/** `node`: the node that was bound, which is the FROM item for a function in FROM. */
+export function callTerm(p: Printer, call: FuncCall, node: Node): Term {
   const { args = [] } = call;
   const form = keywordFormOf(call);
   const write = (): void => {
-    if (form === undefined) return writeCall(p, call);
+    if (form === undefined) return writeCall(p, call, node);
     for (const part of form.split(/([$%]\d)/)) {
       const argument = /^[$%]\d$/.test(part) ? args[Number(part[1]) - 1] : undefined;
       if (argument === undefined) p.write(part);
@@ -50,9 +50,9 @@ export function callTerm(p: Printer, call: FuncCall): Term {
   return { shape: "atom", write };
 }
 
-function writeCall(p: Printer, call: FuncCall): void {
+function writeCall(p: Printer, call: FuncCall, node: Node): void {
   const { args = [], agg_order: order, agg_filter: filter, over } = call;
-  p.write(`${functionName(p.plan, namesOf(call.funcname), p.binding.searchPath)}(`);
+  p.write(`${p.functionName(node, nameOf(call.funcname?.at(-1)))}(`);
   if (call.agg_star === true) p.write("*");
   if (call.agg_distinct === true) p.write("DISTINCT ");
   p.list(args, (arg, i) => {
@@ -88,7 +88,7 @@ export function writeKey(p: Printer, node: Node): void {
 export function writeOrder(p: Printer, order: readonly Node[], key = (node: Node): void => writeKey(p, node)): void {
   p.list(nodesOf(order, "SortBy"), ({ node, sortby_dir: direction, sortby_nulls: nulls, useOp }) => {
     key(node as Node);
-    const operator = useOp === undefined ? "<" : operatorName(p.plan, namesOf(useOp), p.binding.searchPath);
+    const operator = useOp === undefined ? "<" : nameOf(useOp.at(-1));
     const isDescending = direction === "SORTBY_DESC" || operator === ">";
     if (isDescending) p.write(" DESC");
     else if (operator !== "<") p.write(` USING ${operator}`);

@@ -13,7 +13,7 @@ import { as, type NodeOf, type NodeTag, nameOf, namesOf, nodesOf, tagOf, visit }
 import type { SqlType } from "../values/sql-type.ts";
 import { callTerm } from "./call-terms.ts";
 import type { Printer } from "./printer.ts";
-import { operatorName, qualifiedName, stringLiteral, typeName } from "./sql-names.ts";
+import { qualifiedName, stringLiteral, typeName } from "./sql-names.ts";
 import type { Parent, Term } from "./term.ts";
 
 export function termOf(p: Printer, node: Node, showsCast: boolean): Term {
@@ -219,16 +219,20 @@ function comparison(p: Printer, left: Node | undefined, operator: string, right:
   const [lefts, rights] = [as(left, "RowExpr")?.args, as(right, "RowExpr")?.args];
   if (lefts === undefined || rights === undefined || lefts.length !== rights.length)
     return binary(p, left, operator, right);
-  if (!["=", "<>", "IS DISTINCT FROM"].includes(operator)) {
-    const write = (): void => p.list([left, right], (row) => p.expression(row), ` ${operator} `);
+  const bare = operator.replace(/^OPERATOR\(.*\.|\)$/g, "");
+  if (!["=", "<>", "IS DISTINCT FROM"].includes(bare)) {
+    const write = (): void => p.list([left, right], (row) => p.expression(row), ` ${bare} `);
     return { shape: "other", write: () => p.parenthesized(write) };
   }
-  const pairs = lefts.map((item, i) => binary(p, item, operator, rights[i]));
-  return junction(p, operator !== "=", pairs);
+  // Each pair has its own operator, and that of built-in types is built in.
+  const isBuiltin = (item: Node): boolean =>
+    (p.coerced(item) ?? p.trace.expressions.get(item))?.dataType.schema === "pg_catalog";
+  const pairs = lefts.map((item, i) => binary(p, item, isBuiltin(item) ? bare : operator, rights[i]));
+  return junction(p, bare !== "=", pairs);
 }
 
 function operation(p: Printer, { kind, name, lexpr, rexpr }: A_Expr, node: Node): Term {
-  const operator = operatorName(p.plan, namesOf(name), p.binding.searchPath);
+  const operator = p.operatorName(node, nameOf(name?.at(-1)));
   const items = as(rexpr, "List")?.items ?? [];
   switch (kind) {
     case "AEXPR_OP_ANY":
@@ -253,8 +257,8 @@ function operation(p: Printer, { kind, name, lexpr, rexpr }: A_Expr, node: Node)
       const isNegated = kind.includes("NOT");
       const range = ([low, high]: readonly Node[]): Term =>
         junction(p, isNegated, [
-          comparison(p, lexpr, isNegated ? "<" : ">=", low),
-          comparison(p, lexpr, isNegated ? ">" : "<=", high),
+          comparison(p, lexpr, p.operatorName(node, isNegated ? "<" : ">="), low),
+          comparison(p, lexpr, p.operatorName(node, isNegated ? ">" : "<="), high),
         ]);
       return kind.endsWith("SYM") ? junction(p, !isNegated, [range(items), range(items.toReversed())]) : range(items);
     }
@@ -271,7 +275,7 @@ export function hasColumns(node: Node): boolean {
 
 /** `x IN (1, 2)` is `x = ANY (ARRAY[1, 2])`. Items that read columns are compared one by one. */
 function inList(p: Printer, left: Node | undefined, operator: string, items: readonly Node[], e?: Expression): Term {
-  const isNegated = operator === "<>";
+  const isNegated = operator.includes("<>");
   const [first] = items;
   const bound = first && (p.coerced(first) ?? p.trace.expressions.get(first));
   const from = bound && p.plan.catalog.types.byOid(bound.dataType.arrayOid);
@@ -305,14 +309,14 @@ function writeCase(p: Printer, { arg, args, defresult }: CaseExpr): void {
   p.line("END", -4);
 }
 
-function subquery(p: Printer, { subLinkType, testexpr, operName, subselect }: SubLink): Term {
+function subquery(p: Printer, { subLinkType, testexpr, operName, subselect }: SubLink, node: Node): Term {
   const query = (): void => p.parenthesized(() => p.subquery(as(subselect, "SelectStmt") ?? {}));
   if (subLinkType === "EXPR_SUBLINK") return { shape: "test", write: query };
   const write = (): void => {
     const row = as(testexpr, "RowExpr");
     if (row !== undefined) p.parenthesized(() => p.expressions(row.args));
     else if (testexpr !== undefined) p.expression(testexpr);
-    const operator = operName === undefined ? "=" : operatorName(p.plan, namesOf(operName), p.binding.searchPath);
+    const operator = p.operatorName(node, operName === undefined ? "=" : nameOf(operName.at(-1)));
     if (subLinkType === "EXISTS_SUBLINK") p.write("EXISTS ");
     else if (subLinkType === "ARRAY_SUBLINK") p.write("ARRAY");
     else if (subLinkType === "ALL_SUBLINK") p.write(` ${operator} ALL `);

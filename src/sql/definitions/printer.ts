@@ -9,6 +9,7 @@ import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import type { Expression } from "../query/bound/bound-tree.ts";
 import type { PlanContext } from "../query/query-plan.ts";
+import { functionName, operatorName } from "./sql-names.ts";
 import { needsParentheses, type Parent, type Term } from "./term.ts";
 
 export interface DefinitionOptions {
@@ -60,7 +61,8 @@ export class Printer {
     this.isPretty = isPretty;
     this.#printers = printers;
     const onRelation = (range: object, oid: Oid): void => void this.relations.set(range, oid);
-    const context = { ...plan, searchPath: stored.searchPath, parameterTypes: [], onRelation };
+    const onObject = (oid: Oid): void => this.trace.object(oid);
+    const context = { ...plan, searchPath: stored.searchPath, parameterTypes: [], onRelation, onObject };
     this.binding = new Binding(context, text, binders);
     this.binding.trace = this.trace;
   }
@@ -69,6 +71,14 @@ export class Printer {
   coerced(node: Node): Expression | undefined {
     const e = this.trace.expressions.get(node);
     return e && this.trace.coercions.get(e);
+  }
+
+  functionName(node: Node, name: string): string {
+    return functionName(this.plan, name, this.trace.objects.get(node) ?? []);
+  }
+
+  operatorName(node: Node, name: string): string {
+    return operatorName(this.plan, name, this.trace.objects.get(node) ?? []);
   }
 
   term(node: Node | undefined, showsCast = true): Term {

@@ -13,7 +13,7 @@ import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import { writeKey, writeOrder, writeWindow } from "./call-terms.ts";
+import { callTerm, writeKey, writeOrder, writeWindow } from "./call-terms.ts";
 import { hasColumns, termOf, variableIdOf } from "./expression-terms.ts";
 import { type DefinitionOptions, INDENT, Printer, type Printers } from "./printer.ts";
 import { fullName, qualifiedName, relationName, typeName } from "./sql-names.ts";
@@ -308,7 +308,7 @@ class FromClause {
       p.parenthesized(() => writeQuery(p, as(subquery, "SelectStmt") ?? {}, { isNamed: true }));
       writeAlias(alias?.colnames !== undefined);
     } else if ("RangeFunction" in item) {
-      this.#writeFunctions(item.RangeFunction);
+      this.#writeFunctions(item.RangeFunction, item);
       const definitions = nodesOf(item.RangeFunction.coldeflist, "ColumnDef");
       writeAlias(definitions.length === 0);
       if (definitions.length > 0) this.#writeDefinitions(item.RangeFunction.coldeflist);
@@ -329,14 +329,15 @@ class FromClause {
     p.write(`(${definitions.join(", ")})`);
   }
 
-  #writeFunctions({ functions, is_rowsfrom: isRowsFrom, ordinality, lateral }: RangeFunction): void {
+  #writeFunctions({ functions, is_rowsfrom: isRowsFrom, ordinality, lateral }: RangeFunction, item: Node): void {
     const p = this.#p;
     const calls = nodesOf(functions, "List").map(({ items = [] }) => items);
     const isSingle = calls.length === 1 && (isRowsFrom !== true || as(calls[0]?.[1], "List") === undefined);
     if (lateral === true || calls.some(([call]) => call !== undefined && hasColumns(call))) p.write("LATERAL ");
     if (!isSingle) p.write("ROWS FROM(");
     p.list(calls, ([call, definitions]) => {
-      p.expression(call);
+      if (call !== undefined && "FuncCall" in call) callTerm(p, call.FuncCall, item).write();
+      else p.expression(call);
       if (as(definitions, "List") === undefined) return;
       p.write(" AS ");
       this.#writeDefinitions(as(definitions, "List")?.items);

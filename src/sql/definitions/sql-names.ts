@@ -1,4 +1,5 @@
 /** The names of objects in SQL text: qualified with their schema, unless the current search path finds them. */
+import { installedExtensions, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { PlanContext } from "../query/query-plan.ts";
@@ -31,12 +32,34 @@ export function typeName(context: NameContext, type: SqlType, typmod = -1): stri
   return qualifiedName(first === type.schema ? [type.name] : [type.schema, type.name]) + modifiers;
 }
 
-/** `names`: as the author wrote them, with the search path `authorPath`. */
-export function functionName(_context: NameContext, names: readonly string[], _authorPath: readonly string[]): string {
-  return qualifiedName(names[0] === "pg_catalog" ? names.slice(1) : names);
+/** The schema of the function or operator `name` among `objects`, if the search path does not find it there. */
+function hiddenSchemaOf(
+  { catalog, searchPath }: NameContext,
+  name: string,
+  objects: readonly Oid[],
+): string | undefined {
+  const positionOf = (schema: Oid): number => searchPath.indexOf(catalog.schemaOf(schema)?.name ?? "");
+  for (const oid of objects) {
+    const object = catalog.objectOf(oid);
+    if (object === undefined || !("schema" in object) || object.schema === SYSTEM_SCHEMA) continue;
+    const extension = installedExtensions(catalog).find((it) => it.object.oid === oid);
+    if (extension === undefined ? object.name !== name : extension.contents.named(name).length === 0) continue;
+    const position = positionOf(object.schema);
+    const isShadowed = catalog
+      .routines(name)
+      .some(({ schema }) => positionOf(schema) >= 0 && positionOf(schema) < position);
+    return position < 0 || isShadowed ? catalog.schemaOf(object.schema)?.name : undefined;
+  }
+  return undefined;
 }
 
-export function operatorName(_context: NameContext, names: readonly string[], _authorPath: readonly string[]): string {
-  const [name = "", schema = "pg_catalog"] = names.toReversed();
-  return schema === "pg_catalog" ? name : `OPERATOR(${quoteIdentifier(schema)}.${name})`;
+/** `objects`: what the binder resolved the call to. It reports nothing for a built-in function. */
+export function functionName(context: NameContext, name: string, objects: readonly Oid[]): string {
+  const schema = hiddenSchemaOf(context, name, objects);
+  return qualifiedName(schema === undefined ? [name] : [schema, name]);
+}
+
+export function operatorName(context: NameContext, name: string, objects: readonly Oid[]): string {
+  const schema = hiddenSchemaOf(context, name, objects);
+  return schema === undefined ? name : `OPERATOR(${quoteIdentifier(schema)}.${name})`;
 }

@@ -1,5 +1,6 @@
 /** What the binder resolved each node of a parse tree to. `definitions/` prints the tree with it. */
 import type { Node } from "@pgsql/types";
+import type { Oid } from "../../catalog/relation.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import type { ScopeTable } from "./scope.ts";
 
@@ -8,11 +9,36 @@ export class BindTrace {
   /** The result of the last coercion that changed the type of an expression. */
   readonly coercions: Map<Expression, Expression> = new Map();
   readonly fromItems: Map<Node, readonly ScopeTable[]> = new Map();
+  /** The functions, operators and extensions that a node uses itself, without those of its children. */
+  readonly objects: Map<Node, readonly Oid[]> = new Map();
+  #objects: Oid[] = [];
+
+  /** For `PlanContext.onObject`. */
+  object(oid: Oid): void {
+    this.#objects.push(oid);
+  }
 
   /** Returns a copy, because the binder may use one expression for several nodes. */
-  expression(node: Node, e: Expression): Expression {
-    const copy = { ...e };
-    this.expressions.set(node, copy);
-    return copy;
+  expression(node: Node, bind: () => Expression): Expression {
+    const e = { ...this.#within(node, bind) };
+    this.expressions.set(node, e);
+    return e;
+  }
+
+  fromItem<T extends { readonly tables: readonly ScopeTable[] }>(node: Node, bind: () => T): T {
+    const item = this.#within(node, bind);
+    this.fromItems.set(node, item.tables);
+    return item;
+  }
+
+  #within<T>(node: Node, bind: () => T): T {
+    const outer = this.#objects;
+    this.#objects = [];
+    this.objects.set(node, this.#objects);
+    try {
+      return bind();
+    } finally {
+      this.#objects = outer;
+    }
   }
 }

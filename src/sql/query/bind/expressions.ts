@@ -27,8 +27,9 @@ import { bindSubscripts } from "./subscripts.ts";
 import { typeOf } from "./type-names.ts";
 
 export function bindExpression(binding: Binding, scope: NameScope, node: Node): Expression {
-  const e = binding.nested(() => bindNode(binding, scope, node));
-  return binding.trace?.expression(node, e) ?? e;
+  const bind = (): Expression => bindNode(binding, scope, node);
+  const { trace } = binding;
+  return trace === undefined ? binding.nested(bind) : trace.expression(node, () => binding.nested(bind));
 }
 
 function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {

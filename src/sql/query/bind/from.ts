@@ -60,16 +60,16 @@ function checkNames(before: readonly ScopeTable[], tables: readonly ScopeTable[]
 }
 
 function bindItem(binding: Binding, scope: NameScope, item: Node, left: readonly ScopeTable[]): FromItem {
-  const bound = binding.nested(() => {
+  const bind = (): FromItem => {
     if ("RangeVar" in item) return bindTable(binding, scope, item.RangeVar);
     if ("RangeSubselect" in item) return bindDerived(binding, scope, item.RangeSubselect, left);
     if ("RangeFunction" in item) return bindFunctions(binding, scope, item.RangeFunction, left);
     if ("JoinExpr" in item) return bindJoin(binding, scope, item.JoinExpr, left);
     if ("RangeTableSample" in item) throw notSupported("TABLESAMPLE");
     throw notSupported("this FROM item");
-  });
-  binding.trace?.fromItems.set(item, bound.tables);
-  return bound;
+  };
+  const { trace } = binding;
+  return trace === undefined ? binding.nested(bind) : trace.fromItem(item, () => binding.nested(bind));
 }
 
 /** The scope of a FROM item: the outer queries and, with LATERAL, the preceding items. */
