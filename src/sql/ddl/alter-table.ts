@@ -12,17 +12,19 @@ import { notSupported, type SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, nodesOf, optionNamed } from "../syntax/node-tag.ts";
 import { encodeConstant } from "../values/row-codec.ts";
+import { alterComposite } from "./alter-composite.ts";
 import { alterIndex, alterRelation } from "./alter-others.ts";
 import { checkDefault, checkGenerated, defineColumn, withOldDefault } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
-import { dropDependents, dropSequences, isOfType, withoutReferences } from "./dependents.ts";
+import { dropPart } from "./drop-objects.ts";
 import { uniqueName } from "./object-names.ts";
 import { alterTag } from "./rename.ts";
+import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { columnExpression } from "./stored-expression.ts";
-import { changeRows, dropColumn, noWork, readsColumn, type TableWork } from "./table-changes.ts";
+import { changeRows, noWork, readsColumn, type TableWork } from "./table-changes.ts";
 import { needsColumn } from "./view-columns.ts";
 import { integers, isWider } from "./wider-types.ts";
 
@@ -39,7 +41,10 @@ export async function alterTable(
   startOnline?: OnlineStart,
 ): Promise<{ readonly tag: string; readonly announced?: number }> {
   const tag = alterTag(statement.objtype);
-  if (statement.objtype === "OBJECT_TYPE") throw notSupported("changing the attributes of a type");
+  if (statement.objtype === "OBJECT_TYPE") {
+    alterComposite(ddl, statement);
+    return { tag };
+  }
   const found = ddl.find(statement.relation);
   if (found === undefined) {
     if (!alterIndex(ddl, statement)) ddl.skip(statement.missing_ok, ddl.missing(statement.relation));
@@ -128,7 +133,7 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
     case "AT_AddColumn":
       return await addColumn(ddl, table, command, work);
     case "AT_DropColumn":
-      return dropNamedColumn(ddl, table, command);
+      return await dropNamedColumn(ddl, table, command);
     case "AT_AlterColumnType":
       return changeType(ddl, table, name, as(def, "ColumnDef"), work);
     case "AT_ColumnDefault":
@@ -159,7 +164,7 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
     case "AT_AddConstraint":
       return await addConstraintTo(ddl, table, as(def, "Constraint"), work);
     case "AT_DropConstraint":
-      return dropConstraint(ddl, table, command);
+      return await dropConstraint(ddl, table, command);
     case "AT_ValidateConstraint": {
       const constraint = table.constraints.find((candidate) => candidate.name === name);
       if (constraint === undefined) throw missingConstraint(ddl, table, name);
@@ -232,7 +237,7 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
   checkGenerated(ddl, { ...table, columns: [...table.columns, column] }, column);
   if (sequence !== undefined) ddl.change.put(sequence); // the column's default refers to it
   const filled = await withInitialValue(ddl, table, column, work);
-  checkRowTypeUnused(ddl, table, filled.missing === undefined && !work.values.has(number));
+  checkRowTypeUnused(ddl, table, { isNullAdded: filled.missing === undefined && !work.values.has(number) });
   let changed: Table = { ...table, columns: [...table.columns, filled], columnNumberNext: number + 1 };
   if (column.isNotNull && filled.missing === undefined) work.newNotNull.push(number);
   for (const constraint of constraints) changed = await addConstraintTo(ddl, changed, constraint, work);
@@ -255,31 +260,7 @@ async function withInitialValue(ddl: DdlContext, table: Table, column: Column, w
   return value === null ? column : { ...column, missing: encodeConstant(value, bound.type, plan.catalog.types) };
 }
 
-/** Whether values of a type contain the table's row type. */
-function containsRow(ddl: DdlContext, type: number, table: Table): boolean {
-  if (isOfType(table, type)) return true;
-  const object = [...ddl.change.catalog.objects()].find((it) => isOfType(it, type));
-  const parts = object?.kind === "table" ? object.columns : object?.kind === "composite" ? (object.fields ?? []) : [];
-  return parts.some((part) => containsRow(ddl, part.type, table));
-}
-
-/**
- * Stored values of a table's row type are not rewritten when its columns change. A new null column is the exception
- * (`isNullAdded`): it is added when a value is read, which only index keys cannot do.
- */
-function checkRowTypeUnused(ddl: DdlContext, table: Table, isNullAdded = false): void {
-  for (const other of ddl.change.catalog.tables()) {
-    const stored = isNullAdded ? [other.rows, ...other.indexes].flatMap(({ key }) => key) : other.columns;
-    const isRecord = (oid: number): boolean => {
-      const type = ddl.change.catalog.types.byOid(oid);
-      return (type?.element ?? type)?.kind === "composite";
-    };
-    if (!stored.some(({ type }) => isRecord(type) && containsRow(ddl, type, table))) continue;
-    throw ddl.error("0A000", `cannot alter table "${table.name}" because table "${other.name}" uses its row type`);
-  }
-}
-
-function dropNamedColumn(ddl: DdlContext, table: Table, command: AlterTableCmd): Table {
+async function dropNamedColumn(ddl: DdlContext, table: Table, command: AlterTableCmd): Promise<Table> {
   const { name = "", missing_ok: isOptional, behavior } = command;
   const column = table.columns.find((candidate) => candidate.name === name);
   if (column === undefined) {
@@ -287,7 +268,12 @@ function dropNamedColumn(ddl: DdlContext, table: Table, command: AlterTableCmd):
     return table;
   }
   checkRowTypeUnused(ddl, table);
-  return dropColumn(ddl, table, column, behavior === "DROP_CASCADE");
+  return await dropPart(
+    ddl,
+    table,
+    { oid: table.oid, column: column.number },
+    { isCascade: behavior === "DROP_CASCADE" },
+  );
 }
 
 function changeType(
@@ -427,7 +413,7 @@ async function addConstraintTo(
   return added.table;
 }
 
-function dropConstraint(ddl: DdlContext, table: Table, command: AlterTableCmd): Table {
+async function dropConstraint(ddl: DdlContext, table: Table, command: AlterTableCmd): Promise<Table> {
   const { name = "", behavior } = command;
   const constraint = table.constraints.find((candidate) => candidate.name === name);
   if (constraint === undefined) {
@@ -436,11 +422,7 @@ function dropConstraint(ddl: DdlContext, table: Table, command: AlterTableCmd): 
   }
   const constraints = table.constraints.filter(({ oid }) => oid !== constraint.oid);
   if (!("index" in constraint)) return { ...table, constraints };
-  const indexes = new Set([constraint.index]);
-  const what = `constraint ${name} on table ${table.name}`;
-  dropDependents(ddl, { table, indexes, isCascade: behavior === "DROP_CASCADE", what });
-  const rest = { ...table, constraints, indexes: table.indexes.filter(({ oid }) => oid !== constraint.index) };
-  return withoutReferences(rest, indexes);
+  return await dropPart(ddl, table, constraint, { isCascade: behavior === "DROP_CASCADE" });
 }
 
 async function changeIdentity(ddl: DdlContext, table: Table, command: AlterTableCmd): Promise<Table> {
@@ -466,7 +448,11 @@ async function changeIdentity(ddl: DdlContext, table: Table, command: AlterTable
   if (subtype === "AT_DropIdentity") {
     const { identity: _, sequence, ...plain } = column;
     const rest = withColumn(table, plain);
-    return dropSequences(ddl, rest, sequence === undefined ? [] : [sequence], { isCascade: false, what: title });
+    const owned = ddl.change.catalog.relationOf(sequence ?? 0);
+    if (owned?.kind !== "sequence") return rest;
+    const { ownedBy: __, ...released } = owned;
+    ddl.change.put(released);
+    return await dropPart(ddl, rest, released, { isCascade: false });
   }
   const options = as(command.def, "List")?.items ?? [];
   const kind = optionNamed(options, "generated");

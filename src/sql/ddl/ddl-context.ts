@@ -129,8 +129,8 @@ export class DdlContext {
     this.notice(noticeState, `${error.message}, skipping`);
   }
 
-  notice(sqlState: string, message: string): void {
-    this.#notice({ severity: "NOTICE", sqlState, message });
+  notice(sqlState: string, message: string, detail?: string): void {
+    this.#notice({ severity: "NOTICE", sqlState, message, ...(detail === undefined ? {} : { detail }) });
   }
 
   /** Suppresses notices, for a retry of a statement that has already sent them. */

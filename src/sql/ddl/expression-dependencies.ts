@@ -1,18 +1,111 @@
-/** The objects that stored SQL needs. */
-import type { StoredExpression, Table } from "../catalog/relation.ts";
+/** The objects that stored SQL needs, found by binding it. Those that only its views or functions need are left out. */
+import type { Column, Oid, StoredExpression } from "../catalog/relation.ts";
+import { binders } from "../query/bind/binders.ts";
+import { Binding } from "../query/bind/binding.ts";
+import { NameScope } from "../query/bind/scope.ts";
+import { parseStored, tableScope } from "../query/bind/stored-expressions.ts";
+import { withinSteps } from "../query/bound/planning-steps.ts";
 import type { PlanContext } from "../query/query-plan.ts";
+import { SqlError } from "../sql-error.ts";
+import { as } from "../syntax/node-tag.ts";
+import { parseStatements } from "../syntax/parse-statement.ts";
+import { requireType } from "../values/sql-type.ts";
 import { type Dependency, dependsOn } from "./object-kind.ts";
 import { objectsIn } from "./stored-names.ts";
 
-/** The types, functions, relations and columns that an expression uses. `table` has the columns that it may read. */
+/** The relation whose columns an expression may read, also as `OLD.a` and `NEW.a`. */
+interface RowSource {
+  readonly oid: Oid;
+  readonly name: string;
+  readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod">[];
+}
+
+/** The types, functions, relations and columns that an expression uses. */
 export function expressionDependencies(
   context: PlanContext,
   stored: StoredExpression,
-  _table?: Table,
+  table: RowSource = { oid: 0, name: "", columns: [] },
 ): readonly Dependency[] {
-  return dependsOn(...objectsIn(context.catalog, stored));
+  const { node, text } = parseStored(stored.sql);
+  const found = boundDependencies(context, stored, text, (binding) => {
+    const variables = table.columns.map(({ name, type, typmod, number }) =>
+      binding.variable(name, requireType(context.catalog.types, type), typmod, {
+        tableName: table.name,
+        tableOid: table.oid,
+        columnNumber: number,
+      }),
+    );
+    const scope = tableScope(table.name, variables);
+    const rows = ["old", "new"].filter((name) => name !== table.name);
+    scope.tables = scope.tables.flatMap((own) => [
+      own,
+      ...rows.map((name) => ({ ...own, name, hasPlainColumns: false })),
+    ]);
+    binders.expression(binding, scope, node);
+  });
+  return [...(found ?? []), ...namedIn(context, stored, "expression", found === undefined)];
 }
 
-export function queryDependencies(context: PlanContext, stored: StoredExpression): readonly Dependency[] {
-  return dependsOn(...objectsIn(context.catalog, stored, "query"));
+/** `reads`: a query that cannot be bound may need any column of these relations. */
+export function queryDependencies(
+  context: PlanContext,
+  stored: StoredExpression,
+  reads: readonly Oid[] = [],
+): readonly Dependency[] {
+  const select = as(parseStatements(stored.sql)[0]?.node, "SelectStmt");
+  const found =
+    select &&
+    boundDependencies(context, stored, stored.sql, (binding) => {
+      binders.query(binding, new NameScope(undefined), select);
+    });
+  const allOf = (oid: Oid): readonly Dependency[] => {
+    const relation = context.catalog.relationOf(oid);
+    const columns = relation === undefined || relation.kind === "sequence" ? [] : relation.columns;
+    return [{ oid }, ...columns.map(({ number }) => ({ oid, column: number }))];
+  };
+  return [...(found ?? reads.flatMap(allOf)), ...namedIn(context, stored, "query", found === undefined)];
+}
+
+/** The sequences in calls such as `nextval('s')`, and with `hasTypes` also the types, without binding. */
+function namedIn(
+  { catalog }: PlanContext,
+  stored: StoredExpression,
+  kind: "expression" | "query",
+  hasTypes: boolean,
+): readonly Dependency[] {
+  if (!hasTypes && !stored.sql.includes("val(")) return [];
+  const oids = [...objectsIn(catalog, stored, kind)];
+  return dependsOn(...oids.filter((oid) => hasTypes || catalog.objectOf(oid)?.kind === "sequence"));
+}
+
+/** undefined if the text cannot be bound with this catalog. */
+function boundDependencies(
+  context: PlanContext,
+  { searchPath }: StoredExpression,
+  text: string,
+  bind: (binding: Binding) => void,
+): readonly Dependency[] | undefined {
+  const found = new Map<string, Dependency>();
+  const add = (oid: Oid, column?: number): void => {
+    if (oid !== 0 && binding.text === text) found.set(`${oid}.${column ?? 0}`, { oid, column });
+  };
+  const tracking: PlanContext = {
+    ...context,
+    searchPath,
+    onRelation: (_, oid) => add(oid),
+    onColumn: ({ tableOid, columnNumber }) => add(tableOid, columnNumber > 0 ? columnNumber : undefined),
+    onObject: (oid) => add(oid),
+    onLiteral({ type, value }) {
+      add(type.oid);
+      if (type.name.startsWith("reg") && typeof value === "number") add(value);
+    },
+  };
+  const binding: Binding = new Binding(tracking, text, binders);
+  try {
+    withinSteps(() => bind(binding));
+  } catch (error) {
+    if (!(error instanceof SqlError) || error.sqlState.startsWith("57")) throw error;
+    return undefined;
+  }
+  return [...found.values()];
 }

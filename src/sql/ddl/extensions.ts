@@ -152,7 +152,6 @@ const memberKind = (
   },
   describe,
   dependencies: ({ extension }) => [{ oid: extension.oid, type: "extension" }],
-  remove: () => undefined,
 });
 
 const routineKind = (catalog: string, ofOperators: boolean): ObjectKind<Member> =>

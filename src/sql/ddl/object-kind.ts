@@ -5,8 +5,8 @@
  * Dependencies are not stored. They are derived from the descriptors, so they cannot disagree with them.
  */
 import type { Node } from "@pgsql/types";
-import type { CatalogObject, Oid } from "../catalog/relation.ts";
-import { quotedName } from "../functions/quote.ts";
+import type { CatalogObject, Oid, Table } from "../catalog/relation.ts";
+import { quoteIdentifier } from "../functions/quote.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { SqlError } from "../sql-error.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -21,9 +21,9 @@ export interface ObjectAddress {
 export interface Dependency extends ObjectAddress {
   /**
    * `normal`, the default: the dependent object prevents a drop without CASCADE. `auto`: it is dropped silently.
-   * `internal` and `extension`: it is dropped silently, and cannot be dropped alone.
+   * `internal`, `extension` and `partition`: it is dropped silently, and cannot be dropped alone.
    */
-  readonly type?: "normal" | "auto" | "internal" | "extension";
+  readonly type?: "normal" | "auto" | "internal" | "extension" | "partition";
 }
 
 export const dependsOn = (...oids: readonly Oid[]): readonly Dependency[] => oids.map((oid) => ({ oid }));
@@ -38,11 +38,12 @@ export interface ObjectKind<T extends ObjectAddress = ObjectAddress> {
   describe(object: T, context: PlanContext): string;
   /** Includes its schema, or the table of a part. See `expression-dependencies.ts` for stored SQL. */
   dependencies(object: T, context: PlanContext): readonly Dependency[];
-  /**
-   * Called after the removal of its dependents, so `object` may be outdated. Without it a `CatalogObject` is simply
-   * deleted from the catalog. It is not called for a part whose holder is dropped too.
-   */
-  remove?(ddl: DdlContext, object: T): Promise<void> | void;
+  /** For a `CatalogObject`: frees what it has outside the catalog. The caller then deletes it from the catalog. */
+  release?(ddl: DdlContext, object: T): Promise<void> | void;
+  /** For a part of a table or view that remains: returns the descriptor without it. */
+  without?(table: Table, object: T): Table;
+  /** For a part of any other `CatalogObject` that remains: stores that object without it. `dropped`: those that go. */
+  remove?(ddl: DdlContext, object: T, dropped: ReadonlySet<Oid>): Promise<void> | void;
 }
 
 /** How DROP, COMMENT and ALTER … RENAME, SET SCHEMA and OWNER TO treat one `ObjectType` of the parser. */
@@ -73,7 +74,7 @@ export function visibleName(
 ): string {
   const schemaName = catalog.schemaOf(schema)?.name;
   const isVisible = schemaName === undefined || searchPath.includes(schemaName);
-  return isVisible ? quotedName(name) : `${quotedName(schemaName)}.${quotedName(name)}`;
+  return isVisible ? quoteIdentifier(name) : `${quoteIdentifier(schemaName)}.${quoteIdentifier(name)}`;
 }
 
 /** `OBJECT_MATVIEW` becomes `MATERIALIZED VIEW`, for command tags and messages. */

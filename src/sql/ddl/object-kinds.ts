@@ -1,10 +1,33 @@
 /** The registry of object kinds (`object-kind.ts`). A feature adds a line to each table. */
+
 import type { ObjectType } from "@pgsql/types";
+import { attributeKind } from "./composite-attributes.ts";
 import { extensionKind, extensionMemberKinds } from "./extensions.ts";
 import type { NamedKind, ObjectKind } from "./object-kind.ts";
+import {
+  columnKind,
+  constraintKind,
+  defaultKind,
+  indexKind,
+  schemaKind,
+  sequenceKind,
+  tableKind,
+  typeKind,
+  viewKind,
+} from "./relation-kinds.ts";
 
 /** For dependencies, DROP … CASCADE and pg_depend. */
 export const objectKinds: readonly ObjectKind[] = [
+  schemaKind,
+  tableKind,
+  viewKind,
+  sequenceKind,
+  typeKind,
+  attributeKind,
+  columnKind,
+  defaultKind,
+  indexKind,
+  constraintKind,
   // one kind per line
   extensionKind,
   ...extensionMemberKinds,

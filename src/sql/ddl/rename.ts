@@ -10,6 +10,7 @@ import type { Schema, StoredExpression, Table, UserType, View } from "../catalog
 import { isTemporary } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
+import { renameAttribute } from "./alter-composite.ts";
 import { isSystemColumn } from "./column-definitions.ts";
 import { columnOf } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -85,6 +86,9 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       });
       return tag;
     }
+    case "OBJECT_ATTRIBUTE":
+      renameAttribute(ddl, range, subname, name);
+      return "ALTER TYPE";
     case "OBJECT_SCHEMA": {
       const schema = schemaNamed(ddl, subname);
       if (change.catalog.schema(name) !== undefined) throw ddl.error("42P06", `schema "${name}" already exists`);

@@ -1,11 +1,10 @@
-/** Updates a table's rows for a changed descriptor, and drops columns. Used by ALTER TABLE and DROP … CASCADE. */
+/** Updates a table's rows for a changed descriptor. Used by ALTER TABLE and DROP … CASCADE. */
 import { withoutLog } from "../catalog/announced-checks.ts";
-import type { Column, Constraint, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import type { Constraint, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { keyOfRows, withRows } from "./create-table.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
-import { dropDependents, dropSequences } from "./dependents.ts";
 import { putWithViews } from "./view-columns.ts";
 
 /** The work on rows that the commands require. */
@@ -35,42 +34,6 @@ const anyUse = { clause: "UPDATE" } as const;
 
 export const readsColumn = (ddl: DdlContext, table: Table, expression: StoredExpression, column: number): boolean =>
   planStoredExpression(ddl.plan, table, expression, anyUse).columns.includes(column);
-
-/** Returns the table without a column and its indexes and constraints. 2BP01 for dependents that need CASCADE. */
-export function dropColumn(ddl: DdlContext, start: Table, column: Column, isCascade: boolean): Table {
-  const { number, name } = column;
-  const what = `column ${name} of table ${start.name}`;
-  const generated = start.columns.filter(
-    (other) => other.generated !== undefined && readsColumn(ddl, start, other.generated, number),
-  );
-  if (generated.length > 0 && !isCascade) {
-    throw ddl.error("2BP01", `cannot drop ${what} because other objects depend on it`);
-  }
-  let table = start;
-  for (const other of generated) table = dropColumn(ddl, table, other, isCascade);
-  const usesIt = (expression: StoredExpression): boolean => readsColumn(ddl, table, expression, number);
-  const isDropped = (index: Index): boolean =>
-    index.key.some((part) => part.column === number || (part.expression !== undefined && usesIt(part.expression))) ||
-    (index.where !== undefined && usesIt(index.where)) ||
-    index.included.includes(number);
-  const dropped = new Set(table.indexes.filter(isDropped).map(({ oid }) => oid));
-  dropDependents(ddl, { table, column: number, indexes: dropped, isCascade, what });
-  const constraints = table.constraints.filter((constraint) => {
-    if ("index" in constraint) return !dropped.has(constraint.index);
-    if (constraint.type === "check") return !usesIt(constraint.expression);
-    return !constraint.columns.includes(number) && !dropped.has(constraint.parentIndex);
-  });
-  const rest: Table = {
-    ...table,
-    columns: table.columns.filter((other) => other.number !== number),
-    indexes: table.indexes.filter((index) => !dropped.has(index.oid)),
-    constraints,
-  };
-  const owned = [...ddl.change.catalog.objects()]
-    .filter((it) => it.kind === "sequence" && it.ownedBy?.table === table.oid && it.ownedBy.column === number)
-    .map(({ oid }) => oid);
-  return dropSequences(ddl, rest, owned, { isCascade, what });
-}
 
 /**
  * Stores the new descriptor. Rewrites the table if keys or values change; otherwise only backfills new indexes and

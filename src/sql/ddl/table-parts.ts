@@ -37,16 +37,12 @@ export function tablePartKind<T extends Part>(
     const relation = context.catalog.objectOf(relationOid);
     return hasParts(relation) ? relation : undefined;
   };
-  const replace = (ddl: DdlContext, placed: Placed<T>, isKept: boolean): void => {
+  const replace = (ddl: DdlContext, placed: Placed<T>): void => {
     const relation = relationOf(placed, ddl.plan);
     if (relation === undefined) return;
     const part = { ...placed, relationOid: undefined };
-    const parts = (partsOf(relation) ?? []).flatMap((it) => (it.oid !== part.oid ? [it] : isKept ? [part] : []));
+    const parts = (partsOf(relation) ?? []).map((it) => (it.oid === part.oid ? part : it));
     ddl.change.put(withParts(relation, parts));
-  };
-  const lock = async (ddl: DdlContext, part: Placed<T>): Promise<void> => {
-    const relation = relationOf(part, ddl.plan);
-    if (relation?.kind === "table") await ddl.change.blockWriters(relation.rows);
   };
   return {
     catalog,
@@ -60,10 +56,12 @@ export function tablePartKind<T extends Part>(
       if (relation === undefined) return [];
       return [{ oid: relation.oid, type: "auto" }, ...options.dependencies(part, relation, context)];
     },
-    async remove(ddl, part) {
-      await lock(ddl, part);
-      replace(ddl, part, false);
-    },
+    // `withParts` keeps the kind of the relation
+    without: (table, { oid }) =>
+      withParts(
+        table,
+        (partsOf(table) ?? []).filter((part) => part.oid !== oid),
+      ) as Table,
     find(ddl, node, { isOptional }) {
       const [name = "", relname = "", schemaname] = namesOf(as(node, "List")?.items).toReversed();
       const range = schemaname === undefined ? { relname } : { relname, schemaname };
@@ -73,15 +71,15 @@ export function tablePartKind<T extends Part>(
       const found = within(relation).find((part) => part.name === name);
       return found ?? new SqlError("42704", `${noun} "${name}" for ${where} does not exist`);
     },
-    put: (ddl, part) => replace(ddl, part, true),
+    put: replace,
     async rename(ddl, part, name) {
       const relation = relationOf(part, ddl.plan);
       if (relation !== undefined && within(relation).some((it) => it.name === name && it.oid !== part.oid)) {
         const where = noun === "trigger" ? "relation" : "table";
         throw ddl.error("42710", `${noun} "${name}" for ${where} "${relation.name}" already exists`);
       }
-      await lock(ddl, part);
-      replace(ddl, { ...part, name }, true);
+      if (relation?.kind === "table") await ddl.change.blockWriters(relation.rows);
+      replace(ddl, { ...part, name });
     },
   };
 }

@@ -101,11 +101,12 @@ export class Binding {
     return column;
   }
 
-  /** Records a reference to a field of a row, if the row type is that of a table. */
+  /** Records a reference to a field of a row, if its type is a composite type or that of a table. */
   recordField(row: SqlType, index: number): void {
     const { onColumn } = this.context;
     if (onColumn === undefined) return;
     for (const table of this.catalog.objects()) {
+      if (table.oid === row.oid) onColumn({ tableOid: table.oid, columnNumber: index + 1 });
       if (table.kind === "table" && table.rowType === row.oid)
         onColumn({ tableOid: table.oid, columnNumber: table.columns[index]?.number ?? 0 });
     }

@@ -1,0 +1,79 @@
+/** ALTER TYPE … ADD, DROP and ALTER ATTRIBUTE. */
+import type { AlterTableCmd, AlterTableStmt, RangeVar } from "@pgsql/types";
+import type { UserType } from "../catalog/relation.ts";
+import { notSupported } from "../sql-error.ts";
+import { as, nodesOf } from "../syntax/node-tag.ts";
+import type { DdlContext } from "./ddl-context.ts";
+import { objectsWithin } from "./dependency-graph.ts";
+import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
+
+function compositeOf(ddl: DdlContext, range: RangeVar | undefined): UserType {
+  const type = ddl.findType(range);
+  if (type?.kind === "composite") return type;
+  const relation = ddl.find(range);
+  throw relation === undefined ? ddl.missing(range) : ddl.error("42809", `"${relation.name}" is not a composite type`);
+}
+
+export function alterComposite(ddl: DdlContext, statement: AlterTableStmt): void {
+  let type = compositeOf(ddl, statement.relation);
+  for (const command of nodesOf(statement.cmds, "AlterTableCmd")) type = { ...type, fields: alter(ddl, type, command) };
+  putChecked(ddl, type);
+}
+
+type Fields = NonNullable<UserType["fields"]>;
+
+function alter(ddl: DdlContext, type: UserType, command: AlterTableCmd): Fields {
+  const { fields = [] } = type;
+  const definition = as(command.def, "ColumnDef");
+  const name = command.name ?? definition?.colname ?? "";
+  const title = `column "${name}" of relation "${type.name}"`;
+  const exists = fields.some((field) => field.name === name);
+  const isAdded = command.subtype === "AT_AddColumn";
+  if (exists && isAdded) throw ddl.error("42701", `${title} already exists`);
+  if (!exists && !isAdded) {
+    ddl.skip(command.missing_ok, ddl.error("42703", `${title} does not exist`), "00000");
+    return fields;
+  }
+  checkRowTypeUnused(ddl, type, { isNullAdded: isAdded });
+  if (definition === undefined) return fields.filter((field) => field.name !== name);
+  if (definition.collClause !== undefined) throw notSupported("COLLATE in a composite type");
+  const { type: own, typmod } = ddl.type(definition.typeName);
+  if ((own.element ?? own).kind === "pseudo")
+    throw ddl.error("42P16", `column "${name}" has pseudo-type ${own.sqlName}`);
+  if (containsRow(ddl, own.oid, type)) {
+    throw ddl.error("42P16", `composite type ${type.name} cannot be made a member of itself`);
+  }
+  const field = { name, type: own.oid, typmod };
+  return isAdded ? [...fields, field] : fields.map((it) => (it.name === name ? field : it));
+}
+
+export function renameAttribute(ddl: DdlContext, range: RangeVar | undefined, from: string, to: string): void {
+  const type = compositeOf(ddl, range);
+  const { fields = [] } = type;
+  if (!fields.some(({ name }) => name === from)) throw ddl.error("42703", `column "${from}" does not exist`);
+  if (fields.some(({ name }) => name === to)) {
+    throw ddl.error("42701", `column "${to}" of relation "${type.name}" already exists`);
+  }
+  putChecked(ddl, { ...type, fields: fields.map((it) => (it.name === from ? { ...it, name: to } : it)) });
+}
+
+/** Stored SQL names attributes in its text, and lists their values in ROW(…). It is not adapted to the change. */
+function putChecked(ddl: DdlContext, type: UserType): void {
+  const { plan } = ddl;
+  for (const holder of plan.catalog.objects()) {
+    if (holder.kind !== "view" && holder.kind !== "table") continue;
+    for (const { kind, object, dependencies } of objectsWithin(holder, plan)) {
+      const usesAttribute = dependencies.some(
+        ({ oid, column }) => oid === type.oid && column !== undefined && isChanged(column),
+      );
+      if (!usesAttribute) continue;
+      throw notSupported(`changing an attribute of type ${type.name} that ${kind.describe(object, plan)} uses`);
+    }
+  }
+  ddl.change.put(type);
+
+  function isChanged(position: number): boolean {
+    const old = plan.catalog.objectOf(type.oid);
+    return old?.kind === "composite" && old.fields?.[position - 1] !== type.fields?.[position - 1];
+  }
+}

@@ -1,0 +1,211 @@
+/** The kinds of objects (`object-kind.ts`) for schemas, types, relations and the parts of tables. */
+import { storageIdsOf } from "../catalog/catalog-store.ts";
+import type {
+  CatalogObject,
+  Column,
+  Constraint,
+  Index,
+  Oid,
+  Schema,
+  Sequence,
+  Table,
+  View,
+} from "../catalog/relation.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import { expressionDependencies, queryDependencies } from "./expression-dependencies.ts";
+import { type Dependency, dependsOn, type ObjectKind, visibleName } from "./object-kind.ts";
+
+export function relationNoun(relation: Table | View | Sequence): string {
+  return relation.kind === "table" && relation.materialized !== undefined ? "materialized view" : relation.kind;
+}
+
+export const describeRelation = (relation: Table | View | Sequence, context: PlanContext): string =>
+  `${relationNoun(relation)} ${visibleName(context, relation)}`;
+
+export const schemaKind: ObjectKind<Schema> = {
+  catalog: "pg_namespace",
+  within: (holder) => (holder.kind === "schema" ? [holder] : []),
+  describe: ({ name }) => `schema ${name}`,
+  dependencies: () => [],
+};
+
+export const tableKind: ObjectKind<Table> = {
+  catalog: "pg_class",
+  within: (holder) => (holder.kind === "table" ? [holder] : []),
+  describe: describeRelation,
+  dependencies(table, context) {
+    const { schema, materialized, partitionOf, partitioning } = table;
+    const key = (partitioning?.key ?? []).flatMap(({ expression }) =>
+      expression === undefined ? [] : expressionDependencies(context, expression, table),
+    );
+    return [
+      { oid: schema },
+      ...(materialized === undefined ? [] : queryDependencies(context, materialized.query, materialized.reads)),
+      ...(materialized === undefined ? [] : dependsOn(...table.columns.map(({ type }) => type))),
+      ...(partitionOf === undefined ? [] : [{ oid: partitionOf.parent, type: "auto" as const }]),
+      ...key.filter(({ oid }) => oid !== table.oid),
+      ...dependsOn(...(partitioning?.key ?? []).map(({ type }) => type)),
+    ];
+  },
+  async release({ change }, table) {
+    await change.lockTable(table.rows);
+    change.discardStorage(...storageIdsOf(table));
+  },
+};
+
+export const viewKind: ObjectKind<View> = {
+  catalog: "pg_class",
+  within: (holder) => (holder.kind === "view" ? [holder] : []),
+  describe: describeRelation,
+  dependencies: ({ schema, query, reads, columns }, context) => [
+    ...dependsOn(schema, ...columns.map(({ type }) => type)),
+    ...queryDependencies(context, query, reads),
+  ],
+};
+
+export const sequenceKind: ObjectKind<Sequence> = {
+  catalog: "pg_class",
+  within: (holder) => (holder.kind === "sequence" ? [holder] : []),
+  describe: describeRelation,
+  dependencies({ oid, schema, ownedBy }, { catalog }) {
+    if (ownedBy === undefined) return [{ oid: schema }];
+    const column = catalog.tableOf(ownedBy.table)?.columns.find(({ number }) => number === ownedBy.column);
+    const type = column?.identity !== undefined && column.sequence === oid ? "internal" : "auto";
+    return [{ oid: schema }, { oid: ownedBy.table, column: ownedBy.column, type }];
+  },
+  release: ({ change }, { storage }) => change.discardStorage(storage),
+};
+
+interface TypeObject {
+  readonly oid: Oid;
+  /** The schema of an enum or composite type; the relation of a row type; the element type of an array type. */
+  readonly dependency: Dependency;
+}
+
+/** Enums and composite types, and the row types and array types that other objects imply. */
+export const typeKind: ObjectKind<TypeObject> = {
+  catalog: "pg_type",
+  within(holder) {
+    const types: TypeObject[] = [];
+    const imply = (oid: Oid | undefined, owner: Oid | undefined): void => {
+      if (oid !== undefined && owner !== undefined) types.push({ oid, dependency: { oid: owner, type: "internal" } });
+    };
+    if (holder.kind === "enum" || holder.kind === "composite") {
+      types.push({ oid: holder.oid, dependency: { oid: holder.schema } });
+    }
+    if ("arrayOid" in holder) imply(holder.arrayOid, holder.oid);
+    if ("rowType" in holder) {
+      imply(holder.rowType, holder.oid);
+      imply(holder.rowArrayType, holder.rowType);
+    }
+    return types;
+  },
+  describe({ oid }, context) {
+    const type = context.catalog.types.byOid(oid);
+    const { schema = "", name = "" } = type?.element ?? type ?? {};
+    const element = visibleName(context, { schema: context.catalog.schema(schema)?.oid ?? 0, name });
+    return `type ${element}${type?.element === undefined ? "" : "[]"}`;
+  },
+  dependencies: ({ dependency }) => [dependency],
+};
+
+interface ColumnObject<T extends CatalogObject = Table> {
+  readonly oid: Oid;
+  readonly column: number;
+  readonly holder: T;
+  readonly definition: Pick<Column, "name" | "type" | "default" | "generated">;
+}
+
+const columnsOf = <T extends Table | View>(holder: T): readonly ColumnObject<T>[] =>
+  holder.columns.map((definition) => ({ oid: holder.oid, column: definition.number, holder, definition }));
+
+const describeColumn = ({ holder, definition }: ColumnObject<Table | View>, context: PlanContext): string =>
+  `column ${definition.name} of ${describeRelation(holder, context)}`;
+
+export const columnKind: ObjectKind<ColumnObject> = {
+  catalog: "pg_class",
+  within: (holder) => (holder.kind === "table" && holder.materialized === undefined ? columnsOf(holder) : []),
+  describe: describeColumn,
+  dependencies: ({ holder, definition: { type, generated } }, context) => [
+    { oid: type },
+    ...(generated === undefined ? [] : expressionDependencies(context, generated, holder)),
+  ],
+  without: (table, { column }) => ({ ...table, columns: table.columns.filter(({ number }) => number !== column) }),
+};
+
+export const defaultKind: ObjectKind<ColumnObject<Table | View>> = {
+  catalog: "pg_attrdef",
+  within: (holder) =>
+    holder.kind === "table" || holder.kind === "view"
+      ? columnsOf(holder).filter(({ definition }) => definition.default !== undefined)
+      : [],
+  describe: (column, context) => `default value for ${describeColumn(column, context)}`,
+  dependencies: ({ oid, column, definition }, context) => [
+    { oid, column, type: "auto" },
+    ...(definition.default === undefined ? [] : expressionDependencies(context, definition.default)),
+  ],
+  without: (table, { column }) => ({
+    ...table,
+    columns: table.columns.map((it) => (it.number === column ? withoutDefault(it) : it)),
+  }),
+};
+
+function withoutDefault({ default: _, sequence: __, ...column }: Column): Column {
+  return column;
+}
+
+/** What a part of a table needs in the table itself takes the part with it, without CASCADE. */
+function ofPart({ oid }: Table, dependencies: readonly Dependency[]): readonly Dependency[] {
+  const all = dependencies.some((it) => it.oid === oid) ? dependencies : [{ oid }, ...dependencies];
+  return all.map((it) => (it.oid === oid ? { ...it, type: "auto" } : it));
+}
+
+const ofColumns = (oid: Oid, columns: readonly number[]): readonly Dependency[] =>
+  columns.map((column) => ({ oid, column }));
+
+const ofParent = ({ inheritedFrom }: { readonly inheritedFrom?: Oid; readonly oid: Oid }): readonly Dependency[] =>
+  inheritedFrom === undefined ? [] : [{ oid: inheritedFrom, type: "partition" }];
+
+function indexDependencies(table: Table, { key, included, where }: Index, context: PlanContext): readonly Dependency[] {
+  const expressions = [...key.map(({ expression }) => expression), where].filter((it) => it !== undefined);
+  return ofPart(table, [
+    ...ofColumns(table.oid, [...key.flatMap(({ column }) => column ?? []), ...included]),
+    ...expressions.flatMap((expression) => expressionDependencies(context, expression, table)),
+  ]);
+}
+
+export const indexKind: ObjectKind<{ readonly oid: Oid; readonly table: Table; readonly index: Index }> = {
+  catalog: "pg_class",
+  within: (table) => (table.kind === "table" ? table.indexes.map((index) => ({ oid: index.oid, table, index })) : []),
+  describe: ({ table, index }, context) => `index ${visibleName(context, { schema: table.schema, name: index.name })}`,
+  dependencies({ oid, table, index }, context) {
+    const owner = table.constraints.find((it) => "index" in it && it.index === oid);
+    if (owner !== undefined) return [{ oid: owner.oid, type: "internal" }];
+    return [...indexDependencies(table, index, context), ...ofParent(index)];
+  },
+  without: (table, { oid }) => ({ ...table, indexes: table.indexes.filter((it) => it.oid !== oid) }),
+};
+
+function constraintDependencies(table: Table, constraint: Constraint, context: PlanContext): readonly Dependency[] {
+  if (constraint.type === "check") return ofPart(table, expressionDependencies(context, constraint.expression, table));
+  if (constraint.type === "foreign-key") {
+    const { columns, parent, parentColumns, parentIndex } = constraint;
+    return [...ofPart(table, ofColumns(table.oid, columns)), ...ofColumns(parent, parentColumns), { oid: parentIndex }];
+  }
+  const index = table.indexes.find(({ oid }) => oid === constraint.index);
+  return index === undefined ? [] : indexDependencies(table, index, context);
+}
+
+export const constraintKind: ObjectKind<{ readonly oid: Oid; readonly table: Table; readonly constraint: Constraint }> =
+  {
+    catalog: "pg_constraint",
+    within: (table) =>
+      table.kind === "table" ? table.constraints.map((constraint) => ({ oid: constraint.oid, table, constraint })) : [],
+    describe: ({ table, constraint }, context) =>
+      `constraint ${constraint.name} on ${describeRelation(table, context)}`,
+    dependencies: ({ table, constraint }, context) => [
+      ...constraintDependencies(table, constraint, context),
+      ...ofParent(constraint),
+    ],
+    without: (table, { oid }) => ({ ...table, constraints: table.constraints.filter((it) => it.oid !== oid) }),
+  };
