@@ -29,7 +29,6 @@ export const bundleEntries: Readonly<Record<string, string>> = {
   "worker-process": "src/jobs/cluster/worker-process.ts",
   "heartbeat-thread": "src/client/sagas/heartbeat-thread.ts",
   "lmdb-check": "src/host/lmdb/lmdb-check.ts",
-  "schema-mirror-main": "src/host/schema-mirror-main.ts",
   "statement-parser-main": "src/host/statement-parser-main.ts",
   "local-node": "src/embedded/local-node.ts",
   "served-node": "src/embedded/served-node.ts",

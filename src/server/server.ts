@@ -22,7 +22,6 @@ import { nodeTimeZones } from "../host/node-time-zones.ts";
 import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { rateLimited } from "../host/observers/rate-limited.ts";
-import { ChildSchemaMirror } from "../host/schema-mirror.ts";
 import { siblingModule } from "../host/sibling-module.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
@@ -309,7 +308,6 @@ function dataServices(
       firstDatabase: { name: "althing", owner: "althing" },
       observer,
       tasks: node.tasks,
-      mirror: new ChildSchemaMirror(),
       roles: users.sqlRoles,
       placement: (range) =>
         keyspace.descriptors

@@ -9,7 +9,6 @@ import { gunzipSync } from "node:zlib";
 import { describe, expect, it, test } from "vitest";
 import { bundleEntries, bundleFolder } from "../../scripts/lib/bundle.ts";
 import { consoleFolder } from "../../scripts/lib/console.ts";
-import { nameOfCopy } from "../../scripts/lib/postgres-copy.ts";
 import { filesBelow, root } from "../../scripts/lib/repository.ts";
 import { freePorts } from "../e2e/lib/free-ports.ts";
 import { packageJson, publishedFiles, sourceOf } from "./lib/publish.ts";
@@ -83,11 +82,6 @@ describe("the console", () => {
     expect(firstPage()).not.toContain("sql-editor");
     expect(read("licenses.txt").toString()).toMatch(/^@codemirror\/view\n\nMIT License/m);
   });
-});
-
-test("the copy of PostgreSQL's catalog is there, and small", () => {
-  const path = join(root, "dist", nameOfCopy());
-  expect(statSync(path).size).toBeLessThan(5_000_000);
 });
 
 describe("the bundle", () => {

@@ -7,7 +7,6 @@ import { describe, expect, test, vi } from "vitest";
 import { type MemoryAccess, memoryAccess } from "../../access/testing/memory-access.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Prng } from "../../base/prng.ts";
-import { ChildSchemaMirror } from "../../host/schema-mirror.ts";
 import { DirectReads } from "../../sql/session/direct-reads.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { PgLoad } from "./pg-load.ts";
@@ -540,56 +539,31 @@ test("a node that closes notifies its clients, whatever they do", async () => {
   }
 });
 
-// PGlite takes many seconds to start on a busy machine.
-if (process.env["ALTHING_LONG"] === "1") {
-  test("nothing is left of the schema before", async () => {
-    const mirror = new ChildSchemaMirror();
-    const question = {
-      schema: "1",
-      statements: () => ["CREATE TABLE t (id int)"],
-      roles: [],
-      sizes: {},
-      databases: ["althing"],
-      searchPath: "public",
-      text: "SELECT relname FROM pg_class WHERE relname IN ('t', 'u')",
-    };
-    expect(await mirror.query(question, [])).toMatchObject({ rows: [["t"]] });
-    const other = { ...question, schema: "2", statements: () => ["CREATE TABLE u (id int)"] };
-    expect(await mirror.query(other, [])).toMatchObject({ rows: [["u"]] });
-    await mirror.close();
-  });
-
-  test("one strange object does not keep psql from describing the others", async () => {
-    const mirror = new ChildSchemaMirror();
-    await using port = new TestPort({}, { mirror });
-    const client = await port.login();
-    for (const text of [
-      "create table a (n int)",
-      "create view no_columns as select",
-      "create view first as select 1 as n",
-      "create view second as select 2 as n",
-      "create or replace view first as select n from second",
-      "set search_path = ''",
-      "create view public.no_path as select n from public.a",
-      "reset search_path",
-    ]) {
-      expect(await client.run(text)).toContain("Z I");
-    }
-    const views =
-      "select relname from pg_class where relkind = 'v' and relnamespace = 'public'::regnamespace order by 1";
-    const names = ["D first", "D no_columns", "D no_path", "D second"];
-    expect(await client.run(views)).toEqual(["T", ...names, "SELECT 4", "Z I"]);
-    expect(await client.run("select count(*) from pg_class, generate_series(1, 10) where relname = 'a'")).toContain(
-      "D 10",
-    );
-    const large = await client.run("select 1 from pg_am a, generate_series(1, 100001) limit 100001");
-    expect(large[0]).toMatch("ERROR 54000 a catalog query returns at most 100000 rows");
-    const asked = client.run(views);
-    await mirror.close();
-    expect((await asked)[0]).toMatch(/^(ERROR 57P0|T)/);
-    expect((await client.run(views))[0]).toBe("ERROR 57P03 the node is closing");
-  });
-}
+test("catalog queries list unusual views, and have no limit on their rows", async () => {
+  await using port = new TestPort();
+  const client = await port.login();
+  for (const text of [
+    "create table a (n int)",
+    "create view no_columns as select",
+    "create view first as select 1 as n",
+    "create view second as select 2 as n",
+    "create or replace view first as select n from second",
+    "set search_path = ''",
+    "create view public.no_path as select n from public.a",
+    "reset search_path",
+  ]) {
+    expect(await client.run(text)).toContain("Z I");
+  }
+  const views = "select relname from pg_class where relkind = 'v' and relnamespace = 'public'::regnamespace order by 1";
+  const names = ["D first", "D no_columns", "D no_path", "D second"];
+  expect(await client.run(views)).toEqual(["T", ...names, "SELECT 4", "Z I"]);
+  expect(await client.run("select count(*) from pg_class, generate_series(1, 10) where relname = 'a'")).toContain(
+    "D 10",
+  );
+  expect(await client.run("select count(*) from pg_am, generate_series(1, 100001) where amtype = 't'")).toContain(
+    "D 100001",
+  );
+});
 
 test("a client beyond the limit of sessions is rejected in PostgreSQL's message, and the others continue", async () => {
   await using port = new TestPort({ sessionsMax: 1 });

@@ -1,4 +1,4 @@
-/** A summary of tables and views for the console. Unlike `information_schema`, it needs no schema mirror. */
+/** A summary of tables and views for the console. Unlike `information_schema`, it needs no session. */
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Column, DatabaseStatistics, Index, Table, View } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";

@@ -15,7 +15,6 @@ import type { CatalogLeaseCounts, CatalogLeaseTuning } from "../catalog/catalog-
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
 import type { QueryThreadOptions } from "./query-threads.ts";
-import type { SchemaMirror } from "./schema-mirror.ts";
 
 export interface SqlServerOptions {
   readonly transactions: TransactionService;
@@ -49,8 +48,6 @@ export interface SqlServerOptions {
   readonly scanThreads?: number | undefined;
   /** Runs heavy queries. If absent, all queries run on this thread. */
   readonly queryThreads?: QueryThreadOptions | undefined;
-  /** Serves queries on `pg_catalog`. If absent, they are rejected. */
-  readonly mirror?: SchemaMirror;
   /** The users of the cluster. If absent, this server has roles of its own, in memory. */
   readonly roles?: SqlRoleStore;
   /** Parses large SQL strings off the main thread. If absent, all parsing happens on this thread. */

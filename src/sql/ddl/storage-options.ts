@@ -3,8 +3,8 @@
  * Source  PostgreSQL 15, src/backend/access/common/reloptions.c, for names, ranges and messages.
  *
  * None of them affects how Althing stores rows. Each is either rejected, or validated and recorded in the catalog so
- * that `\d` and `pg_dump` show it. Validation matters because the schema mirror must accept everything that is
- * recorded. The parameters of automatic ANALYZE do have an effect (`statistics/analyze-policy.ts`).
+ * that `\d` and `pg_dump` show it. Validation matters because PostgreSQL must be able to restore a dump. The
+ * parameters of automatic ANALYZE do have an effect (`statistics/analyze-policy.ts`).
  */
 import type { AlterTableCmd, Node } from "@pgsql/types";
 import type { Column, StorageParameters, Table } from "../catalog/relation.ts";

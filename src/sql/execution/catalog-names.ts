@@ -1,12 +1,13 @@
 /**
- * Object identifier types: `'users'::regclass`, `'lower(text)'::regprocedure`, and their text output. They do not need
- * the schema mirror.
+ * Object identifier types: `'users'::regclass`, `'lower(text)'::regprocedure`, and their text output.
  * Source  regclassin(), regclassout() and related functions in src/backend/utils/adt/regproc.c of PostgreSQL 15.
  */
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { FIRST_OID } from "../catalog/catalog-store.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
 import { oidOfRole } from "../catalog/roles.ts";
+import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { SqlError } from "../sql-error.ts";
 import { schemasOf } from "../state/settings.ts";
@@ -83,8 +84,10 @@ export class SessionNames implements CatalogNames {
   }
 
   #relationOid(name: string, schema: string | undefined): number | undefined {
-    const where = schema === undefined ? this.#path : [schema];
-    return this.#catalog?.relation(name, where)?.oid ?? this.#catalog?.index(name, where)?.index.oid;
+    const where = schema === undefined ? withSystemSchema(this.#path) : [schema];
+    const ownIn = (schemas: readonly string[]): number | undefined =>
+      this.#catalog?.relation(name, schemas)?.oid ?? this.#catalog?.index(name, schemas)?.index.oid;
+    return findSystemRelation(name, where, (each) => ownIn([each]) !== undefined)?.oid ?? ownIn(where);
   }
 
   /** Uses the SQL parser, so names such as `character varying(3)[]` work too. */
@@ -136,6 +139,9 @@ export class SessionNames implements CatalogNames {
     if (kind !== "regclass") return undefined;
     if (object?.kind === "table" || object?.kind === "view" || object?.kind === "sequence")
       return this.#withSchema(object, this.#relationOid(object.name, undefined) === oid);
+    const system = oid < FIRST_OID ? systemRelationOf(oid) : undefined;
+    if (system !== undefined)
+      return this.#relationOid(system.name, undefined) === oid ? system.name : `${system.schema}.${system.name}`;
     for (const table of catalog?.tables() ?? []) {
       const name = table.indexes.find((index) => index.oid === oid)?.name;
       if (name !== undefined) return this.#withSchema({ ...table, name }, this.#relationOid(name, undefined) === oid);

@@ -53,8 +53,16 @@ export interface SharedServices extends SqlServerOptions {
   readonly logLanes: LogLanes;
   readonly notifications: Notifications;
   readonly threads: HeavyQueries | undefined;
+  readonly system: SystemServices;
   temporaryFiles(): TemporaryFiles | undefined;
   sessions(): Iterable<SessionContext>;
+}
+
+/** `system/system-catalog.ts` */
+export interface SystemServices {
+  readonly findTable: NonNullable<PlanContext["findVirtualTable"]>;
+  /** Those of `session-functions.ts`, and those that read the catalog. */
+  readonly functions: NonNullable<PlanContext["sessionFunctions"]>;
 }
 
 /** `threads/query-threads.ts` */

@@ -29,7 +29,6 @@ import { SessionNames } from "./catalog-names.ts";
 import { CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { referencesTo } from "./child-references.ts";
 import type { SessionContext, SessionExecution } from "./session-context.ts";
-import { sessionFunctions } from "./session-functions.ts";
 import { type InnerStatements, StatementChanges } from "./statement-changes.ts";
 import { wallMicros } from "./wall-micros.ts";
 
@@ -191,7 +190,8 @@ export class StatementSetup {
       searchPath: searchPathIn(catalog, this.#session.settings.path),
       environment: this.environment(block, catalog),
       parameterTypes,
-      sessionFunctions,
+      sessionFunctions: services.system.functions,
+      findVirtualTable: services.system.findTable,
       user,
       authority: this.#session.roles.authority,
       database: database.name,

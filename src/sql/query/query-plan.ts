@@ -44,6 +44,8 @@ export interface PlanContext {
   readonly hasParameters?: boolean;
   /** Functions that need the session, such as nextval and set_config. */
   readonly sessionFunctions?: ReadonlyMap<string, readonly SessionFunction[]>;
+  /** Finds a table or view of `pg_catalog` or `information_schema`. `schemas` are searched in order. */
+  readonly findVirtualTable?: (catalog: Catalog, name: string, schemas: readonly string[]) => VirtualTable | undefined;
   /** Plans INSERT, UPDATE and DELETE in WITH. Without it they fail with 0A000. */
   readonly changes?: ChangePlanner;
   /** Called with the expansion of each `*`, so that a view can be stored with the current columns of its tables. */
@@ -83,6 +85,25 @@ export interface SessionFunction {
   /** Users can observe how often it is called, as with `nextval` and advisory locks. */
   readonly hasSideEffects?: boolean;
   readonly evaluate: (execution: Execution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
+}
+
+/** A read-only relation whose rows are computed in memory. Like a `SessionFunction`, it needs the session. */
+export interface VirtualTable {
+  readonly oid: Oid;
+  readonly schema: string;
+  readonly name: string;
+  /** Hidden columns such as `tableoid` come last, and are not part of `*`. */
+  readonly columns: readonly { readonly name: string; readonly type: SqlType; readonly isHidden: boolean }[];
+  /** Returns handles for `read`: of all rows that match the keys, and possibly of others. */
+  find(execution: Execution, keys: readonly VirtualKey[]): MaybePromise<readonly object[]>;
+  /** Computes these columns, and omits the rows that the session may not see. */
+  read(execution: Execution, rows: readonly object[], columns: readonly number[]): MaybePromise<readonly SqlRow[]>;
+}
+
+/** An equality. `column` is a position in `VirtualTable.columns`. */
+export interface VirtualKey {
+  readonly column: number;
+  readonly value: SqlValue;
 }
 
 /** One execution of a statement. */
@@ -134,8 +155,10 @@ export interface QueryPlan {
   readonly reads: readonly Oid[];
   /** It locks rows or contains INSERT, UPDATE or DELETE, so it needs `Execution.writes`. */
   readonly isWriting: boolean;
-  /** It calls a `SessionFunction`. */
+  /** It calls a `SessionFunction` or reads a `VirtualTable`. */
   readonly usesSession: boolean;
+  /** It looks up names at run time, as `to_regclass` does, so its catalog must be current even if it reads no row. */
+  readonly resolvesNames: boolean;
   /** False if a constant depends on the time or on settings ('now'::timestamptz): the plan may run only once. */
   readonly isReusable: boolean;
   /** The plan is a single read by key, and waits for nothing else. */

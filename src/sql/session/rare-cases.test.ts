@@ -5,7 +5,6 @@
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { SchemaMirror } from "../contract/schema-mirror.ts";
 import type { SqlSession } from "../contract/sql-session.ts";
 import { MemoryServer, TestSession } from "./testing/memory-server.ts";
 
@@ -101,22 +100,16 @@ describe("a change of the catalog on another node", () => {
     expect(await b.run("select * from z")).toEqual(["1"]);
   });
 
-  test("is visible to catalog queries", async () => {
+  test("is visible to catalog queries (system/verified-version)", async () => {
     const { server, a } = await setUp();
-    const mirror: SchemaMirror = {
-      describe: () => Promise.resolve({ parameterTypes: [], columns: [] }),
-      query: ({ statements }) =>
-        Promise.resolve({
-          columns: [{ name: "made", typeOid: 25 }],
-          rows: [[statements().join("; ")]],
-          missingSizes: [],
-        }),
-      close: () => Promise.resolve(),
-    };
-    const c = await server.connect(server.newServer(3, { mirror }));
+    const c = await server.connect(server.newServer(3));
     await c.run("select 1");
     await a.run("create table jobs (id int)");
-    expect(await c.run("select relname from pg_class")).toEqual([expect.stringContaining("jobs")]);
+    expect(await c.run("select relname from pg_class where relname = 'jobs'")).toEqual(["jobs"]);
+    await a.run("create table tasks (id int)");
+    expect(await c.run("select to_regclass('tasks')")).toEqual(["tasks"]);
+    await a.run("comment on table tasks is 'to do'");
+    expect(await c.run("select obj_description('tasks'::regclass)")).toEqual(["to do"]);
   });
 
   test("does not retry a statement that has written (sql-session/safe-retry)", async () => {

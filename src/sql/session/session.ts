@@ -90,7 +90,7 @@ export class Session implements SqlSession, SessionContext {
   #block: TransactionBlock | undefined;
   /** The transaction of an advisory lock that the running call waits for. */
   #otherTransaction: SqlTransaction | undefined;
-  /** Aborts the wait for another process: the parser of large statements, the schema mirror, or another node. */
+  /** Aborts the wait for another process: the parser of large statements, or another node. */
   #waiting: { abort(): void } | undefined;
   #isCancelled = false;
   #isTimedOut = false;

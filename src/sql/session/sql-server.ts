@@ -30,6 +30,7 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import { Analyzer } from "../statistics/analyzer.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
+import { systemCatalog } from "../system/system-catalog.ts";
 import { QueryThreads } from "../threads/query-threads.ts";
 import { Session } from "./session.ts";
 import { COUNTER_MAX, isSessionOf, sessionId } from "./session-id.ts";
@@ -84,6 +85,7 @@ export class LocalSqlServer implements SqlServer {
       rowNumbers: new RowNumbers(clock, options.random),
       logLanes: new LogLanes(options.node, random),
       threads: this.#threads,
+      system: systemCatalog,
       temporaryFiles: () => this.#temporaryFiles,
       notifications: new Notifications({ transactions, clock, random, sessions }),
       sessions,
@@ -143,7 +145,6 @@ export class LocalSqlServer implements SqlServer {
     for (const task of this.#tasks) task.stop();
     this.#longTransactions.close();
     this.#services.notifications.close();
-    await this.#services.mirror?.close();
     this.#threads?.close();
     await Promise.all([...this.#sessions.values()].map((session) => session.close()));
     await this.#services.leases.close();

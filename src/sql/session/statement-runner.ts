@@ -39,7 +39,6 @@ import { hasSameTypes, StatementPlans } from "../execution/statement-plans.ts";
 import { Attempts, afterWrites, isRetryable, StatementSetup } from "../execution/statement-setup.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
-import { CatalogQueries } from "../mirror/catalog-queries.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
@@ -76,7 +75,6 @@ export class StatementRunner implements StatementServices {
   readonly #templates: TemplatePlans;
   readonly #direct: DirectReads;
   readonly #followerReads: FollowerReads;
-  readonly #catalogQueries: CatalogQueries;
   readonly #described = new DescribedPlan();
 
   constructor(session: SessionContext) {
@@ -84,8 +82,7 @@ export class StatementRunner implements StatementServices {
     this.setup = new StatementSetup(session, this);
     this.#plans = new StatementPlans(session);
     this.constraints = new ConstraintChecks(this.setup);
-    this.#catalogQueries = new CatalogQueries(session, this.setup);
-    this.#templates = new TemplatePlans(session, this.setup, this.#catalogQueries);
+    this.#templates = new TemplatePlans(session, this.setup);
     this.#followerReads = new FollowerReads(session.services.transactions);
     this.#direct = new DirectReads(session.services.transactions, this.setup.header);
   }
@@ -105,9 +102,6 @@ export class StatementRunner implements StatementServices {
     const catalog = await (usesCachedCatalog ? this.setup.catalog(block) : this.setup.current(block));
     const cached = this.#plans.get(statement, catalog, given);
     if (cached !== undefined) return descriptionOf(cached, usesCachedCatalog);
-    if (isLarge) await pause?.();
-    const catalogQuery = await this.#catalogQueries.request(statement, block, catalog);
-    if (catalogQuery !== undefined) return await this.#catalogQueries.describe(catalogQuery);
     if (isLarge) await pause?.();
     const context = this.setup.context(block, catalog, given);
     const planned = planStatement(statement, 0, context, isLarge ? this.#described.forParse : plans);
@@ -257,11 +251,6 @@ export class StatementRunner implements StatementServices {
       const { plans, pause } = this.session.services;
       const isLarge = !plans.mayCache(statement.text); // as in `describe`
       if (isLarge) yield* awaited(pause?.());
-      const catalogQuery = this.#catalogQueries.isCatalogQuery(statement, catalog)
-        ? yield* awaited(this.#catalogQueries.request(statement, block, catalog))
-        : undefined;
-      if (catalogQuery !== undefined) return yield* awaited(this.#catalogQueries.run(catalogQuery, parameters, block));
-      if (isLarge) yield* awaited(pause?.());
       planned = yield* this.#plan(statement, options, block, catalog);
       if (isLarge) yield* awaited(pause?.());
     }
@@ -351,6 +340,7 @@ export class StatementRunner implements StatementServices {
   ): Coroutine<StatementRun> {
     const { rowsRequested = Number.POSITIVE_INFINITY } = options;
     const { columns } = plan;
+    if (plan.resolvesNames) yield* awaited(execution.checked.check());
     if (plan.isDirect && execution.block.transaction.hasWritten) execution.checked.willReadByKey();
     // As for changes, the statement must remain retryable (sql-session/safe-retry).
     if (plan.locksByKey && (isSingleStatement || execution.block.isExplicit)) execution.checked.mayLockByKey();

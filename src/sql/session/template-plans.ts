@@ -15,7 +15,6 @@ import type { SessionContext } from "../execution/session-context.ts";
 import type { TemplateMatch } from "../execution/statement-cache.ts";
 import { StatementPlans } from "../execution/statement-plans.ts";
 import type { StatementSetup } from "../execution/statement-setup.ts";
-import type { CatalogQueries } from "../mirror/catalog-queries.ts";
 import { SMALL_TABLE_ROWS } from "../query/plan/estimate.ts";
 import { SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
@@ -33,13 +32,11 @@ const COMMON_SHARE = 0.1;
 export class TemplatePlans {
   readonly #session: SessionContext;
   readonly #setup: StatementSetup;
-  readonly #catalogQueries: CatalogQueries;
   readonly #plans: StatementPlans;
 
-  constructor(session: SessionContext, setup: StatementSetup, catalogQueries: CatalogQueries) {
+  constructor(session: SessionContext, setup: StatementSetup) {
     this.#session = session;
     this.#setup = setup;
-    this.#catalogQueries = catalogQueries;
     this.#plans = new StatementPlans(session);
   }
 
@@ -68,12 +65,10 @@ export class TemplatePlans {
     const { statement, parameterTypes } = template;
     const { plans } = this.#session.services;
     try {
-      if (!this.#catalogQueries.isCatalogQuery(statement, catalog)) {
-        const planned = planStatement(statement, 0, this.#setup.context(block, catalog, parameterTypes), plans);
-        if (plans.hasCached(planned) && isEquivalent(template, planned, catalog, statistics)) {
-          this.#plans.set(statement, { planned, catalog, parameterTypes, isInferred: true });
-          return planned;
-        }
+      const planned = planStatement(statement, 0, this.#setup.context(block, catalog, parameterTypes), plans);
+      if (plans.hasCached(planned) && isEquivalent(template, planned, catalog, statistics)) {
+        this.#plans.set(statement, { planned, catalog, parameterTypes, isInferred: true });
+        return planned;
       }
     } catch (error) {
       if (!(error instanceof SqlError)) throw error; // template-plan/own-errors

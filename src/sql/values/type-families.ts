@@ -3,8 +3,10 @@
  * types. Their functions are registered in `functions/function-catalog.ts`.
  */
 import type { SqlType } from "./sql-type.ts";
+import { systemTypes } from "./system-types.ts";
 
 /** Each returns its types without their array types. */
 export const typeFamilies: readonly (() => readonly SqlType[])[] = [
   // One family per line.
+  systemTypes,
 ];

@@ -50,7 +50,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["execution"],
     ["threads"],
     ["schema-change"],
-    ["mirror"],
+    ["system"],
     ["utility"],
     ["session"],
   ],

@@ -61,6 +61,7 @@ export class Binding {
   readonly reads: Set<Oid> = new Set();
   isWriting = false;
   usesSession = false;
+  resolvesNames = false;
   /** The statement has a locking clause such as FOR UPDATE, or a data-modifying CTE. */
   locksRows = false;
   /** The target of each UPDATE, DELETE and ON CONFLICT DO UPDATE in the statement. */

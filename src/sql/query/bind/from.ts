@@ -4,12 +4,14 @@
  */
 import type { Alias, JoinExpr, Node, RangeFunction, RangeSubselect, RangeVar } from "@pgsql/types";
 import type { Relation, Table, View } from "../../catalog/relation.ts";
+import { withSystemSchema } from "../../catalog/system-relations.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import type { Computed, Expression, JoinKind, QueryNode, SetFunction, Variable } from "../bound/bound-tree.ts";
 import { constantOf, locationOfVariable, passThrough, readsAny, variableOf } from "../bound/expression.ts";
 import { idsOf, someExpression, variablesOf, visitExpressions } from "../bound/query-node.ts";
+import type { VirtualTable } from "../query-plan.ts";
 import type { Binding } from "./binding.ts";
 import { setFunction } from "./calls.ts";
 import { resolveUnknown, toBoolean, unify } from "./coercion.ts";
@@ -108,6 +110,8 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar): 
     const node: QueryNode = { type: "cte-scan", cte: entry.cte, variables, isWorkTable: entry.isWorkTable };
     return withPresence(binding, node, [tableOf(binding, alias, relname, variables)]);
   }
+  const virtual = findVirtual(binding, schemaname, relname);
+  if (virtual !== undefined) return bindVirtual(binding, virtual, alias);
   const relation = findRelation(binding, schemaname, relname, location);
   binding.context.onRelation?.(range, relation.oid);
   const schema = binding.catalog.schemaOf(relation.schema)?.name;
@@ -117,6 +121,29 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar): 
   const table = { ...tableOf(binding, alias, relname, node.columns), relation: node.table };
   const presence = node.identity.key;
   return { node, tables: [alias === undefined ? { ...table, schema, presence } : { ...table, presence }] };
+}
+
+function findVirtual(binding: Binding, schema: string | undefined, name: string): VirtualTable | undefined {
+  const schemas = schema === undefined ? withSystemSchema(binding.searchPath) : [schema];
+  return binding.context.findVirtualTable?.(binding.catalog, name, schemas);
+}
+
+function bindVirtual(binding: Binding, table: VirtualTable, alias: Alias | undefined): FromItem {
+  binding.usesSession = true;
+  const tableName = alias?.aliasname ?? table.name;
+  const variables = table.columns.map(({ name, type, isHidden }, i) =>
+    binding.variable(
+      name,
+      type,
+      -1,
+      isHidden ? { tableName } : { tableName, tableOid: table.oid, columnNumber: i + 1 },
+    ),
+  );
+  const own = variables.filter(({ columnNumber }) => columnNumber > 0);
+  const systemColumns = variables.slice(own.length).map((it) => ({ name: it.name, expression: variableOf(it) }));
+  const entry = { ...tableOf(binding, alias, table.name, own), systemColumns };
+  const node: QueryNode = { type: "virtual-scan", table, alias: tableName, variables };
+  return withPresence(binding, node, [alias === undefined ? { ...entry, schema: table.schema } : entry]);
 }
 
 export function scanOf(binding: Binding, table: Table, alias: string): QueryNode & { readonly type: "scan" } {
@@ -142,6 +169,8 @@ export function findRelation(
 ): Relation {
   const isQualified = schema !== undefined && schema !== "";
   const relation = binding.catalog.relation(name, isQualified ? [schema] : binding.searchPath);
+  if (relation === undefined && findVirtual(binding, isQualified ? schema : undefined, name) !== undefined)
+    throw notSupported(`changing the system catalog "${name}"`);
   if (relation === undefined)
     throw binding.error("42P01", `relation "${isQualified ? `${schema}.` : ""}${name}" does not exist`, location);
   binding.reads.add(relation.oid);

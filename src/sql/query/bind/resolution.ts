@@ -78,6 +78,7 @@ export function findFunction(
 ): FoundRoutine {
   spend(50);
   const name = names.at(-1) ?? "";
+  if (name.startsWith("to_reg") || name === "format_type") binding.resolvesNames = true;
   const schema = names.at(-2);
   const extensions = visibleExtensions(binding.catalog, binding.searchPath, schema);
   const isVisible = (extension: string | undefined): boolean =>

@@ -57,7 +57,9 @@ function subscripted(binding: Binding, scope: NameScope, e: Expression, nodes: r
     const { is_slice: isSlice = false, lidx, uidx } = as(node, "A_Indices") ?? {};
     return { isSlice, lower: index(lidx), upper: index(uidx) };
   });
-  const dataType = subscripts.some(({ isSlice }) => isSlice) ? e.dataType : element;
+  // A slice of an int2vector is an ordinary array.
+  const array = e.dataType.kind === "base" ? binding.catalog.types.byOid(element.arrayOid) : undefined;
+  const dataType = subscripts.some(({ isSlice }) => isSlice) ? (array ?? e.dataType) : element;
   return { type: "subscript", argument: e, subscripts, dataType, typmod: e.typmod, location: e.location };
 }
 

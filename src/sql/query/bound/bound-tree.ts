@@ -24,7 +24,7 @@ import type {
 } from "../../functions/resolved-call.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
-import type { ChangePlan, SessionFunction } from "../query-plan.ts";
+import type { ChangePlan, SessionFunction, VirtualTable } from "../query-plan.ts";
 
 export interface Variable {
   readonly id: number;
@@ -220,6 +220,13 @@ export type QueryNode =
       readonly identity: { readonly key: Variable; readonly stored: Variable };
       /** The numbers of the columns that UPDATE or DELETE only passes on. Complete once the statement is planned. */
       readonly unread?: ReadonlySet<number>;
+    }
+  | {
+      readonly type: "virtual-scan";
+      readonly table: VirtualTable;
+      readonly alias: string;
+      /** One for each column of the table. */
+      readonly variables: readonly Variable[];
     }
   | {
       readonly type: "values";

@@ -22,6 +22,7 @@ function findVariables(node: QueryNode): readonly Variable[] {
       return [...node.columns, node.identity.key, node.identity.stored];
     case "values":
     case "cte-scan":
+    case "virtual-scan":
       return node.variables;
     case "functions":
       return [
@@ -64,6 +65,7 @@ export function inputsOf(node: QueryNode): readonly QueryNode[] {
     case "values":
     case "functions":
     case "cte-scan":
+    case "virtual-scan":
       return [];
     case "join":
     case "set-operation":
@@ -95,6 +97,7 @@ export function mapInputs(node: QueryNode, map: (input: QueryNode) => QueryNode)
     case "values":
     case "functions":
     case "cte-scan":
+    case "virtual-scan":
       return node;
     case "join":
     case "set-operation":
@@ -139,6 +142,7 @@ export function mapExpressions(node: QueryNode, map: Map): QueryNode {
     case "one-row":
     case "scan":
     case "cte-scan":
+    case "virtual-scan":
     case "set-operation":
     case "recursive-union":
     case "with":

@@ -10,6 +10,7 @@ import { idsOf, inputsOf, variablesOf } from "../bound/query-node.ts";
 import { distinctOf, selectivityOf, type Tables, tableRows } from "./estimate.ts";
 
 const UNKNOWN_ROWS = 100;
+export const VIRTUAL_ROWS = 200;
 /** For a key without statistics. */
 const ROWS_PER_GROUP = 10;
 /** An anti join is often a search for exceptions, and an estimate of none would make every later step look free. */
@@ -63,6 +64,7 @@ export class Cardinality {
   #hasNoGuesses(node: QueryNode): boolean {
     spend();
     if (node.type === "scan") return this.#tables.statisticsOf(node.table) !== undefined;
+    if (node.type === "virtual-scan") return false;
     if (node.type === "cte-scan")
       return !node.cte.isRecursive && node.cte.query !== undefined && this.isReliable(node.cte.query);
     if (node.type === "functions" || node.type === "project-set" || node.type === "recursive-union") return false;
@@ -111,6 +113,8 @@ export class Cardinality {
     switch (node.type) {
       case "scan":
         return tableRows(node.table, this.#tables);
+      case "virtual-scan":
+        return VIRTUAL_ROWS;
       case "filter":
         return this.rowsOf(node.input) * selectivityOf(node.condition, this.#tables);
       case "one-row":

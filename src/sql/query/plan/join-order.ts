@@ -24,6 +24,7 @@ import { supportsLookup } from "./join-plans.ts";
 import { restrictionOf } from "./or-factors.ts";
 import type { Planning } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
+import { isVirtual } from "./virtual-plans.ts";
 
 const exhaustiveMax = 8;
 const PRODUCT_ROWS_MIN = 100;
@@ -275,10 +276,13 @@ class JoinSearch {
     if (step.kind === "filter")
       return { factor: planning.selectivityOf(step.condition), lookupCost, hasEquality: false };
     const { kind, node } = step;
+    const hasEquality = conditions.some((e) => e.type === "call" && e.call.name === "=");
+    const factor = planning.cardinality.joinFactor(kind, node, conjunction(conditions));
+    if (hasEquality && isVirtual(node)) return { factor, lookupCost: ROW_COST, hasEquality };
     return {
-      factor: planning.cardinality.joinFactor(kind, node, conjunction(conditions)),
+      factor,
       lookupCost: supportsLookup(node) ? this.#indexCost(node, conditions, ids) : lookupCost,
-      hasEquality: conditions.some((e) => e.type === "call" && e.call.name === "="),
+      hasEquality,
     };
   }
 

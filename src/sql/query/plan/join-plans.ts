@@ -40,6 +40,7 @@ import { entriesOf } from "./key-spans.ts";
 import { hiddenVariable, isOrderOf, type Planned, type Planning, type RequiredProperties } from "./planning.ts";
 import { pushDown } from "./push-down.ts";
 import { startCost } from "./scan-plans.ts";
+import { isVirtual, looksUpBy } from "./virtual-plans.ts";
 
 /** Over large scans a hash join on typed batches is much faster than a merge join, unless it has to spill. */
 const TYPED_JOIN_ROWS_MIN = 10_000;
@@ -93,6 +94,13 @@ export function planJoin(planner: Planning, node: Join, required: RequiredProper
     return { operator: lateral(planner, node, left.operator, node.right, condition, needed, required), isOrdered };
 
   const rightIds = idsOf(variablesOf(node.right));
+  if (keepsOrder && isVirtual(node.right)) {
+    const isMovable = (e: Expression): boolean => !isAsync(e) && !isVolatile(e) && readsAny(e, rightIds);
+    const inside = pushDown(node.right, conditions.filter(isMovable));
+    const rest = conjunction(conditions.filter((e) => !isMovable(e)));
+    if (looksUpBy(inside, leftIds))
+      return { operator: lateral(planner, node, left.operator, inside, rest, needed, required), isOrdered };
+  }
   const pairs = conditions.flatMap((e) => pairOf(e, leftIds, rightIds) ?? []);
   if (keepsOrder && conditions.length > 0 && supportsLookup(node.right)) {
     const lookupGoal = isOrdered || required.order === undefined ? rowGoal : undefined;

@@ -40,6 +40,7 @@ import { planFilteredScan } from "./or-plans.ts";
 import { compileKeys, planLimit, planSort } from "./order-plans.ts";
 import { type Planned, type Planning, type RequiredProperties, takesAllRows, withColumns } from "./planning.ts";
 import { planScan } from "./scan-plans.ts";
+import { planVirtualScan } from "./virtual-plans.ts";
 
 export class Planner implements Planning {
   readonly #context: PlanContext;
@@ -105,6 +106,8 @@ export class Planner implements Planning {
         return { operator: oneRow(this.describe("Result", [], 1, 0.01)), isOrdered: true };
       case "scan":
         return planScan(this, node, [], required);
+      case "virtual-scan":
+        return planVirtualScan(this, node, [], required);
       case "filter":
         return this.#filter(node, required);
       case "values":
@@ -183,6 +186,7 @@ export class Planner implements Planning {
   #filter(node: QueryNode & { readonly type: "filter" }, required: RequiredProperties): Planned {
     const { needed, frame, order, rowGoal } = required;
     const { input: scan } = node;
+    if (scan.type === "virtual-scan") return planVirtualScan(this, scan, conjunctsOf(node.condition), required);
     if (scan.type === "scan") {
       return planCorrelatedScan(this, node, required, ({ condition }, properties) =>
         planFilteredScan(this, scan, conjunctsOf(condition), properties),

@@ -103,6 +103,7 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
     case "values":
     case "functions":
     case "cte-scan":
+    case "virtual-scan":
     case "limit":
     case "lock":
     case "recursive-union": {

@@ -1,0 +1,37 @@
+/**
+ * Writes the names, OIDs and columns of PostgreSQL 15's system tables and views to `src/sql/catalog/system-list.ts`.
+ * Usage: `node scripts/record-system-relations.ts [URL]`.
+ */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import pg from "pg";
+import { sharedPostgres } from "../src/host/postgres/testing/postgres-server.ts";
+
+/** A column of a domain has the base type, as in the protocol's row descriptions. */
+const query = `
+  select c.oid || ' ' || c.relkind::text || ' ' || c.relname || ', ' || string_agg(
+      attname || ' ' || regexp_replace(base.typname, '^_(.*)', '\\1[]') || case when attnotnull then '!' else '' end,
+      ', ' order by attnum) || ';' as text
+  from pg_class c
+    join pg_attribute on attrelid = c.oid and attnum > 0
+    join pg_type t on t.oid = atttypid
+    join pg_type base on base.oid = coalesce(nullif(t.typbasetype, 0), t.oid)
+  where relnamespace = $1::regnamespace and relkind in ('r', 'v') and relname !~ '^_'
+  group by c.oid, c.relkind, c.relname order by c.oid`;
+
+const wrapped = (text: string): string => text.replace(/(.{180,}?,) /g, "$1\n  ");
+
+if (import.meta.main) {
+  const client = new pg.Client({ connectionString: process.argv[2] ?? (await sharedPostgres()).url });
+  await client.connect();
+  const lists: string[] = [];
+  for (const [name, schema] of Object.entries({ pgCatalog: "pg_catalog", informationSchema: "information_schema" })) {
+    const { rows } = await client.query<{ readonly text: string }>(query, [schema]);
+    lists.push(`export const ${name}: string = \`\n${rows.map(({ text }) => wrapped(text)).join("\n")}\`;\n`);
+  }
+  await client.end();
+  const header =
+    "/** Written by scripts/record-system-relations.ts from PostgreSQL 15. `system-relations.ts` reads it. */\n";
+  writeFileSync(join(import.meta.dirname, "../src/sql/catalog/system-list.ts"), header + lists.join("\n"));
+  process.exit(0); // the server exits with this process
+}

@@ -1,0 +1,95 @@
+/** Schemas, databases, tablespaces, languages and collations. */
+import { builtins } from "../catalog/builtin-names.ts";
+import { oidOfRole } from "../catalog/roles.ts";
+import { INFORMATION_SCHEMA, PG_CATALOG, PG_TOAST } from "../catalog/system-relations.ts";
+import { BOOTSTRAP_USER, classOid, DEFAULT_TABLESPACE } from "./object-ids.ts";
+import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
+import { objectsOf } from "./type-rows.ts";
+
+const UTF8 = 6;
+const GLOBAL_TABLESPACE = 1664;
+
+/** `pg_language.oid` by name. */
+export const LANGUAGES = { internal: 12, c: 13, sql: 14, plpgsql: 13_561 } as const;
+
+async function databaseRows({ execution }: SystemCall): Promise<readonly SystemRow[]> {
+  const { services, settings } = execution.owner;
+  return (await services.store.databases()).map(({ oid, name, owner }) => ({
+    oid,
+    datname: name,
+    datdba: oidOfRole(owner),
+    encoding: UTF8,
+    datlocprovider: "c",
+    datallowconn: true,
+    datconnlimit: -1,
+    dattablespace: DEFAULT_TABLESPACE,
+    datcollate: settings.get("lc_collate"),
+    datctype: settings.get("lc_ctype"),
+  }));
+}
+
+const collationRows = (): readonly SystemRow[] =>
+  [...builtins("collations").byOid.values()].map(({ oid, name }) => {
+    const locale = name === "default" ? undefined : name === "POSIX" ? name : "C";
+    return {
+      oid,
+      collname: name,
+      collnamespace: PG_CATALOG,
+      collowner: BOOTSTRAP_USER,
+      collprovider: name === "default" ? "d" : "c",
+      collisdeterministic: true,
+      collencoding: name === "ucs_basic" ? UTF8 : -1,
+      collcollate: locale,
+      collctype: locale,
+    };
+  });
+
+/** pg_dump leaves the schema `public` out only if it has this owner, as in a new database of PostgreSQL. */
+const PUBLIC_SCHEMA = 2_200;
+const DATABASE_OWNER = "pg_database_owner";
+
+export const clusterPart: SystemPart = {
+  builtinRows: {
+    pg_namespace: () =>
+      Object.entries({ pg_toast: PG_TOAST, pg_catalog: PG_CATALOG, information_schema: INFORMATION_SCHEMA }).map(
+        ([nspname, oid]) => ({ oid, nspname, nspowner: BOOTSTRAP_USER }),
+      ),
+    pg_tablespace: () => [
+      { oid: DEFAULT_TABLESPACE, spcname: "pg_default", spcowner: BOOTSTRAP_USER },
+      { oid: GLOBAL_TABLESPACE, spcname: "pg_global", spcowner: BOOTSTRAP_USER },
+    ],
+    pg_language: () =>
+      Object.entries(LANGUAGES).map(([lanname, oid]) => ({
+        oid,
+        lanname,
+        lanowner: BOOTSTRAP_USER,
+        lanispl: lanname === "plpgsql",
+        lanpltrusted: lanname.endsWith("sql"),
+      })),
+    pg_collation: collationRows,
+  },
+  rows: {
+    pg_namespace: (catalog) =>
+      objectsOf(catalog).flatMap(({ kind, oid, name, owner }) => {
+        const isInitial = oid === PUBLIC_SCHEMA && owner === "althing";
+        return kind === "schema" ? { oid, nspname: name, nspowner: oidOfRole(isInitial ? DATABASE_OWNER : owner) } : [];
+      }),
+  },
+  liveRows: {
+    pg_database: databaseRows,
+    pg_shdescription: async ({ execution }) =>
+      (await execution.owner.services.store.databases()).flatMap(({ oid, comment }) =>
+        comment === undefined ? [] : { objoid: oid, classoid: classOid("pg_database"), description: comment },
+      ),
+  },
+  functions: [
+    systemFunction("pg_encoding_to_char(int4) name", (_, code) =>
+      code === UTF8 ? "UTF8" : code === 0 ? "SQL_ASCII" : "",
+    ),
+    systemFunction("pg_char_to_encoding(name) int4", (_, name: string) =>
+      /^(utf-?8|unicode)$/i.test(name) ? UTF8 : /^sql_?ascii$/i.test(name) ? 0 : -1,
+    ),
+    systemFunction("pg_encoding_max_length(int4) int4", (_, code) => (code === UTF8 ? 4 : code === 0 ? 1 : null)),
+    systemFunction("pg_tablespace_location(oid) text", () => ""),
+  ],
+};

@@ -1,0 +1,136 @@
+/** `pg_index` and `pg_constraint`. */
+import { builtins } from "../catalog/builtin-names.ts";
+import type { Catalog } from "../catalog/catalog.ts";
+import type { Constraint, ForeignKey, Index, Oid, ReferenceAction, Table } from "../catalog/relation.ts";
+import type { SessionExecution } from "../execution/session-context.ts";
+import { parseStored } from "../query/bind/stored-expressions.ts";
+import { planTableExpression } from "../query/table-expressions.ts";
+import { requireType } from "../values/sql-type.ts";
+import { collationOid } from "./class-rows.ts";
+import { nodeTree, treeOf } from "./node-tree.ts";
+import { planContextOf } from "./plan-context.ts";
+import type { SystemPart, SystemRow } from "./system-part.ts";
+import { objectsOf } from "./type-rows.ts";
+
+const tablesOf = (catalog: Catalog): readonly Table[] => objectsOf(catalog).filter((it) => it.kind === "table");
+
+const DESCENDING = 1;
+const NULLS_FIRST = 2;
+
+function indexRow(catalog: Catalog, table: Table, index: Index): SystemRow {
+  const { key, included } = index;
+  const constraint = table.constraints.find((it) => "index" in it && it.index === index.oid);
+  const expressions = key.flatMap(({ expression }) => expression ?? []);
+  const collationOf = (column: number | undefined): string | undefined =>
+    table.columns.find(({ number }) => number === column)?.collation;
+  return {
+    indexrelid: index.oid,
+    indrelid: table.oid,
+    indnatts: key.length + included.length,
+    indnkeyatts: key.length,
+    indisunique: index.isUnique || constraint?.type === "unique" || constraint?.type === "primary-key",
+    indnullsnotdistinct: index.nullsAreEqual,
+    indisprimary: index.isPrimary || constraint?.type === "primary-key",
+    indisexclusion: constraint?.type === "exclusion",
+    indimmediate: constraint?.isDeferrable !== true,
+    indisvalid: index.state === "public",
+    indisready: index.state !== "delete-only",
+    indislive: true,
+    indkey: [...key.map(({ column }) => column ?? 0), ...included],
+    indcollation: key.map(({ type, collation, column }) =>
+      collationOid(requireType(catalog.types, type), collation ?? collationOf(column)),
+    ),
+    indclass: key.map(() => 0),
+    indoption: key.map(
+      ({ isDescending, nullsFirst }) => (isDescending ? DESCENDING : 0) | (nullsFirst ? NULLS_FIRST : 0),
+    ),
+    indexprs: expressions.length === 0 ? undefined : nodeTree({ expressions }),
+    indpred: treeOf(index.where),
+  };
+}
+
+const ACTIONS: Readonly<Record<ReferenceAction, string>> = {
+  "no-action": "a",
+  restrict: "r",
+  cascade: "c",
+  "set-null": "n",
+  "set-default": "d",
+};
+
+/** The equality operator of a column's type. */
+function equalityOf(table: Table | undefined, column: number): Oid {
+  const VARCHAR = 1043;
+  const TEXT = 25;
+  const own = table?.columns.find(({ number }) => number === column)?.type;
+  const type = own === VARCHAR ? TEXT : own;
+  const operators = builtins("operators").byName.get("=") ?? [];
+  return operators.find(({ detail }) => detail === `${type} ${type}`)?.oid ?? 0;
+}
+
+function foreignKeyColumns(catalog: Catalog, table: Table, key: ForeignKey): SystemRow {
+  const ofParent = (): readonly Oid[] => key.parentColumns.map((it) => equalityOf(catalog.tableOf(key.parent), it));
+  return {
+    contype: "f",
+    conindid: key.parentIndex,
+    confrelid: key.parent,
+    confupdtype: ACTIONS[key.onUpdate],
+    confdeltype: ACTIONS[key.onDelete],
+    confmatchtype: key.match === "full" ? "f" : "s",
+    conkey: key.columns,
+    confkey: key.parentColumns,
+    conpfeqop: ofParent,
+    conppeqop: ofParent,
+    conffeqop: () => key.columns.map((column) => equalityOf(table, column)),
+  };
+}
+
+const KINDS = { "primary-key": "p", unique: "u", exclusion: "x" } as const;
+
+function ownColumns(catalog: Catalog, table: Table, constraint: Constraint): SystemRow {
+  if (constraint.type === "foreign-key") return foreignKeyColumns(catalog, table, constraint);
+  if (constraint.type !== "check") {
+    const index = table.indexes.find(({ oid }) => oid === constraint.index);
+    const conkey = index?.key.map(({ column }) => column ?? 0);
+    return { contype: KINDS[constraint.type], conindid: constraint.index, conkey };
+  }
+  const { expression } = constraint;
+  let columns: readonly number[] | undefined;
+  const conkey = (execution: SessionExecution): readonly number[] | undefined => {
+    const context = { ...planContextOf(execution), searchPath: expression.searchPath };
+    columns ??= planTableExpression(context, table, parseStored(expression.sql), {
+      clause: "check constraints",
+    }).columns;
+    return columns.length === 0 ? undefined : columns;
+  };
+  return { contype: "c", connoinherit: false, conkey, conbin: treeOf(expression) };
+}
+
+function constraintRow(catalog: Catalog, table: Table, constraint: Constraint): SystemRow {
+  const isInherited = constraint.inheritedFrom !== undefined;
+  return {
+    oid: constraint.oid,
+    conname: constraint.name,
+    connamespace: table.schema,
+    condeferrable: constraint.isDeferrable,
+    condeferred: constraint.isInitiallyDeferred,
+    convalidated: constraint.isValidated,
+    conrelid: table.oid,
+    conparentid: constraint.type === "check" ? 0 : constraint.inheritedFrom,
+    confupdtype: " ",
+    confdeltype: " ",
+    confmatchtype: " ",
+    conislocal: !isInherited,
+    coninhcount: isInherited ? 1 : 0,
+    connoinherit: !isInherited,
+    ...ownColumns(catalog, table, constraint),
+  };
+}
+
+export const constraintPart: SystemPart = {
+  rows: {
+    pg_index: (catalog) =>
+      tablesOf(catalog).flatMap((table) => table.indexes.map((index) => indexRow(catalog, table, index))),
+    pg_constraint: (catalog) =>
+      tablesOf(catalog).flatMap((table) => table.constraints.map((it) => constraintRow(catalog, table, it))),
+  },
+};

@@ -1,0 +1,148 @@
+/**
+ * `pg_catalog` and `information_schema`: finds their relations and functions for the binder, and their rows for a scan.
+ * Nothing is built before a statement needs it.
+ *
+ * system/verified-version. A statement reads system rows and calls system functions only after it has verified that
+ *     its catalog version is the one at its snapshot. Otherwise it would miss a table that another node has just
+ *     created, because it may read no stored row that reveals the newer version.
+ */
+import type { Catalog } from "../catalog/catalog.ts";
+import { CatalogVersion } from "../catalog/catalog-version.ts";
+import { findSystemRelation, type SystemRelation } from "../catalog/system-relations.ts";
+import type { SessionExecution, SystemServices } from "../execution/session-context.ts";
+import { sessionFunctions } from "../execution/session-functions.ts";
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import type { SessionFunction, VirtualTable } from "../query/query-plan.ts";
+import { notSupported } from "../sql-error.ts";
+import { IndexedRows, joined, VersionRows } from "./row-cache.ts";
+import type { SystemCall, SystemFunction, SystemRow } from "./system-part.ts";
+import { parts } from "./system-parts.ts";
+import { SystemTable, typeOfColumn } from "./system-table.ts";
+
+/** Without rows from a part, these would wrongly show that nothing is happening. */
+const NEVER_EMPTY = /^pg_(stat_activity|locks|prepared_statements|cursors)$/;
+
+let builtinRows: VersionRows | undefined;
+/** system/rows-of-version */
+const versions = new WeakMap<Catalog, VersionRows>();
+
+export function rowsOf(catalog: Catalog): VersionRows {
+  let rows = versions.get(catalog);
+  if (rows !== undefined) return rows;
+  builtinRows ??= new VersionRows(parts, new CatalogVersion(0, new Map()));
+  rows = new VersionRows(parts, catalog, builtinRows);
+  versions.set(catalog, rows);
+  return rows;
+}
+
+class StatementRows implements SystemCall {
+  readonly execution: SessionExecution;
+  readonly catalog: Catalog;
+  readonly #rows: VersionRows;
+  readonly #segments = new Map<string, MaybePromise<readonly IndexedRows[]>>();
+
+  constructor(execution: SessionExecution) {
+    this.execution = execution;
+    this.catalog = execution.catalog;
+    this.#rows = rowsOf(execution.catalog);
+  }
+
+  readonly where: SystemCall["where"] = (relation, column, value) => this.#rows.where(relation, column, value);
+  readonly first: SystemCall["first"] = (relation, column, value) => this.#rows.first(relation, column, value);
+
+  all(relation: string): MaybePromise<readonly SystemRow[]> {
+    return andThen(this.segments(relation), (segments) => joined(segments.map(({ rows }) => rows)));
+  }
+
+  segments(relation: string): MaybePromise<readonly IndexedRows[]> {
+    let segments = this.#segments.get(relation);
+    if (segments !== undefined) return segments;
+    const cached = this.#rows.segments(relation);
+    segments = parts.some(({ liveRows }) => liveRows?.[relation] !== undefined)
+      ? this.#withLive(relation, cached)
+      : cached;
+    this.#segments.set(relation, segments);
+    return segments;
+  }
+
+  async #withLive(relation: string, cached: readonly IndexedRows[]): Promise<readonly IndexedRows[]> {
+    const segments = [...cached];
+    for (const { liveRows } of parts) {
+      const rows = await liveRows?.[relation]?.(this);
+      if (rows !== undefined) segments.push(new IndexedRows([...rows]));
+    }
+    this.#segments.set(relation, segments);
+    return segments;
+  }
+}
+
+const statements = new WeakMap<SessionExecution, StatementRows>();
+
+function callOf(execution: SessionExecution): StatementRows {
+  let found = statements.get(execution);
+  if (found === undefined) statements.set(execution, (found = new StatementRows(execution)));
+  return found;
+}
+
+/** system/verified-version */
+const verified = (execution: SessionExecution): MaybePromise<StatementRows> =>
+  andThen(execution.checked.check(), () => callOf(execution));
+
+const tables = new WeakMap<SystemRelation, SystemTable>();
+
+function tableOf(relation: SystemRelation): SystemTable {
+  let table = tables.get(relation);
+  if (table !== undefined) return table;
+  const key = relation.schema === "information_schema" ? `information_schema.${relation.name}` : relation.name;
+  if (NEVER_EMPTY.test(key) && parts.every(({ liveRows }) => liveRows?.[key] === undefined))
+    throw notSupported(`the view ${key}`);
+  const filters = parts.flatMap((part) => part.filters?.[key] ?? []);
+  table = new SystemTable(relation, {
+    segments: (execution) => andThen(verified(execution), (rows) => rows.segments(key)),
+    isVisible:
+      filters.length === 0 ? undefined : (row, execution) => filters.every((test) => test(row, callOf(execution))),
+  });
+  tables.set(relation, table);
+  return table;
+}
+
+function findTable(catalog: Catalog, name: string, schemas: readonly string[]): VirtualTable | undefined {
+  const isTaken = (schema: string): boolean => catalog.relation(name, [schema]) !== undefined;
+  const builtin = findSystemRelation(name, schemas, isTaken);
+  if (builtin !== undefined) return tableOf(builtin);
+  if (catalog.relation(name, schemas) !== undefined) return undefined;
+  const added = parts.flatMap(({ relations }) => [...(relations?.(catalog) ?? [])]);
+  const found = added.find((relation) => relation.name === name && schemas.includes(relation.schema));
+  return found && tableOf(found);
+}
+
+function sessionFunctionOf(definition: SystemFunction): SessionFunction {
+  const [, name = "", list = "", result = ""] = /^(\w+)\((.*)\) (.+)$/.exec(definition.signature) ?? [];
+  return {
+    name,
+    argumentTypes: list === "" ? [] : list.split(", ").map(typeOfColumn),
+    resultType: typeOfColumn(result),
+    isStrict: definition.isStrict ?? true,
+    evaluate: (execution, ...args) =>
+      // The cast is safe: the session creates every execution.
+      andThen(verified(execution as SessionExecution), (call) =>
+        andThen(definition.evaluate(call, ...args), (value) => value ?? null),
+      ),
+  };
+}
+
+let functions: SystemServices["functions"] | undefined;
+
+export const systemCatalog: SystemServices = {
+  findTable,
+  get functions() {
+    functions ??= Map.groupBy(
+      [
+        ...[...sessionFunctions.values()].flat(),
+        ...parts.flatMap((part) => part.functions ?? []).map(sessionFunctionOf),
+      ],
+      ({ name }) => name,
+    );
+    return functions;
+  },
+};

@@ -1,0 +1,25 @@
+/** The parts of the system catalog. A feature adds its own here. */
+import { accessMethodPart } from "./access-method-rows.ts";
+import { classPart } from "./class-rows.ts";
+import { clusterPart } from "./cluster-rows.ts";
+import { constraintPart } from "./constraint-rows.ts";
+import { definitionPart } from "./definition-functions.ts";
+import { descriptionPart } from "./description-rows.ts";
+import { rolePart } from "./role-rows.ts";
+import { statisticsPart } from "./statistics-rows.ts";
+import type { SystemPart } from "./system-part.ts";
+import { typePart } from "./type-rows.ts";
+import { visibilityPart } from "./visibility.ts";
+
+export const parts: readonly SystemPart[] = [
+  accessMethodPart,
+  classPart,
+  clusterPart,
+  constraintPart,
+  definitionPart,
+  descriptionPart,
+  rolePart,
+  statisticsPart,
+  typePart,
+  visibilityPart,
+];
