@@ -203,7 +203,11 @@ export type AccessMethod = "btree" | "hash" | "gin" | "gist" | "spgist" | "brin"
 export const accessMethodOf = ({ method }: Pick<Index, "method">): AccessMethod => method ?? "btree";
 
 /** Whether the index has one entry per row, ordered by its columns. That includes hash indexes. */
-export const isOrderedIndex = ({ method }: Pick<Index, "method">): boolean => method === undefined || method === "hash";
+export const isOrderedIndex = ({ method }: { readonly method?: AccessMethod | undefined }): boolean =>
+  method === undefined || method === "hash";
+
+/** GiST, SP-GiST, BRIN and vector indexes are only recorded in the catalog. */
+export const hasEntries = (index: Pick<Index, "method">): boolean => isOrderedIndex(index) || index.method === "gin";
 
 export interface Index extends StoredIndex {
   readonly oid: Oid;

@@ -1,6 +1,6 @@
 /** ALTER VIEW, ALTER INDEX, and ALTER TABLE on a relation that is not a table. */
 import type { AlterTableCmd, AlterTableStmt } from "@pgsql/types";
-import type { Sequence, View } from "../catalog/relation.ts";
+import { accessMethodOf, type Sequence, type View } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { nodesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -28,7 +28,7 @@ export function alterIndex(ddl: DdlContext, statement: AlterTableStmt): boolean 
   if (found === undefined) return false;
   let { index } = found;
   for (const command of nodesOf(statement.cmds, "AlterTableCmd")) {
-    if (isOfParameters(command)) index = alterParameters(index.method === "hash" ? "hash" : "btree", index, command);
+    if (isOfParameters(command)) index = alterParameters(accessMethodOf(index), index, command);
     else if (command.subtype === "AT_SetTableSpace") checkTablespace(command.name);
     else throw notSupported(`ALTER INDEX (${(command.subtype ?? "").replace(/^AT_/, "")})`);
   }

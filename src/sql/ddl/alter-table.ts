@@ -18,6 +18,7 @@ import { checkDefault, checkGenerated, defineColumn, withOldDefault } from "./co
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { dropPart } from "./drop-objects.ts";
+import { checkRetyped } from "./index-methods.ts";
 import { uniqueName } from "./object-names.ts";
 import { alterTag } from "./rename.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
@@ -354,7 +355,9 @@ function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
     const { type } = planStoredExpression(ddl.plan, table, part.expression, { clause: "index expressions" });
     return { ...part, type: type.oid };
   };
-  return { ...table, indexes: table.indexes.map((index) => ({ ...index, key: index.key.map(retyped) })) };
+  const indexes = table.indexes.map((index) => ({ ...index, key: index.key.map(retyped) }));
+  for (const index of indexes) checkRetyped(ddl, index);
+  return { ...table, indexes };
 }
 
 /** The foreign keys from and to a retyped column need compatible types, and revalidation if values may change. */

@@ -5,15 +5,17 @@
 import type { IndexElem, IndexStmt } from "@pgsql/types";
 import { withoutLog } from "../catalog/announced-checks.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
-import type { Index, IndexPart, Oid, Table } from "../catalog/relation.ts";
+import type { AccessMethod, Index, IndexPart, Oid, Table } from "../catalog/relation.ts";
 import { columnName } from "../query/bind/column-names.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { notSupported } from "../sql-error.ts";
 import { nodesOf } from "../syntax/node-tag.ts";
-import { checkIndexable, columnOf, isNameTaken } from "./constraints.ts";
+import { requireType } from "../values/sql-type.ts";
+import { columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
+import { checkFeatures, classOfElement, methodOf, noticeIfUnused } from "./index-methods.ts";
 import { columnNames, uniqueName } from "./object-names.ts";
-import { checkTablespace, collationOf, operatorClassOf, withParameters } from "./storage-options.ts";
+import { checkTablespace, collationOf, withParameters } from "./storage-options.ts";
 import { conditionExpression } from "./stored-expression.ts";
 
 export async function createIndex(ddl: DdlContext, statement: IndexStmt, startOnline?: OnlineStart): Promise<string> {
@@ -62,21 +64,20 @@ export interface AnnouncedIndex {
 }
 
 async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["state"]): Promise<TableIndex | undefined> {
-  const { accessMethod = "btree" } = statement;
-  if (accessMethod !== "btree" && accessMethod !== "hash") throw notSupported(`the index method ${accessMethod}`);
   const table = ddl.table(statement.relation);
   const named = statement.idxname;
   if (named !== undefined && isNameTaken(ddl, table, named))
     return ddl.skip(statement.if_not_exists, ddl.error("42P07", `relation "${named}" already exists`));
   const elements = nodesOf(statement.indexParams, "IndexElem");
-  const parts = elements.map((element) => partOf(ddl, table, element));
   const others = nodesOf(statement.indexIncludingParams, "IndexElem");
+  const method = methodOf(ddl, statement.accessMethod);
+  const isUnique = statement.unique === true;
+  checkFeatures(method, { isUnique, hasInclude: others.length > 0, hasExclusion: false, elements });
+  const parts = elements.map((element) => partOf(ddl, table, method, element));
   const included = others.map(({ name }) => {
     if (name === undefined) throw notSupported("an expression in INCLUDE");
     return columnOf(ddl, table, name, `column "${name}" does not exist`).number;
   });
-  const isHash = accessMethod === "hash";
-  if (isHash) checkHash(statement, elements);
   checkTablespace(statement.tableSpace);
   const names = [...elements, ...others].map(({ name, expr }) => name ?? columnNameOf(expr));
   const isTaken = (candidate: string): boolean => isNameTaken(ddl, table, candidate);
@@ -85,29 +86,27 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
     name: named ?? uniqueName(table.name, columnNames(distinctNames(names)), "idx", isTaken),
     storage: await ddl.change.newStorage(),
     key: parts,
-    isUnique: statement.unique === true,
+    isUnique,
     isPrimary: false,
     nullsAreEqual: statement.nulls_not_distinct === true,
     included,
     ...whereOf(ddl, table, statement),
-    ...withParameters(accessMethod, statement.options),
-    ...(isHash ? { method: "hash" } : {}),
+    ...withParameters(method, statement.options),
+    ...(method === "btree" ? {} : { method }),
     state,
   };
+  noticeIfUnused(ddl, index);
   return { table, index };
 }
 
-function partOf(ddl: DdlContext, table: Table, element: IndexElem): IndexPart {
+function partOf(ddl: DdlContext, table: Table, method: AccessMethod, element: IndexElem): IndexPart {
   const part = valueOfPart(ddl, table, element);
-  checkIndexable(ddl, part.type);
-  const type = ddl.change.catalog.types.byOid(part.type);
-  if (element.opclassopts !== undefined) throw notSupported("a parameter of an operator class");
+  const type = requireType(ddl.change.catalog.types, part.type);
   const isDescending = element.ordering === "SORTBY_DESC";
   const { nulls_ordering: nulls } = element;
   const nullsFirst = nulls === "SORTBY_NULLS_FIRST" || (isDescending && nulls !== "SORTBY_NULLS_LAST");
-  const collation = type && collationOf(ddl, element.collation, type);
-  const operatorClass = type && operatorClassOf(element.opclass, type);
-  return { ...part, isDescending, nullsFirst, collation, operatorClass };
+  const collation = collationOf(ddl, element.collation, type);
+  return { ...part, isDescending, nullsFirst, collation, ...classOfElement(ddl, method, element, type) };
 }
 
 function valueOfPart(
@@ -124,20 +123,6 @@ function valueOfPart(
   const bound = planStoredExpression(ddl.plan, table, expression, { clause: "index expressions" });
   if (!bound.isImmutable) throw ddl.error("42P17", "functions in index expression must be marked IMMUTABLE");
   return { expression, type: bound.type.oid };
-}
-
-/** Rejects the features that PostgreSQL's hash indexes do not support. */
-function checkHash({ unique, indexIncludingParams }: IndexStmt, elements: readonly IndexElem[]): void {
-  const [{ ordering = "SORTBY_DEFAULT", nulls_ordering: nulls = "SORTBY_NULLS_DEFAULT" } = {}] = elements;
-  const features = {
-    "unique indexes": unique === true,
-    "included columns": indexIncludingParams !== undefined,
-    "multicolumn indexes": elements.length > 1,
-    "ASC/DESC options": ordering !== "SORTBY_DEFAULT",
-    "NULLS FIRST/LAST options": nulls !== "SORTBY_NULLS_DEFAULT",
-  };
-  const [what] = Object.entries(features).find(([, isUsed]) => isUsed) ?? [];
-  if (what !== undefined) throw new SqlError("0A000", `access method "hash" does not support ${what}`);
 }
 
 function whereOf(ddl: DdlContext, table: Table, { whereClause }: IndexStmt): Pick<Index, "where"> {

@@ -1,5 +1,5 @@
 /**
- * PostgreSQL's physical storage options: storage parameters, tablespaces, collations, operator classes.
+ * PostgreSQL's physical storage options: storage parameters, tablespaces, collations.
  * Source  PostgreSQL 15, src/backend/access/common/reloptions.c, for names, ranges and messages.
  *
  * None of them affects how Althing stores rows. Each is either rejected, or validated and recorded in the catalog so
@@ -7,7 +7,8 @@
  * parameters of automatic ANALYZE do have an effect (`statistics/analyze-policy.ts`).
  */
 import type { AlterTableCmd, Node } from "@pgsql/types";
-import type { Column, StorageParameters, Table } from "../catalog/relation.ts";
+import type { OperatorClass } from "../catalog/operator-classes.ts";
+import type { AccessMethod, Column, StorageParameters, Table } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
@@ -15,13 +16,13 @@ import { optionText } from "../syntax/option-value.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
-type Rule = "boolean" | { readonly min: number; readonly max: number; readonly isReal?: boolean };
+type Rule = "boolean" | "on-off-auto" | { readonly min: number; readonly max: number; readonly isReal?: boolean };
 
 const count = { min: 0, max: 2_147_483_647 };
 const percentage = { min: 0, max: 100, isReal: true };
 const fillfactor = { min: 10, max: 100 };
 
-type Kind = "table" | "btree" | "hash" | "view";
+type Kind = "table" | "view" | AccessMethod;
 
 const rules: Readonly<Record<Kind, Readonly<Record<string, Rule>>>> = {
   table: {
@@ -41,6 +42,12 @@ const rules: Readonly<Record<Kind, Readonly<Record<string, Rule>>>> = {
   },
   btree: { fillfactor, deduplicate_items: "boolean" },
   hash: { fillfactor },
+  gin: { fastupdate: "boolean", gin_pending_list_limit: { ...count, min: 64 } },
+  gist: { fillfactor, buffering: "on-off-auto" },
+  spgist: { fillfactor },
+  brin: { pages_per_range: { min: 1, max: 131_072 }, autosummarize: "boolean" },
+  hnsw: { m: { min: 2, max: 100 }, ef_construction: { min: 4, max: 1_000 } },
+  ivfflat: { lists: { min: 1, max: 32_768 } },
   view: { security_barrier: "boolean", security_invoker: "boolean" },
 };
 
@@ -54,7 +61,27 @@ export function withParameters(
   nodes: readonly Node[] | undefined,
   before?: StorageParameters,
 ): { readonly parameters?: StorageParameters } {
-  const known: ReadonlyMap<string, Rule> = new Map(Object.entries(rules[kind]));
+  return mergeParameters(rules[kind], nodes, before);
+}
+
+/** The parameters of an operator class: `gist_trgm_ops (siglen = 32)`. */
+export function classParameters({ method, name }: OperatorClass, nodes: readonly Node[]): StorageParameters {
+  const known: Record<string, Rule> = {};
+  if (method === "gist" && /tsvector|trgm|hstore/.test(name)) known["siglen"] = { min: 1, max: 2_024 };
+  else if (name.endsWith("_multi_ops")) known["values_per_range"] = { min: 8, max: 256 };
+  else if (name.endsWith("_bloom_ops")) {
+    known["n_distinct_per_range"] = { ...count, min: -1, isReal: true };
+    known["false_positive_rate"] = { min: 0.0001, max: 0.25, isReal: true };
+  } else throw new SqlError("22023", `operator class ${name} has no options`);
+  return mergeParameters(known, nodes).parameters ?? {};
+}
+
+function mergeParameters(
+  rulesByName: Readonly<Record<string, Rule>>,
+  nodes: readonly Node[] | undefined,
+  before?: StorageParameters,
+): { readonly parameters?: StorageParameters } {
+  const known: ReadonlyMap<string, Rule> = new Map(Object.entries(rulesByName));
   const given = new Map<string, string>();
   for (const node of nodes ?? []) {
     const [name, value] = [parameterName(node), optionText(as(node, "DefElem")?.arg) ?? "true"];
@@ -81,6 +108,10 @@ function checkValue(name: string, value: string, rule: Rule): void {
   if (rule === "boolean") {
     if (!/^(t|true|f|false|on|off|y|yes|n|no|0|1)$/i.test(value)) throw invalid("boolean");
     return;
+  }
+  if (rule === "on-off-auto") {
+    if (/^(on|off|auto)$/i.test(value)) return;
+    throw invalid("enum").with({ detail: 'Valid values are "on", "off", and "auto".' });
   }
   const isReal = rule.isReal === true;
   if (!(isReal ? /^-?(\d+\.?\d*|\.\d+)(e-?\d)?$/ : /^-?(0|[1-9]\d*)$/).test(value))
@@ -128,22 +159,6 @@ export function collationOf(
   if ((type.element ?? type).category !== "S")
     throw ddl.error("42804", `collations are not supported by type ${type.sqlName}`, location);
   return name === "default" ? undefined : name;
-}
-
-const operatorClasses =
-  /^(?:(text|varchar|bpchar)(?:_pattern)?|(int[248]|float[48]|numeric|date|timestamp|timestamptz|uuid|bool|bytea|oid|name|time|timetz|interval|jsonb|enum|array|record))_ops$/;
-
-/** `text_pattern_ops` and the like order bytewise, as our indexes always do. undefined: the type's default class. */
-export function operatorClassOf(names: readonly Node[] | undefined, type: SqlType): string | undefined {
-  const name = namesOf(names).at(-1);
-  if (name === undefined) return undefined;
-  const [, text, other] = operatorClasses.exec(name) ?? [];
-  if (text === undefined && other === undefined) throw notSupported(`the operator class ${name}`);
-  const isText = type.name === "text" || type.name === "varchar";
-  const own = type.element !== undefined ? "array" : { enum: "enum", composite: "record" }[type.kind as string];
-  if (text === undefined ? other === (own ?? type.name) : isText || text === type.name)
-    return name.endsWith("_pattern_ops") ? name : undefined;
-  throw new SqlError("42804", `operator class "${name}" does not accept data type ${type.sqlName}`);
 }
 
 /** SET STATISTICS and SET STORAGE. */

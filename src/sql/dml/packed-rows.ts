@@ -5,7 +5,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/bytes.ts";
-import type { Index, StoredIndex, Table } from "../catalog/relation.ts";
+import { type Index, isOrderedIndex, type StoredIndex, type Table } from "../catalog/relation.ts";
 import { keyColumnsOf } from "../catalog/table-entries.ts";
 import { PREFIX_BYTES, putPrefix } from "../storage/row-keys.ts";
 import { copySlice } from "../storage/sort-buffer.ts";
@@ -20,8 +20,12 @@ import type { TableWriter } from "./table-writer.ts";
 const NUMBERS = 256;
 
 /** Whether the entries of an index consist of columns only. */
-export const isPackable = ({ key, where, included, state }: Index): boolean =>
-  where === undefined && included.length === 0 && state === "public" && key.every(({ column }) => column !== undefined);
+export const isPackable = ({ key, where, included, state, method }: Index): boolean =>
+  isOrderedIndex({ method }) &&
+  where === undefined &&
+  included.length === 0 &&
+  state === "public" &&
+  key.every(({ column }) => column !== undefined);
 
 /** Encodes the keys of one storage into a reused buffer. */
 class KeyEncoder {

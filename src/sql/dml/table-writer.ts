@@ -5,7 +5,7 @@
  *         foreign keys to `references.ts`.
  *
  * index/one-entry-per-row. After a statement each row has exactly one entry in each index, unless the index predicate
- *     excludes it.
+ *     excludes it. In a GIN index it has one for each of its terms.
  * index/entry-owner. While a unique index is being backfilled, two rows may map to one entry, and one of them has none.
  *     Only the row that owns the entry changes or removes it. So the backfill finds the entry, and fails.
  * index/moved-row. A row without an entry gets one when its primary key changes, because the backfill may already have
@@ -13,8 +13,10 @@
  */
 
 import { equalBytes } from "../../base/bytes.ts";
+import { keyName } from "../../txn/key-name.ts";
 import { BATCH_BYTES } from "../budget/budget.ts";
-import type { Column, Constraint, Index, Table } from "../catalog/relation.ts";
+import { GIN_VALUE, ginEncoder } from "../catalog/gin-entries.ts";
+import { type Column, type Constraint, hasEntries, type Index, type Table } from "../catalog/relation.ts";
 import { type EncodedEntry, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../catalog/table-entries.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
@@ -45,6 +47,7 @@ interface IndexWriter {
   /** The positions of the INCLUDE columns in the row. */
   readonly included: readonly number[];
   readonly includedColumns: readonly StoredColumn[];
+  readonly gin: ReturnType<typeof ginEncoder> | undefined;
 }
 
 interface PlannedCheck {
@@ -70,6 +73,7 @@ export class TableWriter {
   readonly #indexes: readonly IndexWriter[];
   /** True if the entries of some index need expression evaluation. */
   readonly #hasExpressions: boolean;
+  readonly #hasGin: boolean;
   /** The positions of the columns in any index or foreign key. */
   readonly #usedPositions: readonly number[];
   readonly #checks: readonly PlannedCheck[];
@@ -95,7 +99,7 @@ export class TableWriter {
       .flatMap(({ key }) => key.map((part) => positionOf(part.column ?? 0)));
     this.#primary = rowsAsIndex(table);
     this.#indexes = table.indexes
-      .filter((index) => index.storage !== table.rows.storage)
+      .filter((index) => index.storage !== table.rows.storage && hasEntries(index))
       .map((index) => ({
         index,
         parts: index.key.map((part) => ({
@@ -108,7 +112,9 @@ export class TableWriter {
         includedColumns: index.included
           .toSorted((a, b) => a - b)
           .map((number) => this.storedColumns[positionOf(number)] as StoredColumn),
+        gin: index.method === "gin" ? ginEncoder(index, this.#types) : undefined,
       }));
+    this.#hasGin = this.#indexes.some(({ gin }) => gin !== undefined);
     this.#hasExpressions = this.#indexes.some(
       ({ parts, where }) => where !== undefined || parts.some(({ expression }) => expression !== undefined),
     );
@@ -328,12 +334,18 @@ export class TableWriter {
     execution: ChangeExecution,
   ): Coroutine<void> {
     const { writes, work } = execution;
+    // Splitting a value into terms is expensive.
+    const indexes =
+      this.#hasGin && newKey === key
+        ? this.#indexes.filter((writer) => writer.gin === undefined || !this.#isUnchanged(writer, before, after))
+        : this.#indexes;
     const old = new Map(
-      (yield* awaited(this.entriesOf(before, key, execution))).map((entry) => [entry.index.oid, entry]),
+      (yield* awaited(this.entriesOf(before, key, execution, indexes))).map((entry) => [identityOf(entry), entry]),
     );
-    for (const entry of yield* awaited(this.entriesOf(after, newKey, execution))) {
-      const previous = old.get(entry.index.oid);
-      old.delete(entry.index.oid);
+    for (const entry of yield* awaited(this.entriesOf(after, newKey, execution, indexes))) {
+      const identity = identityOf(entry);
+      const previous = old.get(identity);
+      old.delete(identity);
       if (previous !== undefined && equalBytes(previous.key, entry.key)) {
         if (equalBytes(previous.value, entry.value)) continue;
         if (!mayBeShared(previous) || (yield* awaited(this.#owns(previous, execution)))) {
@@ -351,6 +363,18 @@ export class TableWriter {
     }
     yield* this.#removeEntries(old.values(), execution); // the index predicate now excludes the row
     work.recordUpdate(this.table, before, after, this);
+  }
+
+  /** Whether all columns that the index reads are identical. */
+  #isUnchanged({ parts, where }: IndexWriter, before: SqlRow, after: SqlRow): boolean {
+    const numbers = [where, ...parts.map(({ expression }) => expression)].flatMap((it) => it?.columns ?? []);
+    const positions = numbers.map((number) => this.table.columns.findIndex((column) => column.number === number));
+    if (positions.includes(-1)) return false; // the whole row
+    return areIdentical(
+      [...positions, ...parts.flatMap(({ position }) => (position < 0 ? [] : position))],
+      before,
+      after,
+    );
   }
 
   /** Without `stored`, the row itself has been deleted, and was not large. */
@@ -441,26 +465,39 @@ export class TableWriter {
   }
 
   /** The entries that a stored row has in the other indexes. */
-  entriesOf(values: SqlRow, key: Uint8Array, execution: ChangeExecution): MaybePromise<readonly TableEntry[]> {
-    if (this.#indexes.length === 0) return NO_ENTRIES;
-    if (this.#hasExpressions) return runCoroutine(this.#evaluateEntries(values, key, execution));
-    return this.#indexes.map((writer) => {
+  entriesOf(
+    values: SqlRow,
+    key: Uint8Array,
+    execution: ChangeExecution,
+    indexes: readonly IndexWriter[] = this.#indexes,
+  ): MaybePromise<readonly TableEntry[]> {
+    if (indexes.length === 0) return NO_ENTRIES;
+    if (this.#hasExpressions || this.#hasGin)
+      return runCoroutine(this.#evaluateEntries(values, key, execution, indexes));
+    return indexes.map((writer) => {
       const columns = writer.parts.map(({ position }) => values[position] ?? null);
       return this.#entry(writer, columns, values, key);
     });
   }
 
-  *#evaluateEntries(values: SqlRow, key: Uint8Array, execution: ChangeExecution): Coroutine<readonly TableEntry[]> {
+  *#evaluateEntries(
+    values: SqlRow,
+    key: Uint8Array,
+    execution: ChangeExecution,
+    indexes: readonly IndexWriter[],
+  ): Coroutine<readonly TableEntry[]> {
     const entries: TableEntry[] = [];
-    for (const writer of this.#indexes) {
-      const { parts, where } = writer;
+    for (const writer of indexes) {
+      const { index, parts, where, gin } = writer;
       if (where !== undefined && (yield* awaited(where.evaluate(values, execution))) !== true) continue;
       const columns: SqlValue[] = [];
       for (const { position, expression } of parts) {
         const value = expression === undefined ? (values[position] ?? null) : expression.evaluate(values, execution);
         columns.push(value instanceof Promise ? yield* awaited(value) : value);
       }
-      entries.push(this.#entry(writer, columns, values, key));
+      if (gin === undefined) entries.push(this.#entry(writer, columns, values, key));
+      for (const term of gin?.(columns, key, execution.environment.budget) ?? [])
+        entries.push({ key: term, value: GIN_VALUE, isUnique: false, index, values: columns });
     }
     return entries;
   }
@@ -493,6 +530,9 @@ function checkIncludedSize(value: SqlValue | undefined): void {
 }
 
 const NO_ENTRIES: readonly TableEntry[] = [];
+
+/** Pairs the old and the new entries of an updated row. */
+const identityOf = ({ index, key }: TableEntry): number | string => (index.method === "gin" ? keyName(key) : index.oid);
 
 /** index/entry-owner: another row may have this entry. */
 const mayBeShared = ({ index, isUnique }: TableEntry): boolean => isUnique && index.state !== "public";

@@ -22,6 +22,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import { successor } from "../../keyspace/key-range.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { withdrawIndex } from "../catalog/announced-checks.ts";
+import { hasEntries } from "../catalog/relation.ts";
 import { type AnnouncedIndex, announceIndex, publishIndex } from "../ddl/indexes.ts";
 import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
@@ -33,6 +34,8 @@ import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { duplicateInIndex } from "./stored-rows.ts";
 
 export const BACKFILL_BATCH_ROWS = 500;
+/** A batch of a GIN index ends early if its rows have more entries than this on average. */
+const ENTRIES_PER_ROW = 4;
 
 /** Where the next batch begins. A rewritten table has a new storage, so its backfill restarts. */
 interface BackfillPosition {
@@ -88,7 +91,7 @@ async function fill(
   const { reads, writes, session } = execution;
   const table = context.catalog.tableOf(tableOid);
   const index = table?.indexes.find(({ oid }) => oid === indexOid);
-  if (table === undefined || index === undefined) return undefined;
+  if (table === undefined || index === undefined || !hasEntries(index)) return undefined;
   const { storage } = table.rows;
   const after = position.storage === storage ? position.after : undefined;
   await session.lockForWrites(table);
@@ -109,13 +112,16 @@ async function fill(
   };
   const locked = keys.slice(0, await lockPrefix(keys, "share"));
   const rows = await writes.getLocked(locked, "share"); // they may have changed since the scan
-  const writer = new TableWriter(context, table);
+  const writer = new TableWriter(context, { ...table, indexes: [index] });
   const [loader, source] = [writer.loader("entries"), { ...execution, reads: newestChunks(execution.statement) }];
   const entries: (TableEntry & { readonly row: number })[] = [];
-  for (const [row, key] of locked.entries()) {
-    const stored = rows[row];
-    const entry = stored && (await writer.entryFor(index, await loader.values(stored, source), key, execution));
-    if (entry !== undefined) entries.push({ ...entry, row });
+  let filled = 0;
+  for (const key of locked) {
+    if (entries.length > ENTRIES_PER_ROW * batchRows) break;
+    const [row, stored] = [filled, rows[filled++]];
+    const found = stored && (await writer.entriesOf(await loader.values(stored, source), key, execution));
+    for (const entry of found ?? []) entries.push({ ...entry, row });
+    if (execution.environment.budget.isDue) await execution.pause?.();
   }
   const entryKeys = entries.map(({ key }) => key);
   const count = await lockPrefix(entryKeys, "update");
@@ -125,8 +131,8 @@ async function fill(
     const isOther = stored === undefined ? !writes.insert(entry.key, entry.value) : !equalBytes(stored, entry.value);
     if (isOther) throw duplicateInIndex(entry, table, execution);
   }
-  const [busyEntry, busyRow] = [entries[count], keys[locked.length]];
-  const next = { storage, after: keys[(busyEntry?.row ?? locked.length) - 1] ?? after };
+  const [busyEntry, busyRow] = [entries[count], filled < locked.length ? undefined : keys[filled]];
+  const next = { storage, after: keys[(busyEntry?.row ?? filled) - 1] ?? after };
   if (busyEntry !== undefined) return { ...next, busy: { key: busyEntry.key, strength: "update" } };
   return busyRow === undefined ? next : { ...next, busy: { key: busyRow, strength: "share" } };
 }

@@ -24,6 +24,7 @@ export class NewEntries {
   /** How many rows take about a millisecond. */
   get pageRows(): number {
     const { storedRows, pageRows } = this.#execution.session.batchSizes;
+    if (this.#writer.table.indexes.some(({ method }) => method === "gin")) return Math.ceil(storedRows / 8);
     return this.#packed === undefined ? storedRows : pageRows;
   }
 

@@ -1,7 +1,7 @@
 /** The operations of DDL on existing rows: backfilling an index, validating constraints, rewriting a table. */
 
 import { encodeCatalogValue, garbageKey } from "../catalog/catalog-store.ts";
-import type { Constraint, Index, Table } from "../catalog/relation.ts";
+import { type Constraint, hasEntries, type Index, type Table } from "../catalog/relation.ts";
 import type { RowChanges, RowChecks } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { columnValues, couldNotCreate, isReferring, tableFields } from "../dml/change-work.ts";
@@ -95,6 +95,7 @@ export class StoredRows implements RowChanges {
   }
 
   async fillIndex(table: Table, index: Index): Promise<void> {
+    if (!hasEntries(index)) return;
     const { execution } = this.#options;
     const writer = new TableWriter(this.#options.context(), { ...table, indexes: [index] });
     const loader = writer.loader("entries");
@@ -105,6 +106,7 @@ export class StoredRows implements RowChanges {
         const values = loader.values(stored, source);
         const found = writer.entriesOf(values instanceof Promise ? await values : values, key, execution);
         entries.push(...(found instanceof Promise ? await found : found));
+        if (execution.environment.budget.isDue) await execution.pause?.();
       }
       return entries;
     };

@@ -4,7 +4,13 @@
  * A plan serves all parameter values, and a new table has no statistics, so the defaults favor an index. A wrongly
  * chosen index is a few times slower than a full scan. A wrongly chosen full scan gets slower as the table grows.
  */
-import type { ColumnStatistics, Table, TableStatistics } from "../../catalog/relation.ts";
+import {
+  type ColumnStatistics,
+  hasEntries,
+  isOrderedIndex,
+  type Table,
+  type TableStatistics,
+} from "../../catalog/relation.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
@@ -25,6 +31,8 @@ const closedRangeSelectivity = 0.005;
 /** The selectivity of `x > y` for two columns of one table, which no index serves. */
 const columnsSelectivity = 1 / 3;
 const matchSelectivity = 0.005;
+/** Containment, overlap and text search. */
+const searchOperators: ReadonlySet<string> = new Set(["@>", "<@", "&&", "@@", "?", "?|", "?&", "%"]);
 const defaultSelectivity = 0.25;
 /** A selectivity is never zero, because it is used as a divisor. */
 const minSelectivity = 1e-12;
@@ -65,7 +73,7 @@ export const tableRows = (table: Table, tables: Tables): number =>
 export function isKeyColumn({ tableOid, columnNumber }: Variable, tables: Pick<Tables, "tableOf">): boolean {
   const indexes = tables.tableOf(tableOid)?.indexes ?? [];
   spend(indexes.length);
-  return indexes.some(({ key }) => key.some(({ column }) => column === columnNumber));
+  return indexes.some((index) => hasEntries(index) && index.key.some(({ column }) => column === columnNumber));
 }
 
 /** The column that an operand references, ignoring binary-compatible casts. */
@@ -97,7 +105,10 @@ function columnIn(e: Expression, tables: Tables): Column | undefined {
 }
 
 const leadingIndexes = ({ table, variable }: Column): Table["indexes"] =>
-  table.indexes.filter(({ key, where }) => key[0]?.column === variable.columnNumber && where === undefined);
+  table.indexes.filter(
+    ({ key, where, method }) =>
+      key[0]?.column === variable.columnNumber && where === undefined && isOrderedIndex({ method }),
+  );
 
 function distinctValues(column: Column, tables: Tables): number | undefined {
   const rows = tableRows(column.table, tables);
@@ -339,6 +350,7 @@ function callSelectivity(condition: Expression & { readonly type: "call" }, tabl
     if (bound !== undefined) return Math.max(bound.least, bound.selectivity ?? openRangeSelectivity);
     return args.every((arg) => variableIn(arg) !== undefined) ? columnsSelectivity : openRangeSelectivity;
   }
+  if (searchOperators.has(name)) return matchSelectivity;
   if (!name.includes("~")) return defaultSelectivity;
   // A regular expression may be too expensive for planning.
   const sampled = name.includes("~~") ? sampledCall(call, args, tables) : undefined;

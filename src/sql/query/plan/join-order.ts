@@ -11,7 +11,9 @@
  * WHERE email = $1`, users comes first. With `ORDER BY posts.created_at LIMIT 20`, posts does, because the join stops
  * after about twenty posts.
  */
+
 import type { Table } from "../../catalog/relation.ts";
+import { isOrderedIndex } from "../../catalog/relation.ts";
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, mapSubqueries, mayFail, readsAny, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -308,7 +310,7 @@ class JoinSearch {
       ...conditions.flatMap((e) => comparisonOf(e, columnIds)),
     ];
     let best = Number.POSITIVE_INFINITY;
-    for (const { key, storage } of table.indexes) {
+    for (const { key, storage } of table.indexes.filter(isOrderedIndex)) {
       spend(1 + comparisons.length);
       const used: Expression[] = [];
       for (const { column } of key) {

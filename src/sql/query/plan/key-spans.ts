@@ -52,7 +52,7 @@ const integers = new Set(["int2", "int4", "int8"]);
 const stringTypes = new Set(["text", "varchar"]);
 
 /** Whether equal values of the two types have the same key encoding. */
-function hasSameEncoding(a: SqlType, b: SqlType): boolean {
+export function hasSameEncoding(a: SqlType, b: SqlType): boolean {
   return (
     a.oid === b.oid ||
     (integers.has(a.name) && integers.has(b.name)) ||

@@ -3,7 +3,7 @@
  * cheapest path wins. One that provides the required order avoids the sort and, with LIMIT, most of the reads.
  */
 
-import type { Index, StoredIndex, Table } from "../../catalog/relation.ts";
+import { type Index, isOrderedIndex, type StoredIndex, type Table } from "../../catalog/relation.ts";
 import type { MaybePromise } from "../../maybe-promise.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
@@ -15,11 +15,13 @@ import { TypedScan } from "../loops/typed-scan.ts";
 import { planProgram } from "../programs/plan-program.ts";
 import { statesColumn } from "../programs/row-program.ts";
 import { compile, isAsync } from "../run/compile-expression.ts";
+import { ginScan } from "../run/gin-scan.ts";
 import type { Operator } from "../run/operator.ts";
 import type { RowLayout } from "../run/row-layout.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { lookup, type RowSpec, scan } from "../run/scan.ts";
 import { selectivityOf as estimateSelectivity, forAccessPaths, tableRows } from "./estimate.ts";
+import { compileGin, type GinMatch, matchGin } from "./gin-plans.ts";
 import { implies } from "./implies.ts";
 import { LOOKUP_COST, ROW_COST } from "./join-costs.ts";
 import {
@@ -40,6 +42,8 @@ export type Scan = QueryNode & { readonly type: "scan" };
 /** In the unit of `join-costs.ts`. */
 export const startCost = 0.05;
 const SPARE_ROWS = 2;
+const GIN_SELECTIVITY = 0.001;
+const GIN_ROWS_MIN = 5;
 
 export const sortingCost = (rows: number): number => rows * Math.log2(rows + 1) * ROW_COST;
 
@@ -55,6 +59,8 @@ interface Path {
   readonly entriesRead: number;
   /** The cost, including the sort that the parent would have to add. */
   readonly total: number;
+  /** The index that finds the rows. The rest of the path is then the full scan that it falls back to. */
+  readonly gin?: GinMatch;
 }
 
 export function planScan(
@@ -63,8 +69,8 @@ export function planScan(
   conditions: readonly Expression[],
   required: RequiredProperties,
 ): Planned {
-  const { table, columns, identity, alias } = node;
-  const tableIds = idsOf(columns);
+  const { table } = node;
+  const tableIds = idsOf(node.columns);
   // a predicate with a subquery can still provide the values of a span
   const paths = [
     pathOf(planner, node, table.rows, undefined, conditions, tableIds, required),
@@ -72,13 +78,32 @@ export function planScan(
       .filter(
         (index) =>
           index.state === "public" &&
+          isOrderedIndex(index) &&
           index.storage !== table.rows.storage &&
           isComplete(planner, node, index, conditions),
       )
       .map((index) => pathOf(planner, node, index, index, conditions, tableIds, required))
       .filter(({ span, direction }) => isConstrained(span) || direction !== undefined),
   ];
+  for (const index of table.indexes) {
+    if (index.method !== "gin" || index.state !== "public" || !isComplete(planner, node, index, conditions)) continue;
+    const gin = matchGin(index, columnsOf(planner, node, index), conditions, tableIds, planner.types);
+    if (gin !== undefined) paths.push(ginPath(planner, node, gin, tableIds, required));
+  }
   const best = paths.reduce((a, b) => (b.total < a.total ? b : a));
+  const properties = best.gin === undefined ? required : { ...required, grouping: undefined, limit: undefined };
+  return planPath(planner, node, best, conditions, properties);
+}
+
+function planPath(
+  planner: Planning,
+  node: Scan,
+  best: Path,
+  conditions: readonly Expression[],
+  required: RequiredProperties,
+): Planned {
+  const { table, columns, identity, alias } = node;
+  const tableIds = idsOf(columns);
   const checked = conditions.filter((condition) => !best.span.covered.has(condition));
   // The scan evaluates synchronous predicates, unless they need an earlier guard: `kind = current_setting(…)`.
   const guardAt = checked.findIndex(
@@ -186,6 +211,21 @@ export function planScan(
       info,
     });
   }
+  if (best.gin !== undefined) {
+    const { index, used } = best.gin;
+    const filter = conjunction(plain.filter((e) => !used.includes(e)));
+    const lines = [["Index Cond", used] as const, ...(filter === undefined ? [] : [["Filter", [filter]] as const])];
+    operator = ginScan({
+      table,
+      index,
+      parts,
+      variables,
+      query: compileGin(best.gin.condition, outerLayout),
+      condition: compute,
+      fullScan: operator,
+      info: planner.describe(`Index Scan using ${index.name} on ${name}`, [], rows, best.cost, lines),
+    });
+  }
   const isOrdered = best.direction !== undefined;
   if (above !== undefined) {
     const mayReadAhead = !isLookup && takesAllRows(required, isOrdered) && !conditions.some(isVolatile);
@@ -290,6 +330,22 @@ function pathOf(
   const sorting = hasRequiredOrder ? 0 : sortingCost(rows * passing);
   const cost = startCost + entriesRead * (secondary === undefined ? ROW_COST : ROW_COST + LOOKUP_COST);
   return { index, secondary, span, direction, rows, entriesRead, cost, total: cost + sorting };
+}
+
+/** A search is assumed to be selective, because the statistics have no terms. It returns rows in primary key order. */
+function ginPath(
+  planner: Planning,
+  node: Scan,
+  gin: GinMatch,
+  tableIds: ReadonlySet<number>,
+  required: RequiredProperties,
+): Path {
+  const full = pathOf(planner, node, node.table.rows, undefined, [], tableIds, required);
+  const direction = full.direction === "forward" ? "forward" : undefined;
+  const rows = Math.max(GIN_ROWS_MIN, full.rows * GIN_SELECTIVITY);
+  const cost = 2 * startCost + (rows * (ROW_COST + LOOKUP_COST)) / Math.sqrt(gin.used.length);
+  const sorting = direction === undefined && required.order !== undefined ? sortingCost(rows) : 0;
+  return { ...full, gin, direction, rows, entriesRead: rows, cost, total: cost + sorting };
 }
 
 /** Null equals nothing, so even a unique index may have many entries with nulls. */

@@ -1,0 +1,121 @@
+/**
+ * Validates the access method of an index and the operator classes of its parts.
+ * Source  PostgreSQL 15, DefineIndex() and ResolveOpClass() in src/backend/commands/indexcmds.c, for rules and messages.
+ */
+import type { IndexElem } from "@pgsql/types";
+import { findExtension, visibleExtensions } from "../catalog/extensions.ts";
+import {
+  acceptsType,
+  accessMethods,
+  classOfPart,
+  defaultClassOf,
+  isAccessMethod,
+  type OperatorClass,
+  operatorClasses,
+} from "../catalog/operator-classes.ts";
+import { type AccessMethod, accessMethodOf, type Index, type IndexPart, isOrderedIndex } from "../catalog/relation.ts";
+import { SqlError } from "../sql-error.ts";
+import { namesOf } from "../syntax/node-tag.ts";
+import { requireType, type SqlType } from "../values/sql-type.ts";
+import type { DdlContext } from "./ddl-context.ts";
+import { classParameters } from "./storage-options.ts";
+
+const hasExtension = (ddl: DdlContext, name: string | undefined): boolean =>
+  name === undefined || findExtension(ddl.change.catalog, name) !== undefined;
+
+export function methodOf(ddl: DdlContext, name = "btree"): AccessMethod {
+  if (name === "rtree") {
+    ddl.notice("00000", 'substituting access method "gist" for obsolete method "rtree"');
+    return "gist";
+  }
+  if (isAccessMethod(name) && hasExtension(ddl, accessMethods[name].extension)) return name;
+  throw new SqlError("42704", `access method "${name}" does not exist`);
+}
+
+export interface IndexUse {
+  readonly isUnique: boolean;
+  readonly hasInclude: boolean;
+  readonly hasExclusion: boolean;
+  readonly elements: readonly IndexElem[];
+}
+
+/** Rejects what PostgreSQL's implementation of the method does not support. */
+export function checkFeatures(method: AccessMethod, { elements, ...use }: IndexUse): void {
+  const features = accessMethods[method];
+  const isSet = (option: string | undefined): boolean => option?.endsWith("_DEFAULT") === false;
+  const rules = [
+    ["unique indexes", use.isUnique, features.isUnique],
+    ["included columns", use.hasInclude, features.hasInclude],
+    ["multicolumn indexes", elements.length > 1, features.isMulticolumn],
+    ["exclusion constraints", use.hasExclusion, features.hasExclusion],
+    ["ASC/DESC options", elements.some(({ ordering }) => isSet(ordering)), features.hasOrder],
+    ["NULLS FIRST/LAST options", elements.some(({ nulls_ordering: nulls }) => isSet(nulls)), features.hasOrder],
+  ] as const;
+  const [what] = rules.find(([, isUsed, isSupported]) => isUsed && isSupported !== true) ?? [];
+  if (what !== undefined) throw new SqlError("0A000", `access method "${method}" does not support ${what}`);
+}
+
+const noDefault = (method: AccessMethod, type: SqlType): SqlError =>
+  new SqlError("42704", `data type ${type.sqlName} has no default operator class for access method "${method}"`, {
+    hint: "You must specify an operator class for the index or define a default operator class for the data type.",
+  });
+
+function checkAccepts(operatorClass: OperatorClass, type: SqlType): void {
+  if (acceptsType(operatorClass, type)) return;
+  throw new SqlError("42804", `operator class "${operatorClass.name}" does not accept data type ${type.sqlName}`);
+}
+
+/** Returns undefined for an ordered index on a comparable type that has no class of its own. */
+function defaultClass(ddl: DdlContext, method: AccessMethod, type: SqlType): OperatorClass | undefined {
+  const installed = operatorClasses().filter((it) => it.method === method && hasExtension(ddl, it.extension));
+  const found = defaultClassOf(method, type, installed);
+  if (method === "btree" || method === "hash" ? type.isComparable : found !== undefined) return found;
+  throw noDefault(method, type);
+}
+
+function namedClass(ddl: DdlContext, method: AccessMethod, names: readonly string[]): OperatorClass {
+  const [name, schema] = names.toReversed();
+  const found = operatorClasses().find((it) => it.method === method && it.name === name);
+  const isVisible =
+    found?.extension === undefined
+      ? schema === undefined || schema === "pg_catalog"
+      : visibleExtensions(ddl.change.catalog, ddl.path, schema).some(({ object }) => object.name === found.extension);
+  if (found !== undefined && isVisible) return found;
+  throw new SqlError("42704", `operator class "${names.join(".")}" does not exist for access method "${method}"`);
+}
+
+/** The class of one part, with its parameters. As in `pg_get_indexdef`, a default class without any is left out. */
+export function classOfElement(
+  ddl: DdlContext,
+  method: AccessMethod,
+  { opclass, opclassopts }: IndexElem,
+  type: SqlType,
+): Pick<IndexPart, "operatorClass" | "operatorClassParameters"> {
+  if (opclass === undefined) {
+    defaultClass(ddl, method, type);
+    return {};
+  }
+  const named = namedClass(ddl, method, namesOf(opclass));
+  checkAccepts(named, type);
+  if (opclassopts !== undefined)
+    return { operatorClass: named.name, operatorClassParameters: classParameters(named, opclassopts) };
+  return named === defaultClassOf(method, type) ? {} : { operatorClass: named.name };
+}
+
+/** After ALTER COLUMN TYPE, the classes have to accept the new types. */
+export function checkRetyped(ddl: DdlContext, index: Index): void {
+  const method = accessMethodOf(index);
+  for (const part of index.key) {
+    const type = requireType(ddl.change.catalog.types, part.type);
+    const named = part.operatorClass === undefined ? undefined : classOfPart(method, part, type);
+    if (named !== undefined) checkAccepts(named, type);
+    else if (!isOrderedIndex(index) || !type.isComparable) defaultClass(ddl, method, type);
+  }
+}
+
+/** Results do not depend on such an index, but latency may. */
+export function noticeIfUnused(ddl: DdlContext, index: Index): void {
+  const method = accessMethodOf(index);
+  if (accessMethods[method].hasEffect === true) return;
+  ddl.notice("00000", `index "${index.name}" is recorded, but queries do not use ${method} indexes`);
+}
