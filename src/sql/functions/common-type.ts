@@ -4,6 +4,7 @@
  *         check_generic_type_consistency().
  */
 import { SqlError } from "../sql-error.ts";
+import { isRangeType, type RangeType } from "../values/range-types.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import { findCast } from "./casts.ts";
 
@@ -27,8 +28,8 @@ export function commonType(candidates: readonly SqlType[], types: SqlTypes): Sql
   return known.every((type) => canCoerce(type, chosen)) ? chosen : undefined;
 }
 
-const simple = new Set(["anyelement", "anyarray", "anynonarray", "anyenum"]);
-const compatible = new Set(["anycompatible", "anycompatiblearray", "anycompatiblenonarray"]);
+const simple = new Set(["anyelement", "anyarray", "anynonarray", "anyenum", "anyrange", "anymultirange"]);
+const compatible = new Set(["", "array", "nonarray", "range", "multirange"].map((suffix) => `anycompatible${suffix}`));
 
 export const isPolymorphic = (name: string): boolean => simple.has(name) || compatible.has(name);
 
@@ -36,6 +37,19 @@ export interface Generics {
   /** The actual types of `anyelement` and `anycompatible`. */
   readonly element: SqlType | undefined;
   readonly compatible: SqlType | undefined;
+  /** The range or multirange type of each of the two, if an argument has one. */
+  readonly range?: RangeType | undefined;
+  readonly compatibleRange?: RangeType | undefined;
+}
+
+/** The type that an argument contributes to `anyelement` or `anycompatible`. Undefined if it does not match `name`. */
+function elementFor(name: string, type: SqlType): SqlType | undefined {
+  if (name.endsWith("nonarray")) return type.element === undefined ? type : undefined;
+  if (name.endsWith("array")) return type.element;
+  if (name === "anyenum") return type.kind === "enum" ? type : undefined;
+  if (!name.endsWith("range")) return type;
+  const kind = name.endsWith("multirange") ? "multirange" : "range";
+  return isRangeType(type) && type.kind === kind ? type.algebra.subtype : undefined;
 }
 
 /** Returns undefined if the argument types are inconsistent, so the signature does not match. */
@@ -46,40 +60,39 @@ export function matchGenerics(
 ): Generics | undefined {
   let element: SqlType | undefined;
   const compatibleTypes: SqlType[] = [];
-  let hasCompatible = false;
+  const ranges: { range?: RangeType; compatibleRange?: RangeType } = {};
   for (const [i, name] of declared.entries()) {
     const argumentType = actual[i];
-    if (argumentType === undefined || !isPolymorphic(name)) continue;
-    const isArray = name === "anyarray" || name === "anycompatiblearray";
-    if (compatible.has(name)) hasCompatible = true;
-    if (isUnknown(argumentType)) continue;
-    if (isArray && argumentType.element === undefined) return undefined;
-    if (name.endsWith("nonarray") && argumentType.element !== undefined) return undefined;
-    if (name === "anyenum" && argumentType.kind !== "enum") return undefined;
-    const inner = isArray ? argumentType.element : argumentType;
+    if (argumentType === undefined || !isPolymorphic(name) || isUnknown(argumentType)) continue;
+    const inner = elementFor(name, argumentType);
     if (inner === undefined) return undefined;
-    if (compatible.has(name)) compatibleTypes.push(inner);
-    else {
-      if (element !== undefined && element.oid !== inner.oid) return undefined;
-      element = inner;
+    if (name.endsWith("range") && isRangeType(argumentType)) {
+      const range = (ranges[compatible.has(name) ? "compatibleRange" : "range"] ??= argumentType);
+      if (range.rangeOid !== argumentType.rangeOid) return undefined;
     }
+    if (compatible.has(name)) compatibleTypes.push(inner);
+    else if ((element ??= inner).oid !== inner.oid) return undefined;
   }
-  const common = hasCompatible ? commonType(compatibleTypes, types) : undefined;
-  if (hasCompatible && common === undefined) return undefined;
-  return { element, compatible: common };
+  if (!declared.some((name) => compatible.has(name))) return { element, compatible: undefined, ...ranges };
+  const common = commonType(compatibleTypes, types);
+  const required = ranges.compatibleRange?.algebra.subtype ?? common;
+  return common !== undefined && common.oid === required?.oid ? { element, compatible: common, ...ranges } : undefined;
+}
+
+function polymorphicType(name: string, generics: Generics, types: SqlTypes): SqlType | undefined {
+  const [inner, range] = compatible.has(name)
+    ? [generics.compatible, generics.compatibleRange]
+    : [generics.element, generics.range];
+  if (name.endsWith("multirange")) return types.byOid(range?.multirangeOid ?? 0);
+  if (name.endsWith("range")) return types.byOid(range?.rangeOid ?? 0);
+  return name === "anyarray" || name === "anycompatiblearray" ? types.byOid(inner?.arrayOid ?? 0) : inner;
 }
 
 /** Resolves a type name of a signature for this call. */
-export function actualType(name: string, { element, compatible: common }: Generics, types: SqlTypes): SqlType {
-  const inner = compatible.has(name) ? common : element;
-  const found = !isPolymorphic(name)
-    ? types.byName(name)
-    : name === "anyarray" || name === "anycompatiblearray"
-      ? types.byOid(inner?.arrayOid ?? 0)
-      : inner;
-  if (found === undefined) {
-    if (!isPolymorphic(name)) throw new SqlError("42704", `type "${name}" does not exist`);
-    throw new SqlError("42804", "could not determine polymorphic type because input has type unknown");
-  }
-  return found;
+export function actualType(name: string, generics: Generics, types: SqlTypes): SqlType {
+  const found = isPolymorphic(name) ? polymorphicType(name, generics, types) : types.byName(name);
+  if (found !== undefined) return found;
+  if (!isPolymorphic(name)) throw new SqlError("42704", `type "${name}" does not exist`);
+  const which = name.endsWith("range") && (generics.element ?? generics.compatible) !== undefined ? ` ${name}` : "";
+  throw new SqlError("42804", `could not determine polymorphic type${which} because input has type unknown`);
 }

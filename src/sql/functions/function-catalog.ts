@@ -1,6 +1,7 @@
 /** All functions and operators by name. */
 import { aggregates } from "./aggregates.ts";
 import { arrayFunctions } from "./array-functions.ts";
+import { bitFunctions } from "./bit-functions.ts";
 import { byteaFunctions } from "./bytea-functions.ts";
 import { collectingAggregates } from "./collecting-aggregates.ts";
 import { comparisonOperators } from "./comparison-operators.ts";
@@ -10,8 +11,10 @@ import { formatFunctions } from "./format-functions.ts";
 import { integerFunctions } from "./integer-functions.ts";
 import { jsonFunctions } from "./json-functions.ts";
 import { jsonRecordFunctions } from "./json-records.ts";
+import { networkFunctions } from "./network-functions.ts";
 import { numberFunctions } from "./number-functions.ts";
 import { patternFunctions } from "./pattern-functions.ts";
+import { rangeFunctions } from "./range-functions.ts";
 import { seriesFunctions } from "./series-functions.ts";
 import { statisticsAggregates } from "./statistics-aggregates.ts";
 import { textFunctions } from "./text-functions.ts";
@@ -40,6 +43,9 @@ const all: readonly (readonly FunctionDefinition[])[] = [
 
 /** The functions of `values/type-families.ts`, and other rarely used ones. They are built by the first lookup. */
 const families: readonly (() => readonly FunctionDefinition[])[] = [
+  networkFunctions,
+  bitFunctions,
+  rangeFunctions,
   // One family per line.
 ];
 

@@ -67,7 +67,7 @@ export interface SqlType {
   readonly sqlName: string;
   /** The schema of the type: `pg_catalog` for built-in ones. */
   readonly schema: string;
-  readonly kind: "base" | "array" | "enum" | "composite" | "pseudo";
+  readonly kind: "base" | "array" | "enum" | "composite" | "pseudo" | "range" | "multirange";
   readonly representation: Representation;
   readonly category: TypeCategory;
   /** Whether ambiguous calls prefer this type within its category: text, float8, timestamptz. */

@@ -2,11 +2,19 @@
  * Families of built-in types that most statements do not use. They are built when a lookup first misses the common
  * types. Their functions are registered in `functions/function-catalog.ts`.
  */
+import { bitTypes } from "./bit-types.ts";
+import { macTypes } from "./mac-types.ts";
+import { networkTypes } from "./network-types.ts";
+import { rangeTypes } from "./range-types.ts";
 import type { SqlType } from "./sql-type.ts";
 import { systemTypes } from "./system-types.ts";
 
 /** Each returns its types without their array types. */
 export const typeFamilies: readonly (() => readonly SqlType[])[] = [
+  networkTypes,
+  macTypes,
+  bitTypes,
+  rangeTypes,
   // One family per line.
   systemTypes,
 ];

@@ -34,6 +34,10 @@ const pseudoTypes = {
   anycompatible: 5077,
   anycompatiblearray: 5078,
   anycompatiblenonarray: 5079,
+  anyrange: 3831,
+  anymultirange: 4537,
+  anycompatiblerange: 5080,
+  anycompatiblemultirange: 4538,
 } as const;
 
 function pseudoType(name: string, oid: number): SqlType {

@@ -5,7 +5,9 @@ import { findCast } from "../../functions/casts.ts";
 import type { FunctionDefinition } from "../../functions/define-function.ts";
 import { allFunctions } from "../../functions/function-catalog.ts";
 import { isVariableSize } from "../../functions/metered-calls.ts";
+import { Inet } from "../../values/network-types.ts";
 import { Numeric } from "../../values/numeric.ts";
+import { lowerBound, Multirange, Range, upperBound } from "../../values/range.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { Jsonb, type JsonNode, SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
@@ -41,6 +43,11 @@ const jsonStrings = {
   object: () => `{${filled(MANY / 10, (i) => `"k${i}":${i}`).join(",")}}`,
   deep: () => `${"[".repeat(DEEP)}${"]".repeat(DEEP)}`,
 };
+
+const rangeOf = (from: SqlValue, to: SqlValue): Range => new Range(lowerBound(from, true), upperBound(to, false));
+const bits = { small: () => "1", ones: () => repeated("1", HUGE), "near miss": () => `${"1".repeat(2_000)}0` };
+const addresses = { small: () => new Inet(32, 0n, 8), widest: () => new Inet(128, 2n ** 128n - 1n, 128) };
+const unbounded = { small: () => rangeOf(null, null), unbounded: () => rangeOf(null, null) };
 
 type Kinds = Readonly<Record<string, () => SqlValue>>;
 
@@ -80,6 +87,14 @@ const kindsByType: Readonly<Record<string, Kinds>> = {
     "nearly one": () => new Numeric(10n ** 16_000n + 1n, 16_000),
     thousands: () => new Numeric(59_995n, 1),
   },
+  ...{ bit: bits, varbit: bits, inet: addresses, cidr: addresses },
+  ...Object.fromEntries(["int4", "int8", "ts", "tstz", "date"].map((prefix) => [`${prefix}range`, unbounded])),
+  numrange: { ...unbounded, long: () => rangeOf(new Numeric(3n, 16_383), new Numeric(10n ** 100_000n, 0)) },
+  nummultirange: {
+    small: () => new Multirange([]),
+    many: () =>
+      new Multirange(filled(MANY / 10, (i) => rangeOf(new Numeric(BigInt(i), 0), new Numeric(BigInt(10 * i + 5), 1)))),
+  },
   int4: { small: () => 1, largest: () => 2_147_483_647, smallest: () => -2_147_483_648, millions: () => HUGE },
   int8: { small: () => 1n, largest: () => 2n ** 63n - 1n, thousands: () => 32_000n },
   float8: { small: () => 0.5, largest: () => Number.MAX_VALUE },
@@ -116,6 +131,8 @@ const concrete: Readonly<Record<string, readonly string[]>> = {
   anyelement: ["text", "jsonb"],
   anynonarray: ["text", "jsonb"],
   anycompatible: ["text"],
+  anyrange: ["numrange"],
+  anymultirange: ["nummultirange"],
   anyarray: ["text[]"],
   anycompatiblearray: ["text[]"],
 };
@@ -199,6 +216,8 @@ function functionCalls(definition: FunctionDefinition): HostileCall[] {
   const isFixed = (type: string): boolean =>
     builtinTypes.byName(type)?.kind === "base" && !isVariableSize(builtinTypes.byName(type) as SqlType);
   if (definition.type !== "set" && [...declared, result].every(isFixed)) return []; // its work is constant
+  if (declared.includes("anyelement") && declared.some((type) => type.endsWith("range")))
+    return functionCalls({ ...definition, arguments: declared.map((type) => type.replace("anyelement", "numeric")) });
   const hasArray = declared.some((type) => /^any(compatible)?array$/.test(type));
   const variants = hasArray ? 1 : Math.max(1, ...declared.map((type) => concrete[type]?.length ?? 1));
   return filled(variants, (variant) => declared.map((type) => concrete[type]?.[variant] ?? concrete[type]?.[0] ?? type))

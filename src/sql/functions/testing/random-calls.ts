@@ -34,7 +34,8 @@ export interface CallSource {
 const notComparable =
   /^(now|\w+_timestamp\(\)|current_\w+|localtime\w*|age\(\w+\)|to_reg\w+|format_type|percentile_\w+|mode\(|rank|dense_rank)/;
 
-const { regex, regexSubject, regexFlags, jsonKey, timeUnit, zone, likePattern, similarPattern } = generators;
+const { rangeSubtypes, regex, regexSubject, regexFlags, jsonKey, timeUnit, zone, likePattern, similarPattern } =
+  generators;
 const position = listed("1|1|1|2|3|0|-1|20");
 const option = listed("0|0|1|1|2|-1");
 const escape = listed("#|#|\\||😀|ab");
@@ -71,6 +72,8 @@ const roles: readonly (readonly [RegExp, ...(Draw | undefined)[]])[] = [
   [/^parse_ident/, mutated(listed('a.B|"A b".c|É.😀| a . b |a[]|"a""b"'))],
   [/^(jsonb_(set|insert|exists_a)|\S+\(jsonb?, text\[\])/, _, path],
   [/^\S+\(jsonb?, text/, _, jsonKey, jsonKey, jsonKey],
+  [/^(?!any)\w+range\(\w+, \w+, text/, _, _, listed("[]|[)|(]|()|[")],
+  [/^(get|set)_bit\(bit/, _, position, option],
   // These numbers decide the size of the result.
   [/^(repeat|[lr]pad)\(/, _, smallInteger],
   [/^factorial/, smallInteger],
@@ -92,10 +95,11 @@ function actualType(declared: string, element: string, prng: Prng): string {
   if (declared === "anyenum") return "mood";
   if (declared === "record") return "pair";
   if (!declared.startsWith("any")) return declared;
+  if (declared.endsWith("range")) return `${rangeSubtypes.find((it) => it[1] === element)?.[0]}${declared.slice(3)}`;
   return /(?<!non)array$/.test(declared) ? `${element}[]` : element;
 }
 
-export const typeSql = (type: string): string => type.replace(/^char\b/, '"char"');
+export const typeSql = (type: string): string => type.replace(/^(char|bit)\b/, '"$1"');
 
 function callSql({ name, type }: Callable, args: readonly string[]): string {
   if (!/^\w/.test(name)) return args.length === 1 ? `${name} (${args.join()})` : `(${args.join(`) ${name} (`)})`;
@@ -117,7 +121,7 @@ function functionSource(
   const isFormatted = /^to_(date|timestamp)\(text/.test(name);
   const draw = (prng: Prng): RandomCall => {
     const count = definition.arguments.length - prng.between(0, definition.optionalCount);
-    const element = prng.pick(elementTypes);
+    const element = /any(multi)?range/.test(name) ? prng.pick(rangeSubtypes)[1] : prng.pick(elementTypes);
     const provided = isFormatted ? generators.formattedTime(prng) : [];
     const args: Argument[] = [];
     for (let i = 0; i < count + (definition.isVariadic ? prng.below(3) : 0); i++) {
@@ -166,6 +170,8 @@ function formSource([name, types, template]: (typeof forms)[number]): CallSource
 const modifiers = new Map(
   Object.entries({
     numeric: "numeric(5,2)|numeric(3)|numeric(2,-1)|numeric(2,4)",
+    bit: "bit|bit(4)|bit(70)",
+    varbit: "varbit(3)",
     varchar: "varchar(1)|varchar(3)",
     bpchar: "char(1)|char(4)",
     time: "time(0)|time(3)",

@@ -219,11 +219,53 @@ export function arrayOf(item: Draw): Draw {
   return oneOf(list(0, 4), list(1, 2), list(1, 4), others);
 }
 
+const octet = oneOf(between(0, 255), listed("0|0|1|10|128|224|255"));
+const ipv6 = oneOf(
+  several(oneOf(hex(4), "0", "0"), 8, 8, ":"),
+  joined(listed("|10:23|ffff|0"), "::", listed("|1|f1:0|ffff:1.2.3.4|4.3.2.1")),
+);
+const inet = oneOf(
+  joined(oneOf(several(octet, 4, 4, "."), "10.1.2.3"), oneOf("", joined("/", between(0, 32)))),
+  joined(ipv6, oneOf("", joined("/", between(0, 128)))),
+);
+const cidr = oneOf(
+  several(octet, 1, 4, "."),
+  joined(ipv6, listed("|/128")),
+  listed("0/0|10/9|10.1.2/30|0xa1|::/0|10:23::/32|10:23::8000/113|::ffff:1.2.3.0/120|8000::/1|1:0:0:2::/70"),
+);
+const macaddr = oneOf(several(hex(2), 6, 6, ":"), several(hex(4), 3, 3, "."), several(hex(6), 2, 2, "-"));
+const bits = oneOf(several(listed("0|1"), 4, 4), several(listed("0|1"), 0, 12), joined("x", hex(8)));
+
+/** Range types by the prefix of their name, with their subtype and a few of its values in ascending order. */
+export const rangeSubtypes: readonly (readonly [prefix: string, subtype: string, values: string])[] = [
+  ["int4", "int4", "-3|0|1|2|3|5|2147483646"],
+  ["int8", "int8", "-3|0|1|2|3|5|9007199254740993"],
+  ["num", "numeric", "-Infinity|-0.5|0|1.0|2.5|3|NaN"],
+  ["date", "date", "-infinity|1999-12-31|2000-01-01|2000-01-02|2024-02-29|infinity"],
+  ["ts", "timestamp", '-infinity|2000-01-01|"2024-02-29 12:00:00.5"|infinity'],
+  ["tstz", "timestamptz", '-infinity|2000-01-01|"2024-02-29 12:00+05"|infinity'],
+];
+
+const ranges = rangeSubtypes.flatMap(([prefix, , values]): [string, Draw][] => {
+  const bounds = ["", ...values.split("|"), ""];
+  const pair: Draw = (prng) => {
+    const from = prng.below(bounds.length - 1);
+    return `${bounds[from]},${bounds[prng.between(Math.max(from, 1), Math.min(from + 3, bounds.length - 1))]}`;
+  };
+  const range: Draw = (prng) => (prng.chance(0.1) ? "empty" : joined(listed("[|("), pair, listed("]|)"))(prng));
+  return [
+    [`${prefix}range`, range],
+    [`${prefix}multirange`, joined("{", several(range, 0, 3, ","), "}")],
+  ];
+});
+
 /** Input that is usually valid, by type. `mood` and `pair` are an enum and a composite type of the test. */
 export const valueTexts: ReadonlyMap<string, Draw> = new Map(
   Object.entries({
     ...{ int2, int4, int8, numeric, float4, float8, interval, timestamp, bytea, json, jsonb: json, time: clock },
     ...{ text: anyText, varchar: anyText, bpchar: anyText, name: anyText, char: oneOf(anyText, listed("\\377|\\000")) },
+    ...{ inet, cidr, macaddr, macaddr8: oneOf(macaddr, several(hex(2), 8, 8, "-")), bit: bits, varbit: bits },
+    ...Object.fromEntries(ranges),
     bool: listed("true|false|t|NO|on|0"),
     oid: oneOf(int4, "4294967295"),
     xid: listed("0|1|2|4294967295"),

@@ -243,7 +243,11 @@ function bindConstant(binding: Binding, constant: A_Const): Expression {
     }
     return of(binding.type("numeric").parse(text, -1, binding.context.environment), "numeric");
   }
-  throw notSupported("type bit");
+  const { environment } = binding.context;
+  return of(
+    binding.at(location, () => binding.type("bit").parse(constant.bsval?.bsval ?? "", -1, environment)),
+    "bit",
+  );
 }
 
 function bindCast(binding: Binding, scope: NameScope, { arg, typeName, location }: TypeCast): Expression {
