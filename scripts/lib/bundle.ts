@@ -24,6 +24,7 @@ export const bundleEntries: Readonly<Record<string, string>> = {
   "reader-thread": "src/server/reader-thread.ts",
   "tablet-reader-thread": "src/server/tablet-reader-thread.ts",
   "query-thread": "src/server/query-thread.ts",
+  "bcrypt-thread": "src/host/bcrypt-thread.ts",
   "digest-thread": "src/protocols/s3/digest-thread.ts",
   "job-executor": "src/jobs/job-executor.ts",
   "worker-process": "src/jobs/cluster/worker-process.ts",

@@ -18,7 +18,7 @@ const inner = new Uint8Array(BLOCK_BYTES + SHORT_BYTES_MAX);
 /** One block derived from the key, followed by the inner digest. */
 const outer = new Uint8Array(BLOCK_BYTES + SHA256_BYTES);
 
-type Algorithm = "sha256" | "sha1" | "md5";
+type Algorithm = `sha${1 | 224 | 256 | 384 | 512}` | "md5";
 
 /** Both buffers are consumed synchronously, so all calls can share them. */
 export function hmacSha256(key: Uint8Array, message: Uint8Array): Uint8Array {

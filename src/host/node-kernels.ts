@@ -3,6 +3,7 @@ import { createCipheriv, createDecipheriv, pbkdf2 } from "node:crypto";
 import { promisify } from "node:util";
 import { CRC32C_POLYNOMIAL, crc32With, crc64nvme } from "../base/crc.ts";
 import type { Kernels } from "../ports/kernels.ts";
+import { bcrypt } from "./bcrypt-pool.ts";
 import { crc32 } from "./crc32.ts";
 import { hmacSha256, NodeDigest } from "./node-digests.ts";
 
@@ -21,10 +22,12 @@ export const nodeKernels: Kernels = {
   crc64nvme,
   latin1: (bytes) => latin1Slice.call(bytes, 0, bytes.length),
   sha256: () => new NodeDigest("sha256"),
+  sha2: (bits) => new NodeDigest(`sha${bits}`),
   sha1: () => new NodeDigest("sha1"),
   md5: () => new NodeDigest("md5"),
   hmacSha256,
   pbkdf2Sha256: async (password, salt, rounds) => new Uint8Array(await derive(password, salt, rounds, 32, "sha256")),
+  bcrypt,
   encrypt({ key, nonce, context }, plain) {
     const cipher = createCipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
     cipher.setAAD(context, { plaintextLength: plain.length });

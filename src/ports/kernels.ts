@@ -12,11 +12,18 @@ export interface Kernels {
   hmacSha256(key: Uint8Array, message: Uint8Array): Uint8Array;
   /** Starts an incremental SHA-256 (FIPS 180-4). */
   sha256(): Digest;
+  /** The other digests of the SHA-2 family. */
+  sha2(bits: 224 | 384 | 512): Digest;
   /** SHA-1 and MD5 are broken: they detect corruption, not forgery. S3 uses them. */
   sha1(): Digest;
   md5(): Digest;
   /** PBKDF2 with HMAC-SHA-256 (RFC 8018): 32 bytes. It is slow, so `host/` runs it in another thread. */
   pbkdf2Sha256(password: Uint8Array, salt: Uint8Array, rounds: number): Promise<Uint8Array>;
+  /**
+   * bcrypt, for a valid salt such as `$2a$06$` and 22 characters. It is slow, so `host/` runs it in another thread.
+   * Undefined: the signal has aborted it.
+   */
+  bcrypt(password: string, salt: string, signal: AbortSignal): Promise<string | undefined>;
   /** ChaCha20-Poly1305 (RFC 8439): the ciphertext, followed by a 16-byte authentication tag. */
   encrypt(cipher: Cipher, plain: Uint8Array): Uint8Array;
   /** Undefined: the bytes were not encrypted with this cipher, or were tampered with. */
@@ -35,6 +42,6 @@ export interface Cipher {
 /** An incremental checksum. */
 export interface Digest {
   update(bytes: Uint8Array): void;
-  /** The 32, 20 or 16 bytes. Called once, at the end. */
+  /** Called once, at the end. */
   digest(): Uint8Array;
 }

@@ -2,7 +2,8 @@
 import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { md5, sha1 } from "@noble/hashes/legacy.js";
 import { pbkdf2 } from "@noble/hashes/pbkdf2.js";
-import { sha256 } from "@noble/hashes/sha2.js";
+import { sha224, sha256, sha384, sha512 } from "@noble/hashes/sha2.js";
+import { hashSync } from "bcryptjs";
 import { CRC32_POLYNOMIAL, CRC32C_POLYNOMIAL, type Crc32, crc32With, crc64nvme } from "../base/crc.ts";
 import { hmacSha256 } from "../base/sha256.ts";
 import type { Cipher, Kernels } from "../ports/kernels.ts";
@@ -35,9 +36,11 @@ export const simKernels: Kernels = {
   latin1,
   hmacSha256,
   sha256: () => sha256.create(),
+  sha2: (bits) => ({ 224: sha224, 384: sha384, 512: sha512 })[bits].create(),
   sha1: () => sha1.create(),
   md5: () => md5.create(),
   pbkdf2Sha256: (password, salt, rounds) => Promise.resolve(pbkdf2(sha256, password, salt, { c: rounds, dkLen: 32 })),
+  bcrypt: (password, salt) => Promise.resolve(hashSync(password, salt)),
   encrypt: ({ key, nonce, context }, plain) => chacha20poly1305(key, nonce, context).encrypt(plain),
   decrypt,
 };

@@ -16,6 +16,7 @@ import { serverVersion } from "../state/settings.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
+import { crypt } from "./crypt-function.ts";
 import { queueNotification, warn } from "./notices.ts";
 import type { SessionContext, SessionExecution } from "./session-context.ts";
 import { checkWritable } from "./statement-permissions.ts";
@@ -241,6 +242,10 @@ const all: readonly SessionFunction[] = [
     if (sequence === undefined) return null;
     return [catalog.objectOf(sequence.schema)?.name ?? "public", sequence.name].map(quoteIdentifier).join(".");
   }),
+  {
+    ...define("crypt(text,text)", "text", (execution, text, salt) => crypt(execution, textOf(text), textOf(salt))),
+    extension: "pgcrypto",
+  },
   ...advisoryFunctions(),
   define("pg_advisory_unlock_all()", "void", ({ owner }) => {
     owner.advisoryLocks.releaseAll();

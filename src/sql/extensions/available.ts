@@ -1,7 +1,10 @@
 /** The extensions that CREATE EXTENSION accepts. The next free range of OIDs follows the last entry's. */
 import { citext } from "./citext.ts";
 import { type AvailableExtension, EXTENSION_OIDS } from "./define-extension.ts";
+import { hstore } from "./hstore.ts";
+import { pgcrypto } from "./pgcrypto.ts";
 import { uuidOssp } from "./uuid-ossp.ts";
+import { vector, vectorSettings } from "./vector.ts";
 
 /** extension/fixed-oids. The ranges end below the first OID of a user-defined object. */
 const FIRST_OID = 15_000;
@@ -30,6 +33,22 @@ export const availableExtensions: readonly AvailableExtension[] = [
     comment: "data type for case-insensitive character strings",
     firstOid: range(2),
     build: citext,
+  },
+  { name: "pgcrypto", version: "1.3", comment: "cryptographic functions", firstOid: range(3), build: pgcrypto },
+  {
+    name: "hstore",
+    version: "1.8",
+    comment: "data type for storing sets of (key, value) pairs",
+    firstOid: range(4),
+    build: hstore,
+  },
+  {
+    name: "vector",
+    version: "0.8.0",
+    comment: "vector data type and ivfflat and hnsw access methods",
+    firstOid: range(5),
+    settings: vectorSettings,
+    build: vector,
   },
 ];
 

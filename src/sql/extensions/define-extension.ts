@@ -5,6 +5,7 @@
  *     the extension. So a tablet, which has no catalog, can resolve its types and calls.
  */
 import type { FunctionDefinition } from "../functions/define-function.ts";
+import type { Evaluate } from "../functions/resolved-call.ts";
 import type { TypeDefinition } from "../values/define-type.ts";
 import type { TypeCast } from "../values/sql-type.ts";
 import type { ValueEnvironment } from "../values/value-environment.ts";
@@ -26,14 +27,18 @@ export interface AvailableExtension {
 
 export const EXTENSION_OIDS = 120;
 
+export type ExtensionType = Omit<TypeDefinition, "oid" | "arrayOid" | "schema" | "casts">;
+
 export interface ExtensionContents {
   /** Their order determines their OIDs, so a new type goes to the end. */
-  readonly types?: readonly Omit<TypeDefinition, "oid" | "arrayOid" | "schema" | "casts">[];
+  readonly types?: readonly ExtensionType[];
   /** Functions, operators and aggregates. Signatures name the extension's types like built-in ones: `citext[]`. */
   readonly functions?: readonly FunctionDefinition[];
   /** One of the two types belongs to the extension. */
   readonly casts?: readonly (Omit<TypeCast, "from" | "to"> & { readonly from: string; readonly to: string })[];
-  /** Functions of the original extension that fail with 0A000 here. */
+  /** For a type with text subscripts and text items: `get(value, key)` is strict, `set(value, key, item)` is not. */
+  readonly subscripts?: { readonly get: Evaluate; readonly set: Evaluate };
+  /** Functions and types of the original extension that fail with 0A000 here. */
   readonly unsupported?: readonly string[];
 }
 

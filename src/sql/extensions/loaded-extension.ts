@@ -6,7 +6,12 @@ import { defineType } from "../values/define-type.ts";
 import type { SqlType, SqlTypes, TypeCast } from "../values/sql-type.ts";
 import { builtinTypes, oidInSignature, signatureNameOf } from "../values/type-registry.ts";
 import { extensionOfOid } from "./available.ts";
-import { type AvailableExtension, EXTENSION_OIDS, type ExtensionContents } from "./define-extension.ts";
+import {
+  type AvailableExtension,
+  EXTENSION_OIDS,
+  type ExtensionContents,
+  type ExtensionType,
+} from "./define-extension.ts";
 
 /** The start of an extension's range is for its types and their array types. */
 const TYPE_OIDS = 8;
@@ -20,15 +25,17 @@ export class LoadedExtension {
   readonly functions: readonly WithOid<FunctionDefinition>[];
   readonly casts: readonly WithOid<TypeCast>[];
   readonly unsupported: readonly string[];
+  readonly subscripts: ExtensionContents["subscripts"];
   readonly #firstOid: number;
-  readonly #definitions: NonNullable<ExtensionContents["types"]>;
+  readonly #definitions: readonly ExtensionType[];
   readonly #byName: ReadonlyMap<string, readonly FunctionDefinition[]>;
 
   constructor({ name, firstOid, build }: AvailableExtension) {
-    const { types = [], functions = [], casts = [], unsupported = [] } = build?.() ?? {};
+    const { types = [], functions = [], casts = [], unsupported = [], subscripts } = build?.() ?? {};
     this.#firstOid = firstOid;
     this.#definitions = types;
     this.unsupported = unsupported;
+    this.subscripts = subscripts;
     let oid = firstOid + TYPE_OIDS;
     this.functions = functions.map((definition) => ({ ...this.#qualified(definition), oid: oid++ }));
     this.casts = casts.map((cast) => ({ ...cast, oid: oid++, from: this.#oidOf(cast.from), to: this.#oidOf(cast.to) }));

@@ -20,9 +20,14 @@ function uuidOf(bytes: Uint8Array, version: number): string {
   return uuidOfHex(hexOf(uuid));
 }
 
-/** The clock sequence and the node are random for each value, so equal timestamps do not collide (section 4.5). */
+/** By the node's source of random numbers. The timestamps of a node increase, even within one tick of its clock. */
+const lastTicks = new WeakMap<object, bigint>();
+
+/** The clock sequence and the node are random for each value, so the values of two nodes differ (section 4.5). */
 function timeBased({ clock, random }: SqlEnvironment): string {
-  const ticks = clock() * 10n + GREGORIAN_OFFSET;
+  const [now, last = 0n] = [clock() * 10n + GREGORIAN_OFFSET, lastTicks.get(random)];
+  const ticks = now > last ? now : last + 1n;
+  lastTicks.set(random, ticks);
   const bytes = new Uint8Array(16);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, Number(BigInt.asUintN(32, ticks)));

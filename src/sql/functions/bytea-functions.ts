@@ -91,7 +91,7 @@ function randomUuid(bytes: Uint8Array): string {
 }
 
 /** In pieces, because the watchdog cannot interrupt one call of the kernel. */
-function digestOf(digest: ReturnType<SqlEnvironment["kernels"]["md5"]>, data: string | Uint8Array): Uint8Array {
+export function digestOf(digest: ReturnType<SqlEnvironment["kernels"]["md5"]>, data: string | Uint8Array): Uint8Array {
   if (typeof data === "string") for (const chunk of chunksOf(data)) digest.update(utf8(chunk));
   else for (let at = 0; at < data.length; at += PIECE_LENGTH) digest.update(data.subarray(at, at + PIECE_LENGTH));
   return digest.digest();
@@ -108,6 +108,9 @@ export const byteaFunctions: readonly FunctionDefinition[] = [
   fn("decode(text, text) bytea", (_, text: string, encoding: string) => decode(text, encoding)),
   fn("md5(bytea) text", md5),
   fn("sha256(bytea) bytea", ({ kernels }, bytes: Uint8Array) => digestOf(kernels.sha256(), bytes)),
+  ...([224, 384, 512] as const).map((bits) =>
+    fn(`sha${bits}(bytea) bytea`, ({ kernels }, bytes: Uint8Array) => digestOf(kernels.sha2(bits), bytes)),
+  ),
   ...["substr", "substring"].map((name) =>
     fn(
       `${name}(bytea, int4, int4=) bytea`,

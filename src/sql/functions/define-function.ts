@@ -30,6 +30,8 @@ export interface Signature {
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   readonly isStrict: boolean;
   readonly volatility: Volatility;
+  /** It needs one fast pass over its arguments (`metered-calls.ts`). */
+  readonly isLinear?: boolean | undefined;
 }
 
 /** The types that a generic function is instantiated with. */
@@ -58,13 +60,14 @@ export type FunctionDefinition = Signature &
 export interface Options {
   readonly isStrict?: boolean;
   readonly volatility?: Volatility;
+  readonly isLinear?: boolean;
 }
 
 export const lax: Options = { isStrict: false };
 export const stable: Options = { volatility: "stable" };
 export const laxStable: Options = { ...lax, ...stable };
 
-function parseSignature(text: string, { isStrict = true, volatility = "immutable" }: Options): Signature {
+function parseSignature(text: string, { isStrict = true, volatility = "immutable", isLinear }: Options): Signature {
   const match = /^(\w+)\((.*?)\) (.+)$/.exec(text);
   assert(match !== null, "a signature", { text });
   const [, name = "", list = "", result = ""] = match;
@@ -87,6 +90,7 @@ function parseSignature(text: string, { isStrict = true, volatility = "immutable
     columns,
     isStrict,
     volatility,
+    isLinear,
   };
 }
 

@@ -194,10 +194,10 @@ function finish(
     const from = actual[i] as SqlType;
     return from.oid === to.oid ? undefined : findCast(from, to, "implicit");
   });
-  const { oid, name, isStrict, volatility } = definition;
+  const { oid, name, isStrict, volatility, isLinear } = definition;
   if (oid !== undefined) origin &&= { ...origin, oid };
   const takesAny = declared.map((type) => type === "any");
-  const info = { oid, name, casts, argumentTypes, takesAny, resultType, isStrict, volatility, origin };
+  const info = { oid, name, casts, argumentTypes, takesAny, resultType, isStrict, volatility, isLinear, origin };
   const order = hasNames(form) ? positionsOf(definition, form.argumentNames ?? []) : undefined;
   const call: CallTypes = {
     types,

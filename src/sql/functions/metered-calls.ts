@@ -22,6 +22,7 @@ export interface CallInfo {
   readonly name: string;
   readonly argumentTypes: readonly SqlType[];
   readonly resultType: SqlType;
+  readonly isLinear?: boolean | undefined;
 }
 
 interface Cost {
@@ -41,7 +42,7 @@ const constant = namesOf(
 );
 /** Functions that need one fast pass over strings and bytes. */
 const linear = namesOf(
-  "= <> < <= > >= || ^@ starts_with length char_length character_length octet_length substr left right md5 sha256 concat lower upper",
+  "= <> < <= > >= || ^@ starts_with length char_length character_length octet_length substr left right md5 sha224 sha256 sha384 sha512 digest hmac concat lower upper",
 );
 /** Series expansions are slow even for short arguments. */
 const transcendental = namesOf("exp ln log log10 pow power ^ sqrt factorial");
@@ -62,6 +63,7 @@ const isFlat = (type: SqlType): boolean => !isVariableSize(type) || type.categor
 function costOf(call: CallInfo): Cost {
   const { name, argumentTypes, resultType } = call;
   if (constant.has(name)) return { call: CALL_WORK, byte: 0, pair: 0, result: BYTE_WORK };
+  if (call.isLinear === true) return { call: CALL_WORK, byte: BYTE_WORK, pair: 0, result: BYTE_WORK };
   if (resultType.name === "numeric" || argumentTypes.some((type) => type.name === "numeric")) {
     const isSeries = transcendental.has(name);
     const digit = isSeries ? 20 * DIGIT_WORK : DIGIT_WORK;
@@ -256,7 +258,8 @@ export function meteredAggregate(call: CallInfo, body: AggregateBody): Aggregate
   // count(x) does not read its argument
   if (call.name === "count" || !call.argumentTypes.some(isVariableSize)) return withFinish(call, body);
   const { add } = body;
-  if (call.name === "sum") {
+  const isNumeric = call.resultType.name === "numeric";
+  if (call.name === "sum" && isNumeric) {
     // As in `meteredArithmetic`: the state is the sum so far, and its size shows how long the addition took.
     const addToSum: AggregateBody["add"] = (state, environment, value) => {
       const sum = add(state, environment, value);
@@ -266,7 +269,7 @@ export function meteredAggregate(call: CallInfo, body: AggregateBody): Aggregate
     };
     return withFinish(call, { ...body, add: addToSum });
   }
-  if (call.name === "avg") {
+  if (call.name === "avg" && isNumeric) {
     // Even a short value is slow to add if the running sum has a large scale, so the clock is read often.
     const addNumber: AggregateBody["add"] = (state, environment, value) => {
       environment.budget.spend((5 + digitsOf(value as Numeric)) * DIGIT_WORK); // its only type of variable size
@@ -274,7 +277,7 @@ export function meteredAggregate(call: CallInfo, body: AggregateBody): Aggregate
     };
     return withFinish(call, { ...body, add: addNumber });
   }
-  const digit = call.resultType.name === "numeric" ? DIGIT_WORK : 0;
+  const digit = isNumeric ? DIGIT_WORK : 0;
   const keepsValue = call.name === "min" || call.name === "max";
   return withFinish(call, {
     ...body,

@@ -7,6 +7,7 @@ import { SqlError } from "../sql-error.ts";
 import { isFiniteTimestamp } from "../values/date-time.ts";
 import { dateText, timestampText, timestamptzText } from "../values/date-time-text.ts";
 import { parseJson } from "../values/json-parser.ts";
+import { jsonType } from "../values/json-types.ts";
 import { jsonObject } from "../values/jsonb-order.ts";
 import { jsonbText, jsonString } from "../values/jsonb-text.ts";
 import { Numeric } from "../values/numeric.ts";
@@ -20,6 +21,10 @@ const iso = { dateStyle: "ISO", dateOrder: "MDY" } as const;
 /** Whether the type becomes a JSON array or object. json_agg starts a new line for those. */
 export const isStructured = (type: SqlType): boolean =>
   type.representation === "array" || type.representation === "record";
+
+/** The JSON text of a value whose type has a cast to json, such as hstore. */
+const castToJson = (value: SqlValue, { casts }: SqlType, environment: SqlEnvironment): string | undefined =>
+  casts?.find(({ to }) => to === jsonType.oid)?.convert?.(environment, value, -1, true) as string | undefined; // json is text
 
 /** The text of a value that becomes a JSON string. Undefined for values that have another JSON form. */
 function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): string | undefined {
@@ -50,6 +55,8 @@ function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): 
 
 export function toJsonText(value: SqlValue, type: SqlType, environment: SqlEnvironment): string {
   if (value === null) return "null";
+  const json = castToJson(value, type, environment);
+  if (json !== undefined) return json;
   const text = stringOf(value, type, environment);
   if (text !== undefined) return jsonString(text);
   if (type.name === "json") return value as string;
@@ -87,6 +94,8 @@ function fieldsOf({ fields, typeOids, names }: SqlRecord, environment: SqlEnviro
 
 export function toJsonNode(value: SqlValue, type: SqlType, environment: SqlEnvironment): JsonNode {
   if (value === null) return null;
+  const json = castToJson(value, type, environment);
+  if (json !== undefined) return parseJson(json);
   const text = stringOf(value, type, environment);
   if (text !== undefined) return text;
   if (type.name === "json") return parseJson(value as string);

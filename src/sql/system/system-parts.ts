@@ -5,6 +5,7 @@ import { clusterPart } from "./cluster-rows.ts";
 import { constraintPart } from "./constraint-rows.ts";
 import { definitionPart } from "./definition-functions.ts";
 import { descriptionPart } from "./description-rows.ts";
+import { extensionPart } from "./extension-rows.ts";
 import { rolePart } from "./role-rows.ts";
 import { statisticsPart } from "./statistics-rows.ts";
 import type { SystemPart } from "./system-part.ts";
@@ -18,6 +19,7 @@ export const parts: readonly SystemPart[] = [
   constraintPart,
   definitionPart,
   descriptionPart,
+  extensionPart,
   rolePart,
   statisticsPart,
   typePart,

@@ -19,7 +19,7 @@ import type { Binding } from "./binding.ts";
 import { coerce, coerceTo, recordOf } from "./coercion.ts";
 import { expandRow } from "./expressions.ts";
 import type { NameScope } from "./scope.ts";
-import { elementTypeOf, fieldOf, fieldsOf, jsonbSubscript } from "./subscripts.ts";
+import { elementTypeOf, fieldOf, fieldsOf, jsonbSubscript, keyedAccess } from "./subscripts.ts";
 
 /**
  * Binds one column of a multi-column assignment. `SetToDefault` is returned as "default". A subquery runs once for all
@@ -127,6 +127,8 @@ function withItem(
   subscripts: readonly Node[],
   item: Expression,
 ): Expression {
+  const keyed = keyedAccess(binding, scope, array, subscripts, (type) => assignedPart(binding, item, type));
+  if (keyed !== undefined) return keyed;
   const element = elementTypeOf(binding, array);
   const int4 = binding.type("int4");
   const indices = subscripts.map((node) => {

@@ -1,6 +1,8 @@
 /** `a[1]`, `a[2:3]`, `j['key']` and `(row).column`. */
 
 import type { Node } from "@pgsql/types";
+import { loadExtensionOf } from "../../extensions/loaded-extension.ts";
+import { meteredCall } from "../../functions/metered-calls.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, nameOf } from "../../syntax/node-tag.ts";
 import type { CompositeType } from "../../values/record-type.ts";
@@ -45,6 +47,8 @@ function subscripted(binding: Binding, scope: NameScope, e: Expression, nodes: r
     // The container decides whether a step is a key or an index: j['1'] and j[1] are the same.
     return namedCall(binding, scope, "jsonb_extract_path", [e, ...steps], e.location);
   }
+  const keyed = keyedAccess(binding, scope, e, nodes);
+  if (keyed !== undefined) return keyed;
   const element = elementTypeOf(binding, e);
   const index = (node: Node | undefined): Expression | undefined => {
     const bound = bind(node);
@@ -61,6 +65,33 @@ function subscripted(binding: Binding, scope: NameScope, e: Expression, nodes: r
   const array = e.dataType.kind === "base" ? binding.catalog.types.byOid(element.arrayOid) : undefined;
   const dataType = subscripts.some(({ isSlice }) => isSlice) ? (array ?? e.dataType) : element;
   return { type: "subscript", argument: e, subscripts, dataType, typmod: e.typmod, location: e.location };
+}
+
+/** Reads `e[key]`, or with `item` replaces it, for a type of an extension with such subscripts. */
+export function keyedAccess(
+  binding: Binding,
+  scope: NameScope,
+  e: Expression,
+  nodes: readonly Node[],
+  item?: (type: SqlType) => Expression,
+): Expression | undefined {
+  const { dataType, location } = e;
+  const access = dataType.kind === "base" ? loadExtensionOf(dataType.oid)?.subscripts : undefined;
+  if (access === undefined) return undefined;
+  const { is_slice: isSlice, uidx } = as(nodes[0], "A_Indices") ?? {};
+  if (nodes.length > 1 || isSlice === true || uidx === undefined)
+    throw binding.error("0A000", `${dataType.name} allows only one subscript`);
+  const text = binding.type("text");
+  const given = binding.binders.expression(binding, scope, uidx);
+  const key = coerce(binding, given, text, { context: "assignment" });
+  if (key === undefined) throw binding.error("42804", `${dataType.name} subscript must have type text`, given.location);
+  const args = item === undefined ? [e, key] : [e, key, item(text)];
+  const argumentTypes = args.map((arg) => arg.dataType);
+  const resultType = item === undefined ? text : dataType;
+  const info = { name: "subscript", casts: [], argumentTypes, resultType, isStrict: item === undefined };
+  const evaluate = meteredCall(info, item === undefined ? access.get : access.set);
+  const call = { ...info, evaluate, volatility: "immutable" } as const;
+  return { type: "call", call, args, dataType: resultType, typmod: -1, location };
 }
 
 export function elementTypeOf(binding: Binding, { dataType, location }: Expression): SqlType {

@@ -1,5 +1,6 @@
 /** Resolves type names: `varchar(20)`, `int[]`, `my_schema.mood`. */
 import type { TypeName } from "@pgsql/types";
+import { visibleExtensions } from "../../catalog/extensions.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
 import type { SqlType } from "../../values/sql-type.ts";
@@ -16,7 +17,7 @@ export function typeOf(
   const parts = namesOf(names);
   const name = parts.at(-1) ?? "";
   const base = findType(binding, parts.at(-2), name);
-  if (base === undefined && isPostgresType(parts.at(-2), name))
+  if (base === undefined && isUnsupported(binding, parts.at(-2), name))
     throw binding.error("0A000", `type ${name} is not supported`, location);
   if (base === undefined) throw binding.error("42704", `type "${parts.join(".")}" does not exist`, location);
   binding.context.onObject?.(base.oid);
@@ -34,6 +35,10 @@ export function typeOf(
   if (array === undefined) throw binding.error("42704", `type "${name}[]" does not exist`, location);
   return { type: array, typmod };
 }
+
+const isUnsupported = ({ catalog, searchPath }: Binding, schema: string | undefined, name: string): boolean =>
+  isPostgresType(schema, name) ||
+  visibleExtensions(catalog, searchPath, schema).some(({ contents }) => contents.unsupported.includes(name));
 
 export function findType(binding: Binding, schema: string | undefined, name: string): SqlType | undefined {
   const { types } = binding.catalog;

@@ -14,9 +14,9 @@ const names = new Set("count sum avg min max bool_and bool_or every bit_and bit_
 const Tag = { none: 0, number: 1, bigint: 2, average: 3, value: 4 } as const;
 
 /** Floating-point sums are excluded, because their last digits would depend on page boundaries. */
-export function hasPartialStates({ name, argumentTypes: [type] }: ResolvedAggregate): boolean {
+export function hasPartialStates({ name, merge, argumentTypes: [type] }: ResolvedAggregate): boolean {
   const isFloat = type?.representation === "float4" || type?.representation === "float8";
-  return names.has(name) && !(isFloat && (name === "sum" || name === "avg"));
+  return merge !== undefined && names.has(name) && !(isFloat && (name === "sum" || name === "avg"));
 }
 
 export function encodeStates(aggregates: readonly ResolvedAggregate[], states: readonly unknown[]): Uint8Array {
