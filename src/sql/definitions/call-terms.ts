@@ -7,6 +7,7 @@ import { quoteIdentifier } from "../functions/quote.ts";
 import { excludeBits, frameBits } from "../query/bind/windows.ts";
 import { as, nameOf, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import type { Printer } from "./printer.ts";
+import { stringLiteral } from "./sql-names.ts";
 import type { Term } from "./term.ts";
 
 /** Calls that SQL writes with keywords, by function name and argument count. `$n`: an argument; `%n`: an operand. */
@@ -52,12 +53,16 @@ export function callTerm(p: Printer, call: FuncCall, node: Node): Term {
 
 function writeCall(p: Printer, call: FuncCall, node: Node): void {
   const { args = [], agg_order: order, agg_filter: filter, over } = call;
+  const e = p.trace.expressions.get(node);
   p.write(`${p.functionName(node, nameOf(call.funcname?.at(-1)))}(`);
   if (call.agg_star === true) p.write("*");
   if (call.agg_distinct === true) p.write("DISTINCT ");
   p.list(args, (arg, i) => {
     if (call.func_variadic === true && i === args.length - 1) p.write("VARIADIC ");
-    p.expression(arg);
+    // A parameter of the type "any" leaves a literal untyped.
+    const text = e?.type === "call" && e.call.takesAny?.[i] === true ? as(arg, "A_Const")?.sval : undefined;
+    if (text === undefined) p.expression(arg);
+    else p.write(stringLiteral(text.sval ?? ""));
   });
   if (order !== undefined) {
     p.write(call.agg_within_group === true ? ") WITHIN GROUP (ORDER BY " : " ORDER BY ");
@@ -79,9 +84,11 @@ export function writeKey(p: Printer, node: Node): void {
   const e = p.trace.expressions.get(node);
   const number = as(node, "A_Const")?.ival;
   if (number !== undefined && (number.ival ?? 0) >= 0) return p.write(`${number.ival ?? 0}::integer`);
-  const isPlain = "ColumnRef" in node || "A_Const" in node || ("TypeCast" in node && e?.type === "constant");
+  const isCast = "TypeCast" in node || p.coerced(node) !== undefined;
+  const isPlain =
+    ("ColumnRef" in node && !isCast) || "A_Const" in node || ("TypeCast" in node && e?.type === "constant");
   const term = p.term(node);
-  const isCall = "FuncCall" in node || ("TypeCast" in node && term.shape === "atom");
+  const isCall = "FuncCall" in node || (isCast && term.shape === "atom");
   p.parenthesized(term.write, !isPlain && (p.isPretty || isCall));
 }
 

@@ -20,7 +20,8 @@ export function termOf(p: Printer, node: Node, showsCast: boolean): Term {
   const coerced = p.coerced(node);
   if (isUntyped(node)) return literal(p, node, coerced?.dataType);
   const term = plainTerm(p, node);
-  if (!showsCast || coerced === undefined || "RowExpr" in node) return term;
+  if (coerced === undefined || "RowExpr" in node) return term;
+  if (!showsCast) return atom(() => p.operand(term, { shape: "relabel" }));
   return cast(p, term, p.trace.expressions.get(node)?.dataType, coerced.dataType, -1);
 }
 
@@ -115,6 +116,7 @@ function cast(p: Printer, inner: Term, from: SqlType | undefined, to: SqlType, t
 
 /** Whether PostgreSQL implements the cast by relabeling, through text, or for each element. */
 function callsNoFunction(from: SqlType, to: SqlType): boolean {
+  if (from.category === "N" && to.category === "N") return false;
   if (to.element !== undefined || findCast(from, to, "explicit")?.isRelabel === true) return true;
   return (from.category === "S") !== (to.category === "S") && from.name !== "bool";
 }

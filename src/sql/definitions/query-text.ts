@@ -45,8 +45,8 @@ const isSetOperation = ({ op }: SelectStmt): boolean => op !== undefined && op !
 function writeQuery(p: Printer, select: SelectStmt, output: Output): void {
   const { level, tableNames, cteNames, qualifiesColumns } = p;
   p.qualifiesColumns = true;
-  if (select.withClause !== undefined) writeWith(p, select.withClause);
   const from = new FromClause(p, select.fromClause ?? []);
+  if (select.withClause !== undefined) writeWith(p, select.withClause);
   const key = (node: Node): void => writeTargetKey(p, select, node);
   if (isSetOperation(select)) writeSetOperation(p, select, output);
   else writeSelect(p, select, from, output);
