@@ -22,7 +22,7 @@ import { type BlobsSummary, checkBlobs } from "./saved-blobs.ts";
 
 const PREFIX = "ALTBAK";
 /** The parts contain stored rows, so a change of their format raises this version as well as `DATA_FORMAT`. */
-const VERSION = "04";
+const VERSION = "05";
 const MAGIC = utf8(`${PREFIX}${VERSION}`);
 const LENGTH_BYTES = 8;
 const HEAD_BYTES = MAGIC.length + 2 * LENGTH_BYTES;
