@@ -203,7 +203,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/session/statement-runner.ts",
-        find: "if (block.state.deferredChecks.length > 0) yield* awaited(this.constraints.beforeCommit(block));",
+        find: "if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));",
         replace: "",
       },
     ],

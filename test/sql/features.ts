@@ -273,7 +273,6 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       name: "triggers",
       sql: "create trigger x before update on people for each row execute function suppress_redundant_updates_trigger()",
       cockroachdb: no,
-      ...later,
     },
     { name: "DO blocks", sql: "do $$ begin end $$", ...later },
     { name: "extensions", sql: "create extension citext" },

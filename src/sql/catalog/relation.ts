@@ -9,6 +9,7 @@
 
 import type { Acl } from "./acl.ts";
 import type { Routine } from "./routine.ts";
+import type { Trigger } from "./trigger.ts";
 
 /** An object identifier in pg_class, pg_type, … User-defined objects start at 16384. */
 export type Oid = number;
@@ -95,6 +96,9 @@ export interface Table extends Relation {
   readonly changeLog?: number;
   /** Withdrawn logs. Transactions open at that time may still write to them (online-ddl/log-withdrawn). */
   readonly oldLogs?: readonly number[];
+  readonly triggers?: readonly Trigger[];
+  /** DISABLE TRIGGER ALL: changes of this table run no checks and actions of foreign keys. */
+  readonly skipsReferences?: boolean | undefined;
   /** ON COMMIT of a temporary table. Absent: PRESERVE ROWS. */
   readonly onCommit?: "delete-rows" | "drop";
   /** Set for a materialized view, which is a table that only REFRESH writes. */
@@ -168,7 +172,7 @@ export interface Column {
   readonly statisticsTarget?: number;
 }
 
-export const namesOfColumns = ({ columns }: Pick<Table, "columns">, numbers: readonly number[]): readonly string[] =>
+export const namesOfColumns = ({ columns }: Pick<View, "columns">, numbers: readonly number[]): readonly string[] =>
   numbers.map((number) => columns.find((column) => column.number === number)?.name ?? "");
 
 export interface StoredExpression {
@@ -276,6 +280,7 @@ export interface View extends Relation {
   readonly kind: "view";
   readonly query: StoredExpression;
   readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod" | "comment" | "acl">[];
+  readonly triggers?: readonly Trigger[];
   /** Relations that it reads: they cannot be dropped before it. */
   readonly reads: readonly Oid[];
 }

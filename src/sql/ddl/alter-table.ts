@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, ATExecCmd() and related functions in src/backend/commands/tablecmds.c, for the rules and the
  *         messages.
  */
+
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
 import { announcedTables } from "../catalog/announced-checks.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
@@ -26,6 +27,7 @@ import { alteredSequence, columnSequence, retypeIdentitySequence } from "./seque
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { columnExpression } from "./stored-expression.ts";
 import { changeRows, noWork, readsColumn, type TableWork } from "./table-changes.ts";
+import { checkNoTriggerUses, enableTriggers, isTriggerCommand } from "./trigger-kind.ts";
 import { needsColumn } from "./view-columns.ts";
 import { integers, isWider } from "./wider-types.ts";
 
@@ -189,7 +191,7 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
     case "AT_SetStorage":
       return withColumn(table, alterColumnStorage(ddl, columnOf(ddl, table, name), command));
     default:
-      return alterTableStorage(ddl, table, command);
+      return isTriggerCommand(command) ? enableTriggers(ddl, table, command) : alterTableStorage(ddl, table, command);
   }
 }
 
@@ -300,6 +302,7 @@ function changeType(
       throw ddl.error("0A000", "cannot alter type of a column used by a view or rule");
     }
   }
+  checkNoTriggerUses(ddl, table, column.number);
   const { type, typmod } = ddl.type(definition?.typeName);
   if (type.oid === column.type && typmod === column.typmod && definition?.raw_default === undefined)
     return withColumn(table, column);

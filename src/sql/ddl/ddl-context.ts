@@ -87,6 +87,8 @@ export class DdlContext {
   readonly authority: Authority;
   readonly rows: RowChanges;
   readonly execution: Execution;
+  /** Called with the tables of TRUNCATE. False: the statement does nothing yet, because triggers have to fire first. */
+  mayTruncate: ((tables: readonly Table[]) => boolean) | undefined;
   readonly #plan: PlanContext;
   #notice: DdlOptions["notice"];
 

@@ -15,6 +15,7 @@ import {
   typeKind,
   viewKind,
 } from "./relation-kinds.ts";
+import { triggerKind } from "./trigger-kind.ts";
 
 /** For dependencies, DROP … CASCADE and pg_depend. */
 export const objectKinds: readonly ObjectKind[] = [
@@ -28,6 +29,7 @@ export const objectKinds: readonly ObjectKind[] = [
   defaultKind,
   indexKind,
   constraintKind,
+  triggerKind,
   // one kind per line
   extensionKind,
   ...extensionMemberKinds,
@@ -35,6 +37,7 @@ export const objectKinds: readonly ObjectKind[] = [
 
 /** For DROP, COMMENT and ALTER. `drop.ts` and `rename.ts` themselves find relations, schemas and types. */
 export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
+  OBJECT_TRIGGER: triggerKind,
   // one object type per line
   OBJECT_EXTENSION: extensionKind,
 };

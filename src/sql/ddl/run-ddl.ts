@@ -1,9 +1,11 @@
 /** The table of DDL statements. A feature adds a line for each of its statements. */
+
 import type { Node } from "@pgsql/types";
 import { notSupported } from "../sql-error.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import { alterTable } from "./alter-table.ts";
 import { createTable } from "./create-table.ts";
+import { createTrigger } from "./create-trigger.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { drop } from "./drop.ts";
 import { createExtension, updateExtension } from "./extensions.ts";
@@ -37,6 +39,7 @@ const statements: DdlStatements = {
   CreateSchemaStmt: ["CREATE SCHEMA", createSchema],
   CreateSeqStmt: ["CREATE SEQUENCE", createSequence],
   CreateStmt: ["CREATE TABLE", createTable],
+  CreateTrigStmt: ["CREATE TRIGGER", createTrigger],
   DropStmt: ["DROP %", drop],
   IndexStmt: ["CREATE INDEX", createIndex],
   RenameStmt: ["ALTER %", rename],

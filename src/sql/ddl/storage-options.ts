@@ -195,9 +195,6 @@ export function alterTableStorage(ddl: DdlContext, table: Table, command: AlterT
     // drizzle-kit writes this one before each DROP TABLE.
     case "AT_DisableRowSecurity":
     case "AT_NoForceRowSecurity":
-    case "AT_EnableTrigAll":
-    case "AT_EnableTrigUser":
-    case "AT_DisableTrigUser":
     case "AT_DropCluster":
     case "AT_DropOids":
       return table;

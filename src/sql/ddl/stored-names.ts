@@ -24,6 +24,9 @@ export function mapExpressions(table: Table, map: MapExpression): Table {
       ...(column.default === undefined ? {} : { default: map(column.default, column) }),
       ...(column.generated === undefined ? {} : { generated: map(column.generated, column) }),
     })),
+    ...(table.triggers && {
+      triggers: table.triggers.map((it) => ({ ...it, condition: it.condition && map(it.condition) })),
+    }),
     constraints: table.constraints.map((it) => (it.type === "check" ? { ...it, expression: map(it.expression) } : it)),
     indexes: table.indexes.map((index) => ({
       ...index,

@@ -30,6 +30,7 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
       tables.set(child.oid, child); // the loop visits it too
     }
   }
+  if (ddl.mayTruncate?.([...tables.values()]) === false) return "TRUNCATE TABLE";
   for (const table of tables.values()) {
     await ddl.change.lockTable(table.rows);
     ddl.change.discardStorage(...new Set([table.rows.storage, ...table.indexes.map(({ storage }) => storage)]));

@@ -64,6 +64,7 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
     query: ddl.stored(withoutStars(query, stars)),
     columns: columns.map((column, i) => ({ ...column, ...commented(comments[i]) })),
     reads: plan.reads,
+    ...(before?.kind === "view" && before.triggers !== undefined ? { triggers: before.triggers } : {}),
   });
   return "CREATE VIEW";
 }

@@ -20,6 +20,10 @@ export interface ChangeExecution extends Execution {
 /** The session services that DML needs. */
 export interface ChangeSession extends TableLocks {
   readonly batchSizes: BatchSizes;
+  /** `session_replication_role` is `replica`. */
+  readonly isReplica: boolean;
+  /** Whether a statement in a trigger or function has changed rows since this statement began. */
+  readonly hasNestedChanges: boolean;
   /** Returns a row number for a table without a primary key, unique within the table. */
   rowNumber(): bigint;
   /** Reserves `count` such numbers, `step` apart. */

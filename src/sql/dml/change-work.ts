@@ -27,6 +27,7 @@ import type { AffectedRows } from "./affected-rows.ts";
 import type { ChangedRows } from "./changed-rows.ts";
 import { type ConstraintCheck, type KeyCheck, type Reference, spillChecks } from "./constraint-check.ts";
 import { isSame, type TypedColumns } from "./same-value.ts";
+import type { TriggerEvents } from "./trigger-events.ts";
 
 export interface UniqueEntry {
   readonly table: Table;
@@ -57,6 +58,10 @@ export class ChangeWork {
   #checks: ConstraintCheck[] = [];
   /** The number of checks after the last `spillChecks`. */
   #keptChecks = 0;
+  /** Set if a changed relation has triggers. */
+  triggers: TriggerEvents | undefined;
+  /** The statement is a referential action, so its checks and AFTER triggers join those of its cause. */
+  isAction = false;
   /** Set by ON CONFLICT DO UPDATE. */
   affected: AffectedRows | undefined;
   /** Set if the statement updates or deletes in a table twice. */

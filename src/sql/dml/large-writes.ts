@@ -11,6 +11,7 @@ import type { TableWriter } from "./table-writer.ts";
 
 /** Call after each row of `writer`. The caller must await the promise, if one is returned. Fails with 23505. */
 export function spillWrites(writer: TableWriter, execution: ChangeExecution): Promise<void> | undefined {
+  if (writer.triggers?.mayRunSql === true) return flushWrites(execution);
   const { work, statement } = execution;
   const { isDue, stream } = statement.writes;
   if ((isDue || stream !== undefined) && work.describers?.has(writer) !== true) addDescriber(writer, execution);

@@ -7,8 +7,9 @@ import { rowChanged } from "../query/query-plan.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
 import { spillWrites } from "./large-writes.ts";
+import { checkNotNested } from "./nested-changes.ts";
 import type { ChangeRun } from "./planned-change.ts";
-import { applyChange, changeOf, keyOfTarget, type TargetChange } from "./target-change.ts";
+import { applyChange, changeOf, keyOfTarget, storedOfTarget, type TargetChange } from "./target-change.ts";
 import { TargetStream } from "./target-stream.ts";
 
 /**
@@ -36,6 +37,7 @@ function* changeRows(
   const { session, work } = execution;
   const { budget } = execution.environment;
   const source = targets.run(execution);
+  const verb = plan.assign === undefined ? "deleted" : "updated";
   let count = 0;
   let seen = 0;
   let isOutdated = false;
@@ -46,7 +48,7 @@ function* changeRows(
       if (rows === undefined && isOutdated) throw rowChanged;
       if (rows === undefined) return count;
       seen += rows.length;
-      if (targets.mayStream && seen >= session.batchSizes.largeKeys) {
+      if (targets.mayStream && seen >= session.batchSizes.largeKeys && !runsSql(plan, execution)) {
         if (isOutdated) throw rowChanged;
         return count + (yield* awaited(new TargetStream(plan, execution, emit).run(rows, source)));
       }
@@ -60,13 +62,12 @@ function* changeRows(
       const { changedRows } = work;
       for (const row of isOutdated ? [] : rows) {
         if (changedRows !== undefined && (yield* awaited(changedRows.has(keyOfTarget(row))))) continue;
-        const change = changeOf(plan, row, execution);
-        const applied = applyChange(
-          plan,
-          change instanceof Promise ? yield* awaited(change) : change,
-          execution,
-          false,
-        );
+        const found = changeOf(plan, row, execution);
+        const change = found instanceof Promise ? yield* awaited(found) : found;
+        if (change === undefined) continue;
+        const checked = checkNotNested(keyOfTarget(row), storedOfTarget(row), verb, execution);
+        if (checked !== undefined) yield* awaited(checked);
+        const applied = applyChange(plan, change, execution, false);
         const result = applied instanceof Promise ? yield* awaited(applied) : applied;
         count++;
         const spilled = spillWrites(writer, execution);
@@ -87,6 +88,10 @@ function* changeRows(
     if (closed !== undefined) yield* awaited(closed);
   }
 }
+
+/** A stream writes a row before it checks it, which trigger/row-unchanged forbids. */
+const runsSql = ({ writer }: TargetChange, { session }: ChangeExecution): boolean =>
+  writer.triggers?.mayRunSql === true || session.hasNestedChanges;
 
 /** Splits the row keys, in order, into runs with the same lock strength. */
 function runsOf(

@@ -20,6 +20,7 @@ import { AffectedRows, affectedTwice } from "./affected-rows.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { tableFields } from "./change-work.ts";
 import { flushWrites } from "./large-writes.ts";
+import { checkNotNested } from "./nested-changes.ts";
 import { assignedKeys, assignments } from "./plan-update.ts";
 import { isKey, type TableEntry, type TableWriter } from "./table-writer.ts";
 
@@ -69,6 +70,8 @@ export function planConflict(
       const values = await update.evaluate([...before, ...row], execution);
       if (values === undefined) continue; // rejected by WHERE
       const after = await assign(before, values, execution);
+      if (after === undefined) continue;
+      if (writer.triggers !== undefined) await checkNotNested(key, stored, "updated", execution);
       await writer.update(key, stored, before, after, execution);
       affected.written(table.rows.key.length === 0 ? key : writer.keyOf(after, execution));
       written.push([...after, transactionId(execution)]);

@@ -1,9 +1,11 @@
 /** DELETE. */
+
 import type { DeleteStmt } from "@pgsql/types";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { changeLocked } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
+import { withStatementTriggers } from "./relation-triggers.ts";
 import { TableWriter } from "./table-writer.ts";
 
 export function planDelete(statement: DeleteStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
@@ -15,6 +17,10 @@ export function planDelete(statement: DeleteStmt, change: ChangeBinding, context
     table,
     description: { title: `Delete on ${table.name}`, source: targets.operator },
     byKey: targets.isByKey ? { table, strength: "update" } : undefined,
-    run: changeLocked({ targets, writer, strength: "update", assign: undefined }),
+    run: withStatementTriggers(
+      writer.triggers,
+      ["DELETE"],
+      changeLocked({ targets, writer, strength: "update", assign: undefined }),
+    ),
   };
 }

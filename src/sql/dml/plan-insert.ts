@@ -17,7 +17,9 @@ import { type ChangeExecution, changing } from "./change-execution.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
 import { spillWrites } from "./large-writes.ts";
 import { planConflict } from "./on-conflict.ts";
+import { assignedNames } from "./plan-update.ts";
 import type { ChangeRun, PlannedChange } from "./planned-change.ts";
+import { withStatementTriggers } from "./relation-triggers.ts";
 import { TableWriter } from "./table-writer.ts";
 
 export function planInsert(statement: InsertStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
@@ -26,7 +28,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   const isListed = (statement.cols ?? []).length > 0;
   const columns = isListed ? listedColumns(statement, change, table) : table.columns;
   const source = statement.selectStmt === undefined ? undefined : change.insert(statement, columns, isListed);
-  const writer = new TableWriter(context, table);
+  const writer = new TableWriter(context, table, assignedNames(statement.onConflictClause?.targetList));
   const complete = rowCompletion(writer, columns, statement.override, context);
   const conflict =
     statement.onConflictClause && planConflict(statement.onConflictClause, relation, change, writer, context);
@@ -37,11 +39,13 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   const isOnlyChange = !change.binding.locksRows;
   const allDefaults = columns.map(() => DEFAULT_VALUE);
   const plan = { writer, source, allDefaults, complete, conflict, returning, isOnlyChange };
+  const isUpsert = statement.onConflictClause?.action === "ONCONFLICT_UPDATE";
+  const run: ChangeRun = (execution, emit) => runCoroutine(insertRows(plan, changing(execution), emit));
   return {
     columns: returning?.columns,
     table,
     description: { title: `Insert on ${table.name}`, source: source?.operator },
-    run: (execution, emit) => runCoroutine(insertRows(plan, changing(execution), emit)),
+    run: withStatementTriggers(writer.triggers, isUpsert ? ["INSERT", "UPDATE"] : ["INSERT"], run),
   };
 }
 
@@ -67,6 +71,8 @@ function* insertRows(
   else if (isOnlyChange) execution.statement.writes.mode = "early";
   const input = source?.run(execution);
   const { budget } = execution.environment;
+  // A trigger sees the rows that the statement has written before it.
+  const isRowByRow = writer.triggers !== undefined && (writer.triggers.mayRunSql || conflict !== undefined);
   let count = 0;
   /** The row of DEFAULT VALUES, or rows postponed because the defaults and generated columns are large. */
   let rest: readonly SqlRow[] | undefined = input === undefined ? [allDefaults] : undefined;
@@ -81,12 +87,15 @@ function* insertRows(
       if (batch === undefined) return count;
       const rows: SqlRow[] = [];
       let fullAt = budget.createdBytes + BATCH_BYTES;
+      let taken = 0;
       for (const values of batch) {
-        const row = complete(values, execution);
-        rows.push(row instanceof Promise ? yield* awaited(row) : row);
-        if (budget.createdBytes >= fullAt) break;
+        const completed = complete(values, execution);
+        const row = completed instanceof Promise ? yield* awaited(completed) : completed;
+        if (row !== undefined) rows.push(row);
+        taken++;
+        if (isRowByRow || budget.createdBytes >= fullAt) break;
       }
-      rest = rows.length < batch.length ? batch.slice(rows.length) : undefined;
+      rest = taken < batch.length ? batch.slice(taken) : undefined;
       const written = conflict === undefined ? rows : yield* awaited(conflict(rows, execution));
       for (const row of conflict === undefined ? rows : []) {
         const inserted = writer.insert(row, execution);
@@ -108,7 +117,7 @@ function* insertRows(
         if (results.length > 0) yield* awaited(emit(results));
       }
       execution.check?.();
-      const pause = execution.session.spend(rows.length);
+      const pause = execution.session.spend(taken);
       if (pause !== undefined) yield* awaited(pause);
     }
   } finally {
@@ -134,10 +143,13 @@ function listedColumns({ cols = [] }: InsertStmt, change: ChangeBinding, table: 
   return columns;
 }
 
-/** Expands the listed columns to a full row. Synchronous if possible, because a load may have a million rows. */
-export type RowCompletion = (input: SqlRow, execution: ChangeExecution) => SqlRow | Promise<SqlRow>;
+/**
+ * Expands the listed columns to a full row. undefined: a trigger has skipped it. Synchronous if possible, because a
+ * load may have a million rows.
+ */
+export type RowCompletion = (input: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow | undefined>;
 
-/** Applies defaults, generated columns and checks. Also used by COPY. */
+/** Applies defaults, BEFORE ROW triggers, generated columns and checks. Also used by COPY. */
 export function rowCompletion(
   writer: TableWriter,
   columns: readonly Column[],
@@ -176,8 +188,8 @@ export function rowCompletion(
       row[position] = value;
     }
     for (const position of others) setDefault(position);
-    if (computing !== undefined) return Promise.all(computing).then(() => writer.complete(row, execution));
-    return writer.complete(row, execution);
+    if (computing !== undefined) return Promise.all(computing).then(() => writer.beforeInsert(row, execution));
+    return writer.beforeInsert(row, execution);
   };
 }
 

@@ -1,24 +1,26 @@
 /** UPDATE. */
 
-import type { UpdateStmt } from "@pgsql/types";
+import type { Node, UpdateStmt } from "@pgsql/types";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import { type MaybePromise } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { Assigned, PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
+import { nodesOf } from "../syntax/node-tag.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
 import { changeLocked } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
+import { withStatementTriggers } from "./relation-triggers.ts";
 import { isSame } from "./same-value.ts";
 import { TableWriter } from "./table-writer.ts";
 
 export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
   const targets = change.update(statement);
   const { table, returning, assigned, assignedAt } = targets;
-  const writer = new TableWriter(context, table);
+  const writer = new TableWriter(context, table, assignedNames(statement.targetList));
   const assign = assignments(writer, assigned, context);
   // As in PostgreSQL, the lock strength depends on the values, because many applications assign every column.
   const keys = assignedKeys(writer, assigned);
@@ -40,9 +42,12 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
     table,
     description: { title: `Update on ${table.name}`, source: targets.operator },
     byKey: targets.isByKey && typeof strength === "string" ? { table, strength } : undefined,
-    run: changeLocked({ targets, writer, strength, assign }),
+    run: withStatementTriggers(writer.triggers, ["UPDATE"], changeLocked({ targets, writer, strength, assign })),
   };
 }
+
+export const assignedNames = (list: readonly Node[] | undefined): readonly string[] =>
+  nodesOf(list, "ResTarget").map(({ name = "" }) => name);
 
 /** The assigned columns that a foreign key could refer to: their `position` in the row, and their index `at` in SET. */
 export function assignedKeys(
@@ -54,12 +59,12 @@ export function assignedKeys(
     .filter(({ position }) => referablePositions.includes(position));
 }
 
-/** The row after SET, complete and checked. */
+/** The row after SET and the BEFORE ROW triggers, complete and checked. undefined: a trigger has skipped it. */
 export function assignments(
   writer: TableWriter,
   assigned: readonly Assigned[],
   context: PlanContext,
-): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow> {
+): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow | undefined> {
   const { table } = writer;
   const positions = assigned.map(({ column }) => table.columns.findIndex(({ number }) => number === column));
   for (const [i, position] of positions.entries()) {
@@ -80,7 +85,7 @@ export function assignments(
   return (before, values, execution) => {
     const after: SqlValue[] = [...before];
     for (let i = 0; i < positions.length; i++) after[positions[i] as number] = values[i] ?? null; // in bounds
-    if (byDefault.length === 0) return writer.complete(after, execution);
-    return setDefaults(after, execution).then(() => writer.complete(after, execution));
+    if (byDefault.length === 0) return writer.beforeUpdate(before, after, execution);
+    return setDefaults(after, execution).then(() => writer.beforeUpdate(before, after, execution));
   };
 }

@@ -56,13 +56,19 @@ export class TableLoader {
     this.#reader = this.#writer.reader();
     this.#hasParents = referencesOf(table).length > 0;
     this.acceptsStoredRows =
-      (table.changeLog ?? table.announced) === undefined &&
+      (table.changeLog ?? table.announced ?? this.#writer.triggers) === undefined &&
       table.columns.every(
         (it) => this.columns.includes(it) || (it.default ?? it.generated ?? it.identity) === undefined,
       ) &&
       this.#checks.every(({ isVolatile }) => !isVolatile) &&
       table.indexes.every((index) => isPackable(index) && index.isDeferrable !== true);
     execution.statement.writes.mode = "early";
+  }
+
+  /** Fires the BEFORE STATEMENT triggers. Call before adding rows. */
+  async begin(): Promise<this> {
+    await this.#writer.triggers?.begin(["INSERT"], this.#execution);
+    return this;
   }
 
   get storedColumns(): readonly StoredColumn[] {
@@ -78,16 +84,18 @@ export class TableLoader {
     const execution = this.#execution;
     if (rows.length > 0) this.#packed?.discardNumbers();
     for (const [index, given] of rows.entries()) {
-      let row: SqlRow;
+      let row: SqlRow | undefined;
       try {
         const completed = this.#complete(given, execution);
         row = completed instanceof Promise ? await completed : completed;
       } catch (error) {
-        throw error instanceof SqlError ? error.with({ where: whereOf(index) }) : error;
+        throw error instanceof SqlError
+          ? error.with({ where: [error.fields.where ?? [], whereOf(index)].flat().join("\n") })
+          : error;
       }
-      const written = this.#writer.insert(row, execution);
+      const written = row && this.#writer.insert(row, execution);
       if (written instanceof Promise) await written;
-      this.#count++;
+      if (row !== undefined) this.#count++;
       const pause = this.pause();
       if (pause !== undefined) await pause;
     }

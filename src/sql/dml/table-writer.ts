@@ -18,7 +18,7 @@ import { BATCH_BYTES } from "../budget/budget.ts";
 import { GIN_VALUE, ginEncoder } from "../catalog/gin-entries.ts";
 import { type Column, type Constraint, hasEntries, type Index, type Table } from "../catalog/relation.ts";
 import { type EncodedEntry, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../catalog/table-entries.ts";
-import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
@@ -33,6 +33,7 @@ import { sizeOf } from "../values/value-size.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf, tableFields } from "./change-work.ts";
 import { NOT_LOADED, RowEncoder, removeChunks } from "./large-rows.ts";
+import { RelationTriggers } from "./relation-triggers.ts";
 import { areIdentical, isSame } from "./same-value.ts";
 
 interface IndexPartWriter {
@@ -67,6 +68,7 @@ export class TableWriter {
   /** Positions of the columns that a foreign key could refer to. Changing one takes the row lock `update`. */
   readonly referablePositions: readonly number[];
   readonly encoder: RowEncoder;
+  readonly triggers: RelationTriggers | undefined;
   readonly #types: SqlTypes;
   readonly #keyPositions: readonly number[];
   readonly #primary: Index;
@@ -79,8 +81,10 @@ export class TableWriter {
   readonly #checks: readonly PlannedCheck[];
   readonly #generated: readonly { readonly position: number; readonly expression: TableExpression }[];
 
-  constructor(context: PlanContext, table: Table) {
+  /** `assigned`: the names of the columns that the statement updates, for triggers with UPDATE OF. */
+  constructor(context: PlanContext, table: Table, assigned?: readonly string[]) {
     this.table = table;
+    this.triggers = RelationTriggers.of(context, table, assigned);
     this.#types = context.catalog.types;
     this.columnTypes = table.columns.map((column) => requireType(this.#types, column.type));
     this.storedColumns = table.columns.map((column, i) => {
@@ -156,9 +160,29 @@ export class TableWriter {
     execution: ChangeExecution,
     isUpdate: boolean,
   ): Promise<void> {
-    const isEvaluated = isUpdate && this.#checks.length + this.#generated.length > 0;
+    const isEvaluated = this.triggers !== undefined || (isUpdate && this.#checks.length + this.#generated.length > 0);
     await this.loader(isEvaluated ? "all" : "entries").load(stored, values, execution);
     for (const { position } of this.loader("all").missing(stored)) values[position] ??= NOT_LOADED;
+  }
+
+  /** Fires the BEFORE ROW triggers, and then completes the row. undefined: a trigger has skipped it. */
+  beforeInsert(values: SqlValue[], execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    if (this.triggers === undefined) return this.complete(values, execution);
+    return this.#completed(this.triggers.beforeRow("INSERT", undefined, values, execution), execution);
+  }
+
+  beforeUpdate(before: SqlRow, after: SqlValue[], execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    if (this.triggers === undefined) return this.complete(after, execution);
+    return this.#completed(this.triggers.beforeRow("UPDATE", before, after, execution), execution);
+  }
+
+  /** Returns the row. undefined: a trigger has skipped it. */
+  beforeDelete(values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    return this.triggers === undefined ? values : this.triggers.beforeRow("DELETE", values, undefined, execution);
+  }
+
+  #completed(result: MaybePromise<SqlRow | undefined>, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    return andThen(result, (row) => row && this.complete([...row], execution));
   }
 
   /** Computes generated columns in place, and checks the row. Fails with 23502 or 23514. Usually synchronous. */
@@ -234,6 +258,13 @@ export class TableWriter {
 
   /** The row must be complete. Returns its key. A promise only for a large row, or for an expression of an index. */
   insert(values: SqlRow, execution: ChangeExecution): MaybePromise<Uint8Array> {
+    const { triggers } = this;
+    const written = this.#insertRow(values, execution);
+    if (triggers === undefined) return written;
+    return andThen(written, (key) => andThen(triggers.afterRow("INSERT", undefined, values, execution), () => key));
+  }
+
+  #insertRow(values: SqlRow, execution: ChangeExecution): MaybePromise<Uint8Array> {
     const bytes = this.encoder.encode(values, execution);
     if (bytes !== undefined) return this.#insert(values, bytes, execution);
     return this.encoder.write(values, execution).then((large) => this.#insert(values, large, execution));
@@ -282,6 +313,19 @@ export class TableWriter {
    * row is not large before or after. Usually synchronous.
    */
   update(
+    key: Uint8Array,
+    stored: Uint8Array | undefined,
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
+  ): MaybePromise<void> {
+    const { triggers } = this;
+    const written = this.#updateRow(key, stored, before, after, execution);
+    if (triggers === undefined) return written;
+    return andThen(written, () => triggers.afterRow("UPDATE", before, after, execution));
+  }
+
+  #updateRow(
     key: Uint8Array,
     stored: Uint8Array | undefined,
     before: SqlRow,
@@ -388,13 +432,15 @@ export class TableWriter {
     if (stored !== undefined && isLargeRow(stored)) removeChunks(stored, execution);
     execution.work.changedRows?.add(key);
     this.#log(key, execution);
-    if (this.#indexes.length === 0) return execution.work.recordDelete(this.table, values);
+    if (this.#indexes.length === 0 && this.triggers === undefined)
+      return execution.work.recordDelete(this.table, values);
     return runCoroutine(this.#remove(key, values, execution));
   }
 
   *#remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution): Coroutine<void> {
     yield* this.#removeEntries(yield* awaited(this.entriesOf(values, key, execution)), execution);
     execution.work.recordDelete(this.table, values);
+    if (this.triggers !== undefined) yield* awaited(this.triggers.afterRow("DELETE", values, undefined, execution));
   }
 
   /** change-log/complete. */

@@ -10,8 +10,10 @@ import type { TableWriter } from "./table-writer.ts";
 export interface TargetChange {
   readonly targets: TargetRows;
   readonly writer: TableWriter;
-  /** Returns the row after SET. undefined for DELETE. */
-  readonly assign: ((before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow>) | undefined;
+  /** Returns the row after SET, or undefined if a trigger skips it. Absent for DELETE. */
+  readonly assign:
+    | ((before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow | undefined>)
+    | undefined;
 }
 
 export interface RowChange {
@@ -26,7 +28,12 @@ export const keyOfTarget = (row: SqlRow): Uint8Array => row[0] as Uint8Array; //
 
 export const storedOfTarget = (row: SqlRow): Uint8Array => row[1] as Uint8Array; // their second column
 
-export function changeOf(plan: TargetChange, row: SqlRow, execution: ChangeExecution): MaybePromise<RowChange> {
+/** Fires the BEFORE ROW triggers. undefined: one of them has skipped the row. */
+export function changeOf(
+  plan: TargetChange,
+  row: SqlRow,
+  execution: ChangeExecution,
+): MaybePromise<RowChange | undefined> {
   const before = row.slice(2, 2 + plan.targets.table.columns.length);
   if (!isLargeRow(storedOfTarget(row))) return assigned(plan, row, before, execution);
   const loaded = plan.writer.loadTarget(storedOfTarget(row), before, execution, plan.assign !== undefined);
@@ -34,13 +41,17 @@ export function changeOf(plan: TargetChange, row: SqlRow, execution: ChangeExecu
 }
 
 function assigned(
-  { targets, assign }: TargetChange,
+  { targets, writer, assign }: TargetChange,
   row: SqlRow,
   before: SqlRow,
   execution: ChangeExecution,
-): MaybePromise<RowChange> {
-  const after = assign?.(before, row.slice(targets.assignedAt), execution);
-  return after instanceof Promise ? after.then((values) => ({ row, before, after: values })) : { row, before, after };
+): MaybePromise<RowChange | undefined> {
+  const result =
+    assign === undefined
+      ? writer.beforeDelete(before, execution)
+      : assign(before, row.slice(targets.assignedAt), execution);
+  if (result instanceof Promise) return result.then((values) => values && { row, before, after: assign && values });
+  return result && { row, before, after: assign && result };
 }
 
 /** Makes the writes of a change, and returns its row of RETURNING. `isWritten`: the stored row is already replaced. */

@@ -75,6 +75,8 @@ export class TargetStream {
   readonly #emit: Parameters<ChangeRun>[1];
   /** DELETE has nothing more to do for a row than to delete it. */
   readonly #isRowAlone: boolean;
+  /** AFTER ROW triggers or transition tables need each row. */
+  readonly #isWatched: boolean;
   #batch: Batch | undefined;
   /** The batch in flight. The next one is computed meanwhile. */
   #sent: { readonly batch: Batch; readonly changed: Promise<readonly Uint8Array[]> } | undefined;
@@ -89,6 +91,7 @@ export class TargetStream {
     this.#plan = plan;
     this.#execution = execution;
     this.#emit = emit;
+    this.#isWatched = plan.writer.triggers?.watches(plan.assign === undefined ? "DELETE" : "UPDATE") === true;
     const hasEntries = table.indexes.some(({ storage }) => storage !== table.rows.storage);
     this.#isRowAlone = !hasEntries && table.changeLog === undefined && !execution.work.isReferenced(table);
   }
@@ -147,7 +150,8 @@ export class TargetStream {
     return batch.segment.bytes >= batchSizes.segmentBytes ? this.#send() : this.#pause();
   }
 
-  #push(change: RowChange): Promise<void> | undefined {
+  #push(change: RowChange | undefined): Promise<void> | undefined {
+    if (change === undefined) return this.#pause();
     const { row, before, after } = change;
     const { writer, targets } = this.#plan;
     const value = after === undefined ? EMPTY_BYTES : writer.encoder.encode(after, this.#execution);
@@ -163,7 +167,7 @@ export class TargetStream {
     if (targets.returning !== undefined) {
       batch.changes.push(change);
       batch.keptBytes += bytesOf(row) + value.length;
-    } else if (!(after === undefined ? this.#isRowAlone : writer.changesOnlyRow(before, after))) {
+    } else if (this.#isWatched || !(after === undefined ? this.#isRowAlone : writer.changesOnlyRow(before, after))) {
       const stored = storedOfTarget(row);
       batch.before.add(0, key, 0, key.length, stored, 0, stored.length);
       if (after !== undefined) batch.after.add(0, key, 0, 0, value, 0, value.length);
@@ -173,7 +177,8 @@ export class TargetStream {
     return isFull || batch.segment.rows >= batchSizes.segmentRows ? this.#send() : this.#pause();
   }
 
-  async #changeAlone(change: RowChange): Promise<void> {
+  async #changeAlone(change: RowChange | undefined): Promise<void> {
+    if (change === undefined) return;
     const { writer, targets } = this.#plan;
     const key = keyOfTarget(change.row);
     const strength = (change.after && writer.strengthOf(key, change.before, change.after)) ?? "update";
@@ -243,8 +248,12 @@ export class TargetStream {
     const source = (this.#recheck ??= this.#plan.targets.planRecheck(execution.environment))(newest, execution);
     try {
       for (let rows = await source.next(); rows !== undefined; rows = await source.next()) {
-        for (const row of rows) await this.#apply([await changeOf(this.#plan, row, execution)], false);
-        this.#count += rows.length;
+        for (const row of rows) {
+          const change = await changeOf(this.#plan, row, execution);
+          if (change === undefined) continue;
+          await this.#apply([change], false);
+          this.#count++;
+        }
       }
     } finally {
       await source.close();

@@ -1,12 +1,16 @@
 /**
- * Schedules the checks of foreign keys and deferrable keys: after their statement, at SET CONSTRAINTS, or at commit.
+ * Schedules the checks of foreign keys and deferrable keys, and AFTER triggers: after their statement, at SET
+ * CONSTRAINTS, or at commit. The checks of a statement precede its triggers.
  * Leaves  the checks themselves to `dml/references.ts` and `dml/deferrable-keys.ts`.
  * Source  PostgreSQL's documentation: SET CONSTRAINTS.
  */
+
 import type { RangeVar } from "@pgsql/types";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
-import type { Constraint } from "../catalog/relation.ts";
+import type { Constraint, Table } from "../catalog/relation.ts";
+import type { TriggerConstraint } from "../catalog/trigger.ts";
 import { orderedCascades } from "../dml/cascade-order.ts";
+import type { ChangeWork } from "../dml/change-work.ts";
 import {
   type ConstraintCheck,
   chunksOf,
@@ -16,26 +20,37 @@ import {
 } from "../dml/constraint-check.ts";
 import { checkKeys, type KeyContext, tryChecks } from "../dml/deferrable-keys.ts";
 import { checkReferences, isDeferrableCheck } from "../dml/references.ts";
+import { listDeferred, type TriggerEvents } from "../dml/trigger-events.ts";
 import { SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
+import { type FiringContext, fireEvents } from "./after-triggers.ts";
 import { CatalogOutdated, type CheckedStatement } from "./checked-statement.ts";
+import type { SessionExecution } from "./session-context.ts";
 import { afterWrites, type StatementSetup } from "./statement-setup.ts";
 
 /** The key for ALL in `constraintModes`. No constraint has this OID. */
 const ALL = 0;
+
+type AfterWork = Pick<ChangeWork, "triggers" | "isAction">;
 
 export class ConstraintChecks {
   readonly #setup: StatementSetup;
   /** Set while checks run: the checks of each referential action so far, and how many of them are new in memory. */
   #queue: (readonly ConstraintCheck[])[] | undefined;
   #queued = 0;
+  /** The AFTER triggers of those actions. */
+  #events: TriggerEvents | undefined;
 
   constructor(setup: StatementSetup) {
     this.#setup = setup;
   }
 
-  /** Runs or defers a statement's pending checks, after its rows are written. */
-  async afterStatement(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
+  /** Runs or defers a statement's pending checks and triggers, after its rows are written. */
+  async afterStatement(pending: readonly ConstraintCheck[], block: TransactionBlock, work?: AfterWork): Promise<void> {
+    const { isReplica } = block.state.settings;
+    const checks = pending.filter(
+      (check) => !("reference" in check && (isReplica || check.table.skipsReferences === true)),
+    );
     const shouldDefer = (check: ConstraintCheck): boolean =>
       (check.type === "key" ? check.isNew !== true : isDeferrableCheck(check)) &&
       isDeferred(constraintOf(check), block);
@@ -52,14 +67,19 @@ export class ConstraintChecks {
       block.state = { ...block.state, deferredChecks };
     }
     const immediate = checks.filter((check) => !shouldDefer(check));
-    await this.#check(immediate, block);
+    await this.#check(immediate, block, work);
   }
 
-  /** Referential actions are never deferred, so these checks add no new deferred ones. */
+  /** A deferred trigger may defer more work. */
   async beforeCommit(block: TransactionBlock): Promise<void> {
-    const { deferredChecks } = block.state;
-    block.state = { ...block.state, deferredChecks: [] };
-    await this.#check(deferredChecks, block);
+    const check = this.#setup.watch();
+    while (block.hasDeferredWork) {
+      const { deferredChecks, deferredEvents } = block.state;
+      block.state = { ...block.state, deferredChecks: [], deferredEvents: undefined };
+      await this.#check(deferredChecks, block);
+      await fireEvents(listDeferred(deferredEvents), { ...this.#firingContext(block), isDeferred: () => false });
+      if (deferredEvents !== undefined) check();
+    }
   }
 
   /** SET CONSTRAINTS. `names` undefined: ALL. */
@@ -82,17 +102,20 @@ export class ConstraintChecks {
     block.state = { ...block.state, deferredChecks: deferredChecks.filter(shouldDefer) };
     const immediate = deferredChecks.filter((check) => !shouldDefer(check));
     await this.#check(immediate, block);
+    const events = listDeferred(block.state.deferredEvents);
+    block.state = { ...block.state, deferredEvents: undefined };
+    await fireEvents(events, this.#firingContext(block));
   }
 
   /** Returns all constraints with this name in the first schema that has one. */
-  #named({ schemaname, relname = "" }: RangeVar, catalog: CatalogVersion): readonly Constraint[] {
+  #named({ schemaname, relname = "" }: RangeVar, catalog: CatalogVersion): readonly TriggerConstraint[] {
     if (schemaname !== undefined && catalog.schema(schemaname) === undefined)
       throw new SqlError("3F000", `schema "${schemaname}" does not exist`);
     for (const name of schemaname === undefined ? this.#setup.path : [schemaname]) {
       const schema = catalog.schema(name)?.oid;
       const found = catalog
         .tables()
-        .flatMap((table) => (table.schema === schema ? table.constraints : []))
+        .flatMap((table) => (table.schema === schema ? namedConstraints(table) : []))
         .filter((constraint) => constraint.name === relname);
       if (found.length > 0) return found;
     }
@@ -104,16 +127,48 @@ export class ConstraintChecks {
    * cascades to its goods and its sales. Sales also reference goods with NO ACTION, which is checked after both
    * cascades.
    */
-  async #check(checks: readonly ConstraintCheck[], block: TransactionBlock): Promise<void> {
-    if (checks.length === 0) return;
-    if (this.#queue !== undefined) return await this.#enqueue(checks, this.#queue, block);
+  async #check(checks: readonly ConstraintCheck[], block: TransactionBlock, work?: AfterWork): Promise<void> {
+    let events = work?.triggers;
+    if (checks.length === 0 && events === undefined) return;
+    if (this.#queue !== undefined && work?.isAction === true) {
+      if (this.#events === undefined) this.#events = events;
+      else if (events !== undefined) this.#events.merge(events);
+      return await this.#enqueue(checks, this.#queue, block);
+    }
+    // A statement in a trigger completes its own checks and triggers before the trigger continues.
+    const outer = [this.#queue, this.#queued, this.#events] as const;
     try {
-      for (let round = [checks]; round.length > 0; round = this.#queue) {
-        [this.#queue, this.#queued] = [[], 0];
-        for (const next of round) await this.#checkNow(next, block);
+      for (let round = [checks]; round.length > 0; [round, events] = [this.#queue, this.#events]) {
+        [this.#queue, this.#queued, this.#events] = [[], 0, undefined];
+        for (const next of round) if (next.length > 0) await this.#checkNow(next, block);
+        if (events !== undefined) await this.#fire(events, block);
       }
     } finally {
-      this.#queue = undefined;
+      [this.#queue, this.#queued, this.#events] = outer;
+    }
+  }
+
+  async #fire(events: TriggerEvents, block: TransactionBlock): Promise<void> {
+    const context: FiringContext = { ...this.#firingContext(block), statementOf: (it) => events.statement(it.firing) };
+    try {
+      for await (const chunk of events.chunks()) await fireEvents(chunk, context);
+    } catch (error) {
+      throw afterWrites(error);
+    }
+  }
+
+  #firingContext(block: TransactionBlock): FiringContext {
+    return {
+      execution: async () => await this.#checkedExecution(block, await this.#setup.catalog(block)),
+      plan: ({ catalog }) => this.#setup.context(block, catalog as CatalogVersion, []), // created with a version
+      isDeferred: (constraint) => isDeferred(constraint, block),
+    };
+  }
+
+  async #checkedExecution(block: TransactionBlock, known: CatalogVersion): Promise<SessionExecution> {
+    for (let catalog = known; ; catalog = await this.#setup.current(block)) {
+      const execution = this.#setup.execution(block, catalog, []);
+      if (await isCurrent(execution.checked)) return execution;
     }
   }
 
@@ -201,7 +256,18 @@ export class ConstraintChecks {
 const constraintOf = (check: ConstraintCheck): Constraint =>
   check.type === "key" ? check.constraint : check.reference;
 
-function isDeferred({ oid, isDeferrable, isInitiallyDeferred }: Constraint, { state }: TransactionBlock): boolean {
+const namedConstraints = ({
+  constraints,
+  triggers = [],
+}: Table): readonly (TriggerConstraint & { readonly name: string })[] => [
+  ...constraints,
+  ...triggers.flatMap(({ name, constraint }) => (constraint === undefined ? [] : { ...constraint, name })),
+];
+
+function isDeferred(
+  { oid, isDeferrable, isInitiallyDeferred }: TriggerConstraint,
+  { state }: TransactionBlock,
+): boolean {
   if (!isDeferrable) return false;
   const mode = state.constraintModes.get(oid) ?? state.constraintModes.get(ALL);
   return mode === undefined ? isInitiallyDeferred : mode === "deferred";

@@ -45,11 +45,22 @@ export class StatementChanges implements ChangeSession {
   readonly #inner: InnerStatements;
   readonly #services: SharedServices;
   readonly #scope: StatementScope;
+  /** The value that `block.changeCount` has unless a nested statement changes rows. */
+  #changeCount: number;
 
   constructor(inner: InnerStatements, services: SharedServices, scope: StatementScope) {
     this.#inner = inner;
     this.#services = services;
     this.#scope = scope;
+    this.#changeCount = scope.block.changeCount;
+  }
+
+  get isReplica(): boolean {
+    return this.#scope.block.state.settings.isReplica;
+  }
+
+  get hasNestedChanges(): boolean {
+    return this.#scope.block.changeCount !== this.#changeCount;
   }
 
   get batchSizes(): BatchSizes {
@@ -109,6 +120,8 @@ export class StatementChanges implements ChangeSession {
   }
 
   countChanges({ rows }: Table, changed: number, grown: number): void {
+    this.#scope.block.changeCount += changed;
+    this.#changeCount += changed;
     this.#scope.block.countChanges(rows.storage, changed, grown);
   }
 

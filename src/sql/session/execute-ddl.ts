@@ -2,6 +2,7 @@
  * Executes one DDL statement in a transaction: changes a draft of the catalog, and then writes it.
  * At READ COMMITTED a statement that has to wait for a lock releases its other locks and starts again (ADR 55).
  */
+
 import type { Node } from "@pgsql/types";
 import { withdrawChecks } from "../catalog/announced-checks.ts";
 import { CatalogChange, CatalogLockNeeded } from "../catalog/catalog-change.ts";
@@ -9,6 +10,7 @@ import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts
 import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
 import { DdlContext, type DdlOptions } from "../ddl/ddl-context.ts";
 import { nameOfDdl, preservingReferences } from "../ddl/run-ddl.ts";
+import { listDeferred } from "../dml/trigger-events.ts";
 import type { ConstraintChecks } from "../execution/constraint-checks.ts";
 import { sendNotice } from "../execution/notices.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
@@ -119,6 +121,8 @@ async function attemptDdl<T>(
       : CatalogChange.beginTemporary({ database: database.oid, store, statement: plain, temporary }, shared, draft);
   if (draft === undefined && lock !== undefined) withdrawChecks(change, announced);
   for (const { table } of block.state.deferredChecks) change.markPendingChecks(table);
+  for (const { firing } of listDeferred(block.state.deferredEvents))
+    if (firing.relation.kind === "table") change.markPendingChecks(firing.relation);
   const sequences = new NewSequences(services.sequences, (storage) => change.hasCreated(storage));
   const execution: SessionExecution = {
     ...setup.execution(block, change.catalog, [], plain),

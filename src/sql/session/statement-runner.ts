@@ -54,6 +54,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows } from "./buffered-rows.ts";
 import { DirectReads } from "./direct-reads.ts";
 import { alteredRelation, executeDdl } from "./execute-ddl.ts";
+import { executeTruncate } from "./execute-truncate.ts";
 import { runFrom, withFirst } from "./first-rows.ts";
 import { FollowerReads } from "./follower-reads.ts";
 import { TemplatePlans } from "./template-plans.ts";
@@ -228,6 +229,8 @@ export class StatementRunner implements StatementServices {
     isSingleStatement: boolean,
     definition: Definition | undefined,
   ): Promise<StatementRun> {
+    if ("TruncateStmt" in statement.node)
+      return { type: "done", tag: await executeTruncate(this, statement, block, isSingleStatement) };
     const work = definition?.work ?? ((ddl: DdlContext): Promise<string> => runDdl(ddl, statement.node));
     const tag = await executeDdl(this, statement, block, work, isSingleStatement, definition?.announced);
     return { type: "done", tag };
@@ -409,14 +412,17 @@ export class StatementRunner implements StatementServices {
 
   finish(execution: SessionExecution): MaybePromise<void> {
     return andThen(finishWrites(execution), () => {
-      const checks = execution.work.takeChecks();
-      return checks.length > 0 ? this.constraints.afterStatement(checks, execution.block) : undefined;
+      const { work, block } = execution;
+      const checks = work.takeChecks();
+      return checks.length > 0 || work.triggers !== undefined
+        ? this.constraints.afterStatement(checks, block, work)
+        : undefined;
     });
   }
 
   *commit(block: TransactionBlock): Coroutine<void> {
     const { services, database } = this.session;
-    if (block.state.deferredChecks.length > 0) yield* awaited(this.constraints.beforeCommit(block));
+    if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));
     const actions = runCommitActions(this, block);
     if (actions !== undefined) yield* awaited(actions);
     const { notifications, channels } = block.state;
@@ -473,6 +479,7 @@ export class StatementRunner implements StatementServices {
       const planned = planStatement(statement, 0, context, this.session.services.plans);
       const latest = isLatest ? block.transaction.statement(isLatest) : undefined;
       const execution = this.setup.execution(block, catalog, parameters, latest);
+      execution.work.isAction = true;
       const rows = new BufferedRows(execution);
       try {
         if (planned.type === "change") return (await runCoroutine(this.#change(planned.plan, execution))).rows.rows;

@@ -130,7 +130,12 @@ const definitions: readonly Definition[] = [
   define("max_prepared_transactions", integer(0, 0), "0", "PREPARE TRANSACTION is not supported.", fixed),
   define("password_encryption", text, "scram-sha-256", "Always scram-sha-256."),
   define("role", text, "none", "The current user, if it is not the session user."),
-  define("session_replication_role", text, "origin", "Always origin."),
+  define(
+    "session_replication_role",
+    choice("origin", "replica", "local"),
+    "origin",
+    "replica: ordinary triggers and foreign keys are off.",
+  ),
   define("row_security", boolean, "on", "off: a query that policies would filter fails instead."),
   define("search_path", { type: "path" }, '"$user", public', "Schemas where names are looked up."),
   define("server_encoding", text, "UTF8", "Text is stored as UTF-8.", reportedFixed),
@@ -168,7 +173,6 @@ function hints(kind: Kind, value: string, names: string): readonly Definition[] 
 /** Settings that can only have their default. */
 const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
   ["password_encryption", ["scram-sha-256"]],
-  ["session_replication_role", ["origin"]],
   ["default_tablespace", ["", "pg_default"]],
   ["default_table_access_method", ["heap"]],
 ]);
@@ -429,6 +433,10 @@ export class SessionSettings {
   get values(): ValueSettings {
     this.#values ??= this.#valueSettings();
     return this.#values;
+  }
+
+  get isReplica(): boolean {
+    return this.get("session_replication_role") === "replica";
   }
 
   #valueSettings(): ValueSettings {

@@ -16,6 +16,7 @@ import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { RoleDraft } from "../catalog/roles.ts";
 import type { TemporaryObjects } from "../catalog/temporary-objects.ts";
 import type { ConstraintCheck } from "../dml/constraint-check.ts";
+import type { DeferredEvents } from "../dml/trigger-events.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -37,6 +38,8 @@ export interface BlockState {
   readonly channels: ReadonlySet<string> | undefined;
   /** Keys and foreign keys that are checked at the commit. */
   readonly deferredChecks: readonly ConstraintCheck[];
+  /** Constraint triggers that fire at the commit. */
+  readonly deferredEvents?: DeferredEvents | undefined;
   /** Storage ids of the tables that are locked against schema changes until the transaction ends. */
   readonly lockedTables: ReadonlySet<number>;
   /** The modes from SET CONSTRAINTS, keyed by constraint OID. */
@@ -89,6 +92,8 @@ export class TransactionBlock {
   isUsed = false;
   /** The rows that its statements have changed since it last yielded to the event loop. */
   rowsSincePause = 0;
+  /** The rows that its statements have changed, even if that was rolled back. */
+  changeCount = 0;
   /** For automatic ANALYZE, by storage id. Includes changes that were rolled back to a savepoint. */
   changedRows: Map<number, ChangedRows> | undefined;
   state: BlockState;
@@ -115,6 +120,11 @@ export class TransactionBlock {
     this.isUncommitted = options.state.settings.get("default_transaction_isolation") === "read uncommitted";
     this.state = options.state;
     this.#first = options.state;
+  }
+
+  /** Checks or triggers have to run before the commit. */
+  get hasDeferredWork(): boolean {
+    return this.state.deferredChecks.length > 0 || this.state.deferredEvents !== undefined;
   }
 
   /** True if there is state other than rows that a rollback would undo: settings, notifications, the catalog. */

@@ -64,7 +64,9 @@ function tableRow(table: Table, referenced: ReadonlySet<Oid>): SystemRow {
     relchecks: constraints.filter(({ type }) => type === "check").length,
     relhasrules: kind === "m",
     relhastriggers:
-      referenced.has(table.oid) || constraints.some(({ type, isDeferrable }) => type === "foreign-key" || isDeferrable),
+      (table.triggers?.length ?? 0) > 0 ||
+      referenced.has(table.oid) ||
+      constraints.some(({ type, isDeferrable }) => type === "foreign-key" || isDeferrable),
     relispopulated: materialized?.isPopulated ?? true,
     relreplident: "d",
     relispartition: table.partitionOf !== undefined,
@@ -91,7 +93,11 @@ function* classRows(catalog: Catalog): Iterable<SystemRow> {
       yield tableRow(object, referenced);
       for (const index of object.indexes) yield indexRow(object, index);
     } else if (object.kind === "view") {
-      yield classRow(object, "v", object.columns.length, { reltype: object.oid, relhasrules: true });
+      yield classRow(object, "v", object.columns.length, {
+        reltype: object.oid,
+        relhasrules: true,
+        relhastriggers: object.triggers !== undefined,
+      });
     } else if (object.kind === "sequence") {
       yield classRow(object, "S", SEQUENCE_COLUMNS.length, { relfilenode: object.storage, relpages: 1, reltuples: 1 });
     } else if (object.kind === "composite") {

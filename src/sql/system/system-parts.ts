@@ -1,4 +1,5 @@
 /** The parts of the system catalog. A feature adds its own here. */
+
 import { accessMethodPart } from "./access-method-rows.ts";
 import { classPart } from "./class-rows.ts";
 import { clusterPart } from "./cluster-rows.ts";
@@ -9,6 +10,7 @@ import { extensionPart } from "./extension-rows.ts";
 import { rolePart } from "./role-rows.ts";
 import { statisticsPart } from "./statistics-rows.ts";
 import type { SystemPart } from "./system-part.ts";
+import { triggerPart } from "./trigger-rows.ts";
 import { typePart } from "./type-rows.ts";
 import { visibilityPart } from "./visibility.ts";
 
@@ -22,6 +24,7 @@ export const parts: readonly SystemPart[] = [
   extensionPart,
   rolePart,
   statisticsPart,
+  triggerPart,
   typePart,
   visibilityPart,
 ];

@@ -351,12 +351,12 @@ async function openLoader(
     if (table.kind !== "table") throw new SqlError("42809", `cannot copy to ${table.kind} "${table.name}"`);
     const execution = setup.execution(block, catalog, []);
     await execution.session.lockForWrites(table);
-    return new TableLoader({
+    return await new TableLoader({
       table,
       names,
       context: setup.context(block, catalog, []),
       execution,
       finish: async () => await session.runner.finish(execution),
-    });
+    }).begin();
   });
 }

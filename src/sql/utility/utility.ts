@@ -126,7 +126,6 @@ async function runOther(
 
 /** Statements whose parse node name differs from their SQL name. */
 const statementNames: Readonly<Record<string, string>> = {
-  CreateTrigStmt: "CREATE TRIGGER",
   CreateEventTrigStmt: "CREATE EVENT TRIGGER",
   CreateStatsStmt: "CREATE STATISTICS",
   CreateRangeStmt: "CREATE TYPE … AS RANGE",

@@ -72,6 +72,7 @@ export type Clause =
   | "DEFAULT expressions"
   | "column generation expressions"
   | "index expressions"
+  | "trigger WHEN conditions"
   | "index predicates";
 
 /** Window functions that share PARTITION BY, ORDER BY and frame. */

@@ -1,0 +1,67 @@
+/** Triggers as a kind of object (`object-kind.ts`), and ALTER TABLE … ENABLE and DISABLE TRIGGER. */
+import type { AlterTableCmd } from "@pgsql/types";
+import type { Table } from "../catalog/relation.ts";
+import type { Trigger } from "../catalog/trigger.ts";
+import type { DdlContext } from "./ddl-context.ts";
+import { expressionDependencies } from "./expression-dependencies.ts";
+import type { Dependency } from "./object-kind.ts";
+import { tablePartKind } from "./table-parts.ts";
+
+export const triggerKind: ReturnType<typeof tablePartKind<Trigger>> = tablePartKind<Trigger>({
+  catalog: "pg_trigger",
+  noun: "trigger",
+  partsOf: ({ triggers }) => triggers,
+  withParts: (relation, triggers) => ({ ...relation, triggers }),
+  dependencies: ({ routine, columns, condition, constraint, inheritedFrom }, relation, context): Dependency[] => [
+    { oid: routine },
+    ...columns.map((column) => ({ oid: relation.oid, column })),
+    ...(condition === undefined ? [] : expressionDependencies(context, condition, relation)),
+    ...(constraint?.referenced === undefined ? [] : [{ oid: constraint.referenced, type: "auto" as const }]),
+    ...(inheritedFrom === undefined ? [] : [{ oid: inheritedFrom, type: "partition" as const }]),
+  ],
+});
+
+const states: Readonly<Record<string, Trigger["enabled"]>> = {
+  AT_EnableTrig: "origin",
+  AT_EnableTrigAll: "origin",
+  AT_EnableTrigUser: "origin",
+  AT_EnableAlwaysTrig: "always",
+  AT_EnableReplicaTrig: "replica",
+  AT_DisableTrig: "disabled",
+  AT_DisableTrigAll: "disabled",
+  AT_DisableTrigUser: "disabled",
+};
+
+export const isTriggerCommand = ({ subtype }: AlterTableCmd): boolean => (subtype ?? "") in states;
+
+/** ALL includes the checks and actions of foreign keys, which PostgreSQL implements as triggers. */
+export function enableTriggers(
+  ddl: DdlContext,
+  table: Table,
+  { subtype = "AT_EnableTrig", name }: AlterTableCmd,
+): Table {
+  const enabled = states[subtype] ?? "origin";
+  const { triggers = [] } = table;
+  if (name !== undefined && !triggers.some((it) => it.name === name))
+    throw ddl.error("42704", `trigger "${name}" for table "${table.name}" does not exist`);
+  const changed = triggers.map((it) => (name === undefined || it.name === name ? { ...it, enabled } : it));
+  const result = table.triggers === undefined ? table : { ...table, triggers: changed };
+  if (!subtype.endsWith("All")) return result;
+  const hasReferences = [table, ...ddl.change.catalog.tables()].some(({ oid, constraints }) =>
+    constraints.some((it) => it.type === "foreign-key" && (oid === table.oid || it.parent === table.oid)),
+  );
+  if (hasReferences) ddl.authority.requireAdministrator("permission denied: a foreign key is a system trigger");
+  return { ...result, skipsReferences: hasReferences && enabled === "disabled" ? true : undefined };
+}
+
+/** Fails with 0A000, for a change of the column's type. */
+export function checkNoTriggerUses(ddl: DdlContext, table: Table, column: number): void {
+  const { plan } = ddl;
+  for (const trigger of triggerKind.within(table)) {
+    if (!triggerKind.dependencies(trigger, plan).some((it) => it.oid === table.oid && it.column === column)) continue;
+    const name = table.columns.find(({ number }) => number === column)?.name ?? "";
+    throw ddl.error("0A000", "cannot alter type of a column used in a trigger definition").with({
+      detail: `${triggerKind.describe(trigger, plan)} depends on column "${name}"`,
+    });
+  }
+}

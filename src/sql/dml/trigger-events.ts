@@ -1,0 +1,153 @@
+/**
+ * The AFTER triggers that a statement has queued, and its transition tables. `execution/after-triggers.ts` fires them.
+ * Source  PostgreSQL 15, section 39.1 of its documentation, for the order.
+ */
+import { ByteWriter } from "../../base/bytes.ts";
+import type { Table, View } from "../catalog/relation.ts";
+import type { Trigger, TriggerOperation } from "../catalog/trigger.ts";
+import { RowFormat } from "../query/run/row-file.ts";
+import { bytesOf } from "../query/run/runtime.ts";
+import type { SpillFile } from "../storage/spill-files.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import { requireType } from "../values/sql-type.ts";
+
+/** Triggers that fire together. Most rows of a statement share one instance. */
+export interface Firing {
+  readonly relation: Table | View;
+  readonly operation: TriggerOperation;
+  readonly triggers: readonly Trigger[];
+}
+
+export interface TriggerEvent {
+  readonly firing: Firing;
+  readonly old?: SqlRow | undefined;
+  readonly new?: SqlRow | undefined;
+}
+
+/** One operation of a statement on one relation. The rows are set if a trigger has such a transition table. */
+export interface StatementEvent {
+  firing: Firing;
+  readonly oldRows: SqlRow[] | undefined;
+  readonly newRows: SqlRow[] | undefined;
+}
+
+/** Events of one relation whose rows are in a temporary file, each as the old row followed by the new one. */
+interface SpilledEvents {
+  readonly file: SpillFile;
+  readonly chunk: number;
+  readonly format: RowFormat;
+  readonly firings: readonly Firing[];
+}
+
+/** The approximate memory of an event besides its rows, and of a spilled one. */
+const EVENT_BYTES = 60;
+const SPILLED_EVENT_BYTES = 8;
+
+export const bytesOfEvent = (event: TriggerEvent): number =>
+  EVENT_BYTES + bytesOf(event.old ?? []) + bytesOf(event.new ?? []);
+
+const keyOf = ({ relation, operation }: Omit<Firing, "triggers">): string => `${relation.oid} ${operation}`;
+
+export class TriggerEvents {
+  /** The BEFORE STATEMENT triggers that have fired, each with its operation. */
+  readonly fired: Set<string> = new Set();
+  readonly #environment: SqlEnvironment;
+  readonly #statements = new Map<string, StatementEvent>();
+  readonly #earlier: (SpilledEvents | readonly TriggerEvent[])[] = [];
+  #rows: TriggerEvent[] = [];
+  /** The memory of `#rows`, and that of everything else. */
+  #rowBytes = 0;
+  #keptBytes = 0;
+
+  constructor(environment: SqlEnvironment) {
+    this.#environment = environment;
+  }
+
+  get statements(): Iterable<StatementEvent> {
+    return this.#statements.values();
+  }
+
+  statement(of: Omit<Firing, "triggers">): StatementEvent | undefined {
+    return this.#statements.get(keyOf(of));
+  }
+
+  addStatement(event: StatementEvent): void {
+    this.#statements.set(keyOf(event.firing), event);
+  }
+
+  /** Adds a row to a transition table. These stay in memory. Fails with 53200. */
+  capture(table: SqlRow[] | undefined, row: SqlRow | undefined): void {
+    if (table === undefined || row === undefined) return;
+    table.push(row);
+    this.#environment.budget.checkCapacity((this.#keptBytes += bytesOf(row)));
+  }
+
+  /** Returns the memory of the events that `spill` would move. */
+  addRow(event: TriggerEvent): number {
+    this.#rows.push(event);
+    return (this.#rowBytes += bytesOfEvent(event));
+  }
+
+  /** Keeps the order of the events of each relation. */
+  async spill(file: SpillFile): Promise<void> {
+    const { types, budget } = this.#environment;
+    const rows = this.#rows;
+    [this.#rows, this.#rowBytes] = [[], 0];
+    budget.checkCapacity((this.#keptBytes += SPILLED_EVENT_BYTES * rows.length));
+    for (const [{ columns }, events] of Map.groupBy(rows, ({ firing }) => firing.relation)) {
+      const columnTypes = columns.map(({ type }) => requireType(types, type));
+      const [format, out] = [new RowFormat([...columnTypes, ...columnTypes], types), new ByteWriter()];
+      const nulls = columns.map(() => null);
+      for (const event of events) format.write(out, [...(event.old ?? nulls), ...(event.new ?? nulls)]);
+      const firings = events.map(({ firing }) => firing);
+      this.#earlier.push({ file, chunk: await file.append(out.finish()), format, firings });
+    }
+  }
+
+  /** Adds the events of another referential action. As in PostgreSQL, their statement-level triggers fire once. */
+  merge(other: TriggerEvents): void {
+    this.#earlier.push(this.#rows, ...other.#earlier);
+    this.#rows = other.#rows;
+    this.#environment.budget.checkCapacity((this.#keptBytes += other.#keptBytes + other.#rowBytes));
+    for (const event of other.statements) {
+      const own = this.statement(event.firing);
+      if (own === undefined) this.addStatement(event);
+      for (const row of event.oldRows ?? []) own?.oldRows?.push(row);
+      for (const row of event.newRows ?? []) own?.newRows?.push(row);
+    }
+  }
+
+  /** The row-level events, and then the statement-level ones. */
+  async *chunks(): AsyncGenerator<readonly TriggerEvent[], void> {
+    for (const part of this.#earlier) yield "file" in part ? await readEvents(part) : part;
+    yield [...this.#rows, ...this.statements];
+  }
+}
+
+async function readEvents({ file, chunk, format, firings }: SpilledEvents): Promise<readonly TriggerEvent[]> {
+  const { rows } = format.readRows(await file.read(chunk), Number.POSITIVE_INFINITY);
+  return firings.map((firing, i) => {
+    const row = rows[i] ?? [];
+    return {
+      firing,
+      old: firing.operation === "INSERT" ? undefined : row.slice(0, row.length / 2),
+      new: firing.operation === "DELETE" ? undefined : row.slice(row.length / 2),
+    };
+  });
+}
+
+/** The events of deferred constraint triggers, newest first. Immutable, so a savepoint can keep them. */
+export interface DeferredEvents {
+  readonly events: readonly TriggerEvent[];
+  readonly earlier: DeferredEvents | undefined;
+  /** The memory of all of them. */
+  readonly bytes: number;
+}
+
+/** Oldest first. */
+export function listDeferred(deferred: DeferredEvents | undefined): readonly TriggerEvent[] {
+  const parts: (readonly TriggerEvent[])[] = [];
+  for (let part = deferred; part !== undefined; part = part.earlier) parts.push(part.events);
+  return parts.reverse().flat();
+}

@@ -1,0 +1,82 @@
+/**
+ * Fires queued AFTER triggers. `constraint-checks.ts` decides when.
+ * Source  PostgreSQL 15, section 39.1 of its documentation, and the page on CREATE TRIGGER.
+ */
+import type { Catalog } from "../catalog/catalog.ts";
+import type { Trigger, TriggerConstraint } from "../catalog/trigger.ts";
+import { bytesOfEvent, type StatementEvent, type TriggerEvent } from "../dml/trigger-events.ts";
+import { type TriggerFunction, triggerFunction } from "../dml/trigger-functions.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import type { TransitionTable } from "../query/routine-call.ts";
+import type { SessionExecution } from "./session-context.ts";
+
+export interface FiringContext {
+  /** Each call returns a new statement, whose catalog has been verified. */
+  readonly execution: () => Promise<SessionExecution>;
+  readonly plan: (execution: SessionExecution) => PlanContext;
+  readonly isDeferred: (constraint: TriggerConstraint) => boolean;
+  /** Finds the transition tables of an event. */
+  readonly statementOf?: (event: TriggerEvent) => StatementEvent | undefined;
+}
+
+/** Fires the triggers of the events in order, and adds those that are deferred to the transaction's state. */
+export async function fireEvents(events: readonly TriggerEvent[], context: FiringContext): Promise<void> {
+  if (events.every(({ firing }) => firing.triggers.length === 0)) return;
+  const execution = await context.execution();
+  const immediate = withoutDeferred(events, execution, context);
+  const functions = new Map<Trigger, TriggerFunction | undefined>();
+  for (const event of immediate) {
+    const { relation, triggers } = event.firing;
+    for (const trigger of triggers) {
+      if (!functions.has(trigger)) {
+        const exists = hasTrigger(execution.catalog, relation.oid, trigger);
+        functions.set(trigger, exists ? triggerFunction(context.plan(execution), relation, trigger) : undefined);
+      }
+      const fired = functions.get(trigger)?.(event, execution, transitionTables(trigger, event, context));
+      if (fired instanceof Promise) await fired;
+    }
+    execution.check?.();
+    const pause = execution.session.spend(0);
+    if (pause !== undefined) await pause;
+  }
+}
+
+function withoutDeferred(
+  events: readonly TriggerEvent[],
+  { block, environment }: SessionExecution,
+  { isDeferred }: FiringContext,
+): readonly TriggerEvent[] {
+  const deferred: TriggerEvent[] = [];
+  const isLater = ({ constraint }: Trigger): boolean => constraint !== undefined && isDeferred(constraint);
+  const immediate = events.map((event) => {
+    const { firing } = event;
+    if (!firing.triggers.some(isLater)) return event;
+    deferred.push({ ...event, firing: { ...firing, triggers: firing.triggers.filter(isLater) } });
+    return { ...event, firing: { ...firing, triggers: firing.triggers.filter((it) => !isLater(it)) } };
+  });
+  if (deferred.length === 0) return events;
+  const earlier = block.state.deferredEvents;
+  const bytes = deferred.reduce((sum, event) => sum + bytesOfEvent(event), earlier?.bytes ?? 0);
+  environment.budget.checkCapacity(bytes);
+  block.state = { ...block.state, deferredEvents: { events: deferred, earlier, bytes } };
+  return immediate;
+}
+
+/** A deferred trigger may have been dropped since its event. */
+function hasTrigger(catalog: Catalog, relation: number, { oid }: Trigger): boolean {
+  const found = catalog.relationOf(relation);
+  return found?.kind !== "sequence" && found?.triggers?.some((it) => it.oid === oid) === true;
+}
+
+function transitionTables(
+  { oldTable, newTable }: Trigger,
+  event: TriggerEvent,
+  { statementOf }: FiringContext,
+): readonly TransitionTable[] | undefined {
+  if ((oldTable ?? newTable) === undefined) return undefined;
+  const { oldRows = [], newRows = [] } = statementOf?.(event) ?? {};
+  return [
+    ...(oldTable === undefined ? [] : [{ name: oldTable, rows: oldRows }]),
+    ...(newTable === undefined ? [] : [{ name: newTable, rows: newRows }]),
+  ];
+}
