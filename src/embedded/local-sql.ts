@@ -88,8 +88,8 @@ async function responseOf(session: SqlSession, result: SqlResult): Promise<SqlRe
       const rows = await readRows(session, result);
       const columns = result.columns.map(({ name, type }) => ({
         name,
-        oid: type.oid,
-        ...(type.element === undefined ? {} : { element: type.element.oid }),
+        oid: (type.base ?? type).oid,
+        ...(type.element === undefined ? {} : { element: (type.element.base ?? type.element).oid }),
       }));
       return { columns, rows, tag: result.end?.type === "done" ? result.end.tag : "" };
     }

@@ -65,7 +65,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "bit strings", sql: "select b'101'::bit(3)", cockroachdb: yes },
     { name: "network addresses", sql: "select '10.0.0.1'::inet", cockroachdb: yes },
     { name: "ranges", sql: "select '[1,5)'::int4range", cockroachdb: no },
-    { name: "domains", sql: "create domain positive as int check (value > 0)", cockroachdb: no, ...later },
+    { name: "domains", sql: "create domain positive as int check (value > 0)", cockroachdb: no },
     { name: "text search", sql: "select to_tsvector('a cat') @@ to_tsquery('cat')", cockroachdb: yes, ...later },
   ],
   Queries: [

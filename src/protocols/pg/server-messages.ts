@@ -199,9 +199,9 @@ export class MessageWriter {
       this.#text(name)
         .#u32(tableOid)
         .#i16(columnNumber)
-        .#u32(type.oid)
+        .#u32((type.base ?? type).oid)
         .#i16(type.length)
-        .#u32(typmod)
+        .#u32(type.baseTypmod ?? typmod)
         .#i16(formatOf(formats, i));
     }
     this.#end();

@@ -4,6 +4,7 @@
  * catalog/shared-namespace. The tables, views, sequences and indexes of a schema share one namespace, and so do types
  *     and the row types of tables.
  */
+
 import { assert } from "../../base/assert.ts";
 import type { SqlTypes } from "../values/sql-type.ts";
 import { TypeRegistry } from "../values/type-registry.ts";
@@ -11,6 +12,7 @@ import type { Catalog, TableIndex } from "./catalog.ts";
 import { installedExtensions } from "./extensions.ts";
 import type { CatalogObject, Oid, Schema, Sequence, Table, UserType, View } from "./relation.ts";
 import type { Routine } from "./routine.ts";
+import { addUserTypes } from "./user-types.ts";
 
 /** A new or changed object, or a marker for a dropped one. */
 export type CatalogChange = CatalogObject | { readonly kind: "dropped"; readonly oid: Oid };
@@ -61,6 +63,9 @@ export class CatalogVersion implements Catalog {
         return void this.#routines.set(object.name, [...this.routines(object.name), object]);
       case "enum":
       case "composite":
+      case "domain":
+      case "range":
+      case "multirange":
         return this.#add(this.#userTypes, object, object.name, object);
       case "table":
         for (const index of object.indexes) this.#add(this.#relations, object, index.name, { table: object, index });
@@ -86,34 +91,9 @@ export class CatalogVersion implements Catalog {
 
   #buildTypes(): SqlTypes {
     const types = new TypeRegistry();
-    const schemaOf = (oid: Oid): string => this.schemaOf(oid)?.name ?? "public";
     for (const { contents, schemaName } of installedExtensions(this))
       for (const type of contents.typesIn(schemaName)) types.addBaseType(type);
-    const own = [...this.#objects.values()].sort((a, b) => a.oid - b.oid);
-    for (const object of own) {
-      if (object.kind === "enum")
-        types.addEnum({ ...object, schema: schemaOf(object.schema), labels: object.labels ?? [] });
-    }
-    // Each composite type is built after the types of its fields, which may be composite too.
-    const waiting = new Map<Oid, Omit<UserType, "kind">>();
-    for (const object of own) {
-      if (object.kind === "composite") waiting.set(object.oid, object);
-      else if (object.kind === "table")
-        waiting.set(object.rowType, { ...object, arrayOid: object.rowArrayType, fields: object.columns });
-    }
-    for (let before = -1; waiting.size !== before; ) {
-      before = waiting.size;
-      for (const [oid, { name, arrayOid, schema, fields = [] }] of waiting) {
-        const typed = fields.flatMap((field) => {
-          const type = types.byOid(field.type);
-          return type === undefined ? [] : [{ name: field.name, type, typmod: field.typmod }];
-        });
-        if (typed.length < fields.length) continue;
-        types.addComposite({ oid, arrayOid, name, schema: schemaOf(schema), fields: typed });
-        waiting.delete(oid);
-      }
-    }
-    assert(waiting.size === 0, "the types of columns exist", { types: [...waiting.keys()] });
+    addUserTypes(types, this.#objects);
     return types;
   }
 

@@ -120,6 +120,7 @@ const BINARY_COMPATIBLE: Readonly<Record<string, readonly string[]>> = {
 
 /** The input types of the classes that accept a type, the best match first. */
 function inputTypesOf(type: SqlType): readonly string[] {
+  if (type.base !== undefined) return inputTypesOf(type.base);
   const polymorphic = POLYMORPHIC[type.kind];
   if (polymorphic !== undefined) return [polymorphic];
   if (type.category === "N" && type.name.startsWith("reg")) return ["oid"];

@@ -42,7 +42,7 @@ export interface Schema {
 /** A type from CREATE TYPE. Each table also has a row type, which is derived from the table. */
 export interface UserType {
   readonly oid: Oid;
-  readonly kind: "enum" | "composite";
+  readonly kind: "enum" | "composite" | "domain" | "range" | "multirange";
   readonly arrayOid: Oid;
   readonly schema: Oid;
   readonly name: string;
@@ -52,6 +52,36 @@ export interface UserType {
   readonly labels?: readonly { readonly label: string; readonly order: number }[];
   /** Set for a composite type. */
   readonly fields?: readonly { readonly name: string; readonly type: Oid; readonly typmod: number }[];
+  /** Set for a domain. */
+  readonly domain?: DomainDefinition;
+  /** Set for a range type. `difference`: the function SUBTYPE_DIFF, which is only recorded. */
+  readonly range?: {
+    readonly subtype: Oid;
+    readonly multirange: Oid;
+    readonly collation?: string | undefined;
+    readonly difference?: Oid | undefined;
+  };
+  /** Set for a multirange type. */
+  readonly rangeType?: Oid;
+  readonly comment?: string;
+}
+
+export interface DomainDefinition {
+  /** May be a domain too. */
+  readonly base: Oid;
+  readonly typmod: number;
+  readonly collation?: string | undefined;
+  readonly isNotNull: boolean;
+  readonly default?: StoredExpression | undefined;
+  readonly checks: readonly DomainCheck[];
+}
+
+export interface DomainCheck {
+  readonly oid: Oid;
+  readonly name: string;
+  /** Over the column `value`. */
+  readonly expression: StoredExpression;
+  readonly isValidated: boolean;
   readonly comment?: string;
 }
 

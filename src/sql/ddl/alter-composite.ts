@@ -61,7 +61,7 @@ export function renameAttribute(ddl: DdlContext, range: RangeVar | undefined, fr
 function putChecked(ddl: DdlContext, type: UserType): void {
   const { plan } = ddl;
   for (const holder of plan.catalog.objects()) {
-    if (holder.kind !== "view" && holder.kind !== "table") continue;
+    if (!["view", "table", "domain"].includes(holder.kind)) continue;
     for (const { kind, object, dependencies } of objectsWithin(holder, plan)) {
       const usesAttribute = dependencies.some(
         ({ oid, column }) => oid === type.oid && column !== undefined && isChanged(column),

@@ -6,6 +6,7 @@
 
 import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as ConstraintNode, Node } from "@pgsql/types";
 import { announcedTables } from "../catalog/announced-checks.ts";
+import { defaultOf, domainChain } from "../catalog/domains.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
@@ -249,13 +250,17 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
 
 /** A constant default, or `now()`, is stored once in the catalog. A volatile default is computed per row. */
 async function withInitialValue(ddl: DdlContext, table: Table, column: Column, work: TableWork): Promise<Column> {
-  const expression = column.default ?? column.generated;
+  const expression = defaultOf(ddl.change.catalog, column) ?? column.generated;
   if (column.sequence !== undefined) work.values.set(column.number, `nextval(${column.sequence}::regclass)`);
   if (expression === undefined || column.sequence !== undefined) return column;
   const { plan } = ddl;
   const clause = column.generated === undefined ? "DEFAULT expressions" : "column generation expressions";
   const bound = columnExpression(plan, table, expression, column, clause);
-  if (bound.isVolatile || bound.columns.length > 0) {
+  // The constraints of a domain fail only if the table has rows.
+  const isConstrained = domainChain(plan.catalog, column.type).some(
+    ({ domain }) => domain.isNotNull || domain.checks.length > 0,
+  );
+  if (bound.isVolatile || bound.columns.length > 0 || isConstrained) {
     work.values.set(column.number, expression.sql);
     return column;
   }

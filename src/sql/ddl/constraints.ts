@@ -294,7 +294,7 @@ function checkWritesNothing(ddl: DdlContext, { onUpdate, onDelete }: ForeignKey)
 /** Both columns must be comparable by key: the same type, or one that casts to the parent's. */
 export function checkTypes(ddl: DdlContext, name: string, column: Column, parent: Column): void {
   const { types } = ddl.change.catalog;
-  const [child, other] = [types.byOid(column.type), types.byOid(parent.type)];
+  const [child, other] = [column, parent].map(({ type }) => types.byOid(type)).map((type) => type?.base ?? type);
   if (child === undefined || other === undefined || child.oid === other.oid) return;
   if (
     (integers.includes(child.oid) && integers.includes(other.oid)) ||

@@ -2,6 +2,7 @@
 
 import type { ObjectType } from "@pgsql/types";
 import { attributeKind } from "./composite-attributes.ts";
+import { domainCheckKind, domainKind } from "./domain-kinds.ts";
 import { extensionKind, extensionMemberKinds } from "./extensions.ts";
 import type { NamedKind, ObjectKind } from "./object-kind.ts";
 import {
@@ -25,6 +26,7 @@ export const objectKinds: readonly ObjectKind[] = [
   sequenceKind,
   typeKind,
   attributeKind,
+  domainCheckKind,
   columnKind,
   defaultKind,
   indexKind,
@@ -38,6 +40,8 @@ export const objectKinds: readonly ObjectKind[] = [
 /** For DROP, COMMENT and ALTER. `drop.ts` and `rename.ts` themselves find relations, schemas and types. */
 export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
   OBJECT_TRIGGER: triggerKind,
+  OBJECT_DOMAIN: domainKind,
+  OBJECT_DOMCONSTRAINT: domainCheckKind,
   // one object type per line
   OBJECT_EXTENSION: extensionKind,
 };

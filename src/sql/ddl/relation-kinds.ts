@@ -1,4 +1,5 @@
 /** The kinds of objects (`object-kind.ts`) for schemas, types, relations and the parts of tables. */
+
 import { storageIdsOf } from "../catalog/catalog-store.ts";
 import type {
   CatalogObject,
@@ -11,6 +12,7 @@ import type {
   Table,
   View,
 } from "../catalog/relation.ts";
+import { isUserType } from "../catalog/user-types.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { expressionDependencies, queryDependencies } from "./expression-dependencies.ts";
 import { type Dependency, dependsOn, type ObjectKind, visibleName } from "./object-kind.ts";
@@ -90,9 +92,7 @@ export const typeKind: ObjectKind<TypeObject> = {
     const imply = (oid: Oid | undefined, owner: Oid | undefined): void => {
       if (oid !== undefined && owner !== undefined) types.push({ oid, dependency: { oid: owner, type: "internal" } });
     };
-    if (holder.kind === "enum" || holder.kind === "composite") {
-      types.push({ oid: holder.oid, dependency: { oid: holder.schema } });
-    }
+    if (isUserType(holder)) types.push({ oid: holder.oid, dependency: { oid: holder.schema } });
     if ("arrayOid" in holder) imply(holder.arrayOid, holder.oid);
     if ("rowType" in holder) {
       imply(holder.rowType, holder.oid);
@@ -102,12 +102,27 @@ export const typeKind: ObjectKind<TypeObject> = {
   },
   describe({ oid }, context) {
     const type = context.catalog.types.byOid(oid);
-    const { schema = "", name = "" } = type?.element ?? type ?? {};
+    const isArray = type?.kind === "array";
+    const { schema = "", name = "" } = (isArray ? type.element : type) ?? {};
     const element = visibleName(context, { schema: context.catalog.schema(schema)?.oid ?? 0, name });
-    return `type ${element}${type?.element === undefined ? "" : "[]"}`;
+    return `type ${element}${isArray ? "[]" : ""}`;
   },
-  dependencies: ({ dependency }) => [dependency],
+  dependencies: ({ oid, dependency }, context) => [dependency, ...definitionDependencies(oid, context)],
 };
+
+/** What a domain, a range type or a multirange type is made of. */
+function definitionDependencies(oid: Oid, context: PlanContext): readonly Dependency[] {
+  const type = context.catalog.objectOf(oid);
+  if (!isUserType(type)) return [];
+  const { domain, range, rangeType } = type;
+  if (rangeType !== undefined) return [{ oid: rangeType, type: "internal" }];
+  if (range !== undefined) return dependsOn(range.subtype, range.difference ?? range.subtype);
+  if (domain === undefined) return [];
+  return [
+    { oid: domain.base },
+    ...(domain.default === undefined ? [] : expressionDependencies(context, domain.default)),
+  ];
+}
 
 interface ColumnObject<T extends CatalogObject = Table> {
   readonly oid: Oid;

@@ -1,6 +1,6 @@
 /** Stored values of composite types and row types, which limit how those types can change. */
 import type { CatalogObject, Oid } from "../catalog/relation.ts";
-import { isComposite } from "../values/record-type.ts";
+import { partTypesOf } from "../values/domain-type.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
@@ -9,8 +9,7 @@ const rowTypeOf = (holder: CatalogObject): Oid => (holder.kind === "table" ? hol
 function contains(type: SqlType | undefined, row: Oid): boolean {
   if (type === undefined) return false;
   if (type.oid === row) return true;
-  if (type.element !== undefined) return contains(type.element, row);
-  return isComposite(type) && type.fields.some((field) => contains(field.type, row));
+  return type.base?.oid === row || partTypesOf(type).some((part) => contains(part, row));
 }
 
 /** Whether values of a type contain the row type of a table, or a composite type. */

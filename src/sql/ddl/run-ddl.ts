@@ -7,10 +7,12 @@ import { alterTable } from "./alter-table.ts";
 import { createTable } from "./create-table.ts";
 import { createTrigger } from "./create-trigger.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { alterDomain, createDomain } from "./domains.ts";
 import { drop } from "./drop.ts";
 import { createExtension, updateExtension } from "./extensions.ts";
 import { createIndex } from "./indexes.ts";
 import { keywordsOf } from "./object-kind.ts";
+import { createRange } from "./range-types.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
@@ -26,6 +28,7 @@ type DdlStatements = { readonly [N in Node as keyof N]?: DdlStatement<N[keyof N]
 
 /** In alphabetical order. */
 const statements: DdlStatements = {
+  AlterDomainStmt: ["ALTER DOMAIN", alterDomain],
   AlterEnumStmt: ["ALTER TYPE", alterEnum],
   AlterExtensionStmt: ["ALTER EXTENSION", updateExtension],
   AlterObjectSchemaStmt: ["ALTER %", setSchema],
@@ -34,8 +37,10 @@ const statements: DdlStatements = {
   AlterTableStmt: ["ALTER %", async (ddl, statement) => (await alterTable(ddl, statement)).tag],
   CommentStmt: ["COMMENT", comment],
   CompositeTypeStmt: ["CREATE TYPE", createComposite],
+  CreateDomainStmt: ["CREATE DOMAIN", createDomain],
   CreateEnumStmt: ["CREATE TYPE", createEnum],
   CreateExtensionStmt: ["CREATE EXTENSION", createExtension],
+  CreateRangeStmt: ["CREATE TYPE", createRange],
   CreateSchemaStmt: ["CREATE SCHEMA", createSchema],
   CreateSeqStmt: ["CREATE SEQUENCE", createSequence],
   CreateStmt: ["CREATE TABLE", createTable],

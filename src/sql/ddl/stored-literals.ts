@@ -6,6 +6,7 @@
  */
 import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
+import { isDomain, mapDomainExpressions } from "../catalog/domains.ts";
 import type { Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
@@ -13,8 +14,8 @@ import { planTableExpression } from "../query/table-expressions.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, firstTarget } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import { type CompositeField, isComposite } from "../values/record-type.ts";
-import type { SqlType } from "../values/sql-type.ts";
+import { partTypesOf } from "../values/domain-type.ts";
+import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { valueUse } from "./stored-expression.ts";
 import { expressionsOf, mapExpressions, putChanged, rewritten } from "./stored-names.ts";
@@ -78,7 +79,9 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const { environment } = context;
   const iso = { ...environment, settings: { ...environment.settings, dateStyle: "ISO" as const } };
   const replace: Replace = ({ type, value }) =>
-    (type.element ?? type).category === "D" ? type.textOf(value, iso) : undefined;
+    (type.element ?? type).category === "D" || (type.element ?? type).hasStableText === true
+      ? type.textOf(value, iso)
+      : undefined;
   for (const object of [...context.catalog.objects()]) {
     const old = before.objectOf(object.oid);
     if (old === object) continue;
@@ -92,15 +95,19 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
       );
       const given = expressionsOf(object);
       if (expressionsOf(table).some((stored, i) => stored !== given[i])) ddl.change.put(table);
+    } else if (isDomain(object)) {
+      const domain = mapDomainExpressions(object, (stored, table, column) =>
+        withLiterals(context, stored, { table, column }, replace),
+      );
+      if (domain !== object) ddl.change.put(domain);
     }
   }
 }
 
 function isInsideComposite(type: SqlType, oid: Oid): boolean {
   const inner = type.element ?? type;
-  const has = ({ type: field }: CompositeField): boolean =>
-    (field.element ?? field).oid === oid || isInsideComposite(field, oid);
-  return isComposite(inner) && inner.fields.some(has);
+  const has = (part: SqlType): boolean => baseTypeOf(part).oid === oid || partTypesOf(part).some(has);
+  return inner.oid !== oid && has(inner);
 }
 
 /**

@@ -1,6 +1,8 @@
 /** Names in the SQL text of stored expressions and views: a rename rewrites them, and a drop searches them. */
+
 import type { Node, RangeVar } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
+import { isDomain, mapDomainExpressions } from "../catalog/domains.ts";
 import type { CatalogObject, Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
 import { planQuery } from "../query/plan-query.ts";
@@ -282,6 +284,9 @@ export function putChanged(
         return now;
       });
       if (changed.length > 0) ddl.change.put(table);
+    } else if (isDomain(object)) {
+      const domain = mapDomainExpressions(object, map);
+      if (domain !== object) ddl.change.put(domain);
     }
   }
 }

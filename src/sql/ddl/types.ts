@@ -9,7 +9,7 @@ import { propagateLabelRename } from "./stored-literals.ts";
 /** PostgreSQL's limit for names. */
 const LABEL_BYTES_MAX = 63;
 
-function newType(ddl: DdlContext, names: readonly string[]): Omit<UserType, "kind"> {
+export function newType(ddl: DdlContext, names: readonly string[]): Omit<UserType, "kind"> {
   const [name = "", schemaName] = names.toReversed();
   const schema = ddl.schemaFor(schemaName);
   const { catalog } = ddl.change;

@@ -124,8 +124,9 @@ function callsNoFunction(from: SqlType, to: SqlType): boolean {
 function explicitCast(p: Printer, { arg, typeName: name }: TypeCast): Term {
   const { type, typmod } = typeOf(p.binding, name);
   const node = arg as Node; // a cast has an operand
+  if (isUntyped(node) && type.base !== undefined) return cast(p, literal(p, node, type.base), type.base, type, -1);
   if (isUntyped(node)) return literal(p, node, type, typmod);
-  const elements = type.element === undefined ? undefined : as(node, "A_ArrayExpr");
+  const elements = type.kind !== "array" ? undefined : as(node, "A_ArrayExpr");
   const inner = plainTerm(p, node);
   if ((elements !== undefined && elements.elements === undefined) || ("RowExpr" in node && type.kind === "composite")) {
     return atom(() => {

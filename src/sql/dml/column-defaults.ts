@@ -1,4 +1,5 @@
 /** Column defaults, for columns that a statement gives no value. */
+import { defaultOf } from "../catalog/domains.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
@@ -15,9 +16,10 @@ export class ColumnDefaults {
     this.#expressions = table.columns.map((column, position) => {
       if (positions?.includes(position) === false) return undefined;
       const type = context.catalog.types.byOid(column.type);
-      if (column.default === undefined || type === undefined) return undefined;
+      const stored = defaultOf(context.catalog, column);
+      if (stored === undefined || type === undefined) return undefined;
       const target = { name: column.name, type, typmod: column.typmod };
-      return planStoredExpression(context, table, column.default, { clause: "DEFAULT expressions", column: target });
+      return planStoredExpression(context, table, stored, { clause: "DEFAULT expressions", column: target });
     });
   }
 

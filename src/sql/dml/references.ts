@@ -125,7 +125,8 @@ function resolveCheck(check: ReferenceCheck, catalog: Catalog): ReferenceCheck |
 const columnTypes = ({ catalog }: ReferenceContext, table: Table, columns: readonly number[]): readonly SqlType[] =>
   columns.flatMap((number) => {
     const column = table.columns.find((candidate) => candidate.number === number);
-    return (column && catalog.types.byOid(column.type)) ?? [];
+    const type = column && catalog.types.byOid(column.type);
+    return type?.base ?? type ?? [];
   });
 
 const textOf = (values: readonly SqlValue[], types: readonly SqlType[], { environment }: ReferenceContext): string =>

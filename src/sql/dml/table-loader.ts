@@ -1,7 +1,12 @@
 /** Loads the rows of COPY into one table. */
+
 import type { Column, Table } from "../catalog/relation.ts";
+import { andThen } from "../maybe-promise.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
+import { mapInOrder } from "../query/run/operator.ts";
+import { planInputCheck } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
+import { involvesDomain } from "../values/domain-type.ts";
 import type { RowReader, StoredColumn } from "../values/row-codec.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -24,6 +29,17 @@ export interface TableLoaderOptions {
   readonly execution: ChangeExecution;
   /** Ends the statement, and enforces foreign keys. */
   readonly finish: () => Promise<void>;
+}
+
+/** domain/checked-on-entry */
+function withInputChecks(context: PlanContext, types: readonly SqlType[], complete: RowCompletion): RowCompletion {
+  const checks = types.flatMap((type, at) => (involvesDomain(type) ? { at, ...planInputCheck(context, type) } : []));
+  if (checks.length === 0) return complete;
+  return (input, execution) =>
+    andThen(
+      mapInOrder(checks, ({ at, evaluate }) => evaluate([input[at] ?? null], execution)),
+      () => complete(input, execution),
+    );
 }
 
 export class TableLoader {
@@ -49,7 +65,8 @@ export class TableLoader {
     this.#writer = new TableWriter(context, table);
     this.types = this.columns.flatMap((column) => context.catalog.types.byOid(column.type) ?? []);
     // COPY may write identity columns, as with OVERRIDING SYSTEM VALUE.
-    this.#complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context);
+    const complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context);
+    this.#complete = withInputChecks(context, this.types, complete);
     this.#execution = execution;
     this.#end = finish;
     this.#checks = planChecks(context, table, table.constraints).map(({ expression }) => expression);
@@ -60,6 +77,7 @@ export class TableLoader {
       table.columns.every(
         (it) => this.columns.includes(it) || (it.default ?? it.generated ?? it.identity) === undefined,
       ) &&
+      !this.#writer.columnTypes.some(involvesDomain) &&
       this.#checks.every(({ isVolatile }) => !isVolatile) &&
       table.indexes.every((index) => isPackable(index) && index.isDeferrable !== true);
     execution.statement.writes.mode = "early";

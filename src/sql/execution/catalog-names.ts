@@ -131,10 +131,11 @@ export class SessionNames implements CatalogNames {
     if (kind === "regtype") {
       const type = catalog?.types.byOid(oid);
       if (type === undefined || type.schema === "pg_catalog") return type?.sqlName;
-      const { name, schema } = type.element ?? type;
+      const element = type.kind === "array" ? type.element : undefined;
+      const { name, schema } = element ?? type;
       const first = this.#path.find((each) => catalog?.types.byName(name, each) !== undefined);
       const names = first === schema ? [name] : [schema, name];
-      return names.map(quoteIdentifier).join(".") + (type.element === undefined ? "" : "[]");
+      return names.map(quoteIdentifier).join(".") + (element === undefined ? "" : "[]");
     }
     if (kind !== "regclass") return undefined;
     if (object?.kind === "table" || object?.kind === "view" || object?.kind === "sequence")

@@ -23,7 +23,7 @@ import { Numeric } from "../values/numeric.ts";
 import { floatOfNumeric, integerOfNumeric, numericOf, numericOfFloat } from "../values/numeric-arithmetic.ts";
 import { roundEven } from "../values/round-even.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import type { SqlType, TypeCast } from "../values/sql-type.ts";
+import { baseTypeOf, type SqlType, type TypeCast } from "../values/sql-type.ts";
 import { Interval, Jsonb, SqlArray, type SqlValue, TimeWithZone } from "../values/sql-value.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { kindOfNode } from "./jsonb-updates.ts";
@@ -135,6 +135,7 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
   const applyTypmod: Convert = (_, value, typmod, isExplicit) =>
     typmod < 0 ? value : to.coerce(value, typmod, isExplicit);
   if (from.oid === to.oid) return cast("implicit", applyTypmod, true);
+  if (from.base !== undefined || to.base !== undefined) return domainCast(from, to, context);
   if (from.name === "unknown") {
     return cast("implicit", (environment, value, typmod, isExplicit) => {
       const parsed = to.parse(value as string, to.name === "interval" ? typmod : -1, environment); // literals are text
@@ -169,6 +170,16 @@ export function findCast(from: SqlType, to: SqlType, context: CastContext): Reso
   if (isString(to)) return cast("assignment", viaText, false, volatilityOfText(from, immutableOutputs));
   if (isString(from)) return cast("explicit", viaText, false, volatilityOfText(to, immutableInputs));
   return undefined;
+}
+
+/** The cast between the base types. The binder adds the constraints (domain/checked-on-entry). */
+function domainCast(from: SqlType, to: SqlType, context: CastContext): ResolvedCast | undefined {
+  const cast = findCast(baseTypeOf(from), baseTypeOf(to), context);
+  const { baseTypmod = -1 } = to;
+  if (cast === undefined || baseTypmod < 0) return cast;
+  const convert: Convert = (environment, value, _, isExplicit) =>
+    cast.convert(environment, value, baseTypmod, isExplicit);
+  return { ...cast, isRelabel: false, convert };
 }
 
 function arrayCast(

@@ -5,7 +5,7 @@
  */
 import { SqlError } from "../sql-error.ts";
 import { isRangeType, type RangeType } from "../values/range-types.ts";
-import type { SqlType, SqlTypes } from "../values/sql-type.ts";
+import { baseTypeOf, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import { findCast } from "./casts.ts";
 
 export const isUnknown = (type: SqlType): boolean => type.name === "unknown";
@@ -17,7 +17,9 @@ export const canCoerce = (from: SqlType, to: SqlType): boolean => findCast(from,
  * text if there are none. Returns undefined if the categories differ; the caller then reports 42804.
  */
 export function commonType(candidates: readonly SqlType[], types: SqlTypes): SqlType | undefined {
-  const known = candidates.filter((type) => !isUnknown(type));
+  const [first] = candidates;
+  if (first?.base !== undefined && candidates.every(({ oid }) => oid === first.oid)) return first;
+  const known = candidates.filter((type) => !isUnknown(type)).map(baseTypeOf);
   let [chosen] = known;
   if (chosen === undefined) return types.byName("text");
   for (const next of known) {
@@ -62,8 +64,9 @@ export function matchGenerics(
   const compatibleTypes: SqlType[] = [];
   const ranges: { range?: RangeType; compatibleRange?: RangeType } = {};
   for (const [i, name] of declared.entries()) {
-    const argumentType = actual[i];
-    if (argumentType === undefined || !isPolymorphic(name) || isUnknown(argumentType)) continue;
+    const given = actual[i];
+    if (given === undefined || !isPolymorphic(name) || isUnknown(given)) continue;
+    const argumentType = name.endsWith("range") ? baseTypeOf(given) : given;
     const inner = elementFor(name, argumentType);
     if (inner === undefined) return undefined;
     if (name.endsWith("range") && isRangeType(argumentType)) {

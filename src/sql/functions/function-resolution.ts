@@ -65,7 +65,7 @@ export function resolveOperator(
       ? actual.map(() => (isUnknown(left) ? right : left))
       : actual;
   const direct = candidates.find((candidate) =>
-    candidate.arguments.every((type, i) => types.byName(type)?.oid === assumed[i]?.oid),
+    candidate.arguments.every((type, i) => types.byName(type)?.oid === (assumed[i]?.base ?? assumed[i])?.oid),
   );
   const choice =
     direct === undefined ? chooseCandidate(candidates, actual, types) : { type: "found" as const, candidate: direct };

@@ -65,6 +65,8 @@ export function* recordsOfJson(
 
 function valueOfJson(text: string, field: CompositeField, environment: SqlEnvironment, base: SqlValue): SqlValue {
   const { type, typmod } = field;
+  if (type.base !== undefined)
+    return valueOfJson(text, { ...field, type: type.base, typmod: type.baseTypmod ?? -1 }, environment, base);
   const plain = unquoteJson(text);
   if (plain === null) return null;
   if (kindOfJson(text) !== "string") {
@@ -98,6 +100,7 @@ function arrayOfJson(text: string, item: CompositeField, environment: SqlEnviron
 }
 
 function fieldsOf(name: string, type: SqlType): Fields {
+  if (type.base !== undefined) return fieldsOf(name, type.base);
   if (isComposite(type)) return type.fields;
   if (type.name === "record") throw new SqlError("0A000", `could not determine row type for result of ${name}`);
   throw new SqlError("42804", `first argument of ${name} must be a row type`);

@@ -1,4 +1,5 @@
 /** Functions, operators and aggregates of ranges and multiranges. */
+
 import { checkItemCount } from "../budget/size-limits.ts";
 import { SqlError } from "../sql-error.ts";
 import {
@@ -14,6 +15,7 @@ import {
 } from "../values/range.ts";
 import { isRangeType, type RangeType } from "../values/range-types.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { signatureNameOf } from "../values/type-registry.ts";
 import { folding } from "./aggregates.ts";
 import { comparisonsOf } from "./comparison-operators.ts";
 import {
@@ -185,11 +187,7 @@ function makeMultirange(call: CallTypes): Evaluate {
 }
 
 /** The functions that are named after a range type and its multirange type. The arguments are names of types. */
-export const rangeConstructors = (
-  subtype: string,
-  range: string,
-  multirange: string,
-): readonly FunctionDefinition[] => [
+const rangeConstructors = (subtype: string, range: string, multirange: string): readonly FunctionDefinition[] => [
   generic(`${range}(${subtype}, ${subtype}, text=) ${range}`, makeRange, lax),
   generic(`${multirange}() ${multirange}`, makeMultirange),
   generic(`${multirange}(variadic ${range}) ${multirange}`, makeMultirange, lax),
@@ -218,3 +216,23 @@ export const rangeFunctions = (): readonly FunctionDefinition[] => [
     rangeConstructors(subtype, `${prefix}range`, `${prefix}multirange`),
   ),
 ];
+
+/** The constructors of a user-defined range or multirange type. They have its OID, so views depend on the type. */
+export function constructorsOf({
+  oid,
+  name,
+  kind,
+  algebra,
+  rangeOid,
+  multirangeOid,
+}: RangeType): readonly FunctionDefinition[] {
+  const oids: Readonly<Record<string, number>> = {
+    subtype: algebra.subtype.oid,
+    range: rangeOid,
+    multirange: multirangeOid,
+  };
+  const actual = (type: string): string => (type === "text" ? type : signatureNameOf(oids[type] ?? 0));
+  return rangeConstructors("subtype", "range", "multirange")
+    .filter((definition) => definition.name === kind)
+    .map((it) => ({ ...it, oid, name, arguments: it.arguments.map(actual), result: actual(it.result) }));
+}

@@ -54,6 +54,7 @@ function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): 
 }
 
 export function toJsonText(value: SqlValue, type: SqlType, environment: SqlEnvironment): string {
+  if (type.base !== undefined) return toJsonText(value, type.base, environment);
   if (value === null) return "null";
   const json = castToJson(value, type, environment);
   if (json !== undefined) return json;
@@ -93,6 +94,7 @@ function fieldsOf({ fields, typeOids, names }: SqlRecord, environment: SqlEnviro
 }
 
 export function toJsonNode(value: SqlValue, type: SqlType, environment: SqlEnvironment): JsonNode {
+  if (type.base !== undefined) return toJsonNode(value, type.base, environment);
   if (value === null) return null;
   const json = castToJson(value, type, environment);
   if (json !== undefined) return parseJson(json);
@@ -122,6 +124,7 @@ export function toJsonNode(value: SqlValue, type: SqlType, environment: SqlEnvir
 
 /** Converts a value to an object key. It must be a non-null scalar. */
 export function toJsonKey(value: SqlValue, type: SqlType, environment: SqlEnvironment, position?: number): string {
+  if (type.base !== undefined) return toJsonKey(value, type.base, environment, position);
   if (value === null) {
     if (position === undefined) throw new SqlError("22023", "field name must not be null");
     throw new SqlError("22023", `argument ${position} cannot be null`, { hint: "Object keys should be text." });

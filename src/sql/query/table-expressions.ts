@@ -8,13 +8,14 @@ import type { SqlType } from "../values/sql-type.ts";
 import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
 import { coerce, resolveUnknown } from "./bind/coercion.ts";
+import { checkedInput } from "./bind/domain-checks.ts";
 import { scanOf } from "./bind/from.ts";
 import type { Clause } from "./bind/scope.ts";
 import { parseStored, tableScope } from "./bind/stored-expressions.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
-import { isVolatile, some, startOf, variablesIn } from "./bound/expression.ts";
+import { isVolatile, some, startOf, variableOf, variablesIn } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
-import type { PlanContext, TableExpression } from "./query-plan.ts";
+import type { PlanContext, RowExpression, TableExpression } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
 
 export interface TableExpressionUse {
@@ -53,6 +54,13 @@ function mayVary(e: Expression): boolean {
   if (e.type === "cast") return varies(e.cast);
   if (e.type !== "call" || e.call.volatility === "immutable") return e.type === "session-call";
   return e.call.name !== "||" || e.args.some(({ dataType }) => varies(findCast(dataType, e.dataType, "explicit")));
+}
+
+/** domain/checked-on-entry, for a row that consists of one value of the type. */
+export function planInputCheck(context: PlanContext, type: SqlType): RowExpression {
+  const binding = new Binding(context, "", binders);
+  const variable = binding.variable("input", type);
+  return withinSteps(() => rowExpression(binding, checkedInput(binding, variableOf(variable)), [variable]));
 }
 
 export function planStoredExpression(

@@ -20,6 +20,9 @@ const TABLES: Readonly<Record<string, string>> = {
   sequence: "pg_class",
   enum: "pg_type",
   composite: "pg_type",
+  domain: "pg_type",
+  range: "pg_type",
+  multirange: "pg_type",
 };
 
 function* commentRows(catalog: Catalog): Iterable<SystemRow> {

@@ -6,6 +6,7 @@ import { clusterPart } from "./cluster-rows.ts";
 import { constraintPart } from "./constraint-rows.ts";
 import { definitionPart } from "./definition-functions.ts";
 import { descriptionPart } from "./description-rows.ts";
+import { domainPart } from "./domain-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
 import { rolePart } from "./role-rows.ts";
 import { statisticsPart } from "./statistics-rows.ts";
@@ -21,6 +22,7 @@ export const parts: readonly SystemPart[] = [
   constraintPart,
   definitionPart,
   descriptionPart,
+  domainPart,
   extensionPart,
   rolePart,
   statisticsPart,

@@ -128,7 +128,6 @@ async function runOther(
 const statementNames: Readonly<Record<string, string>> = {
   CreateEventTrigStmt: "CREATE EVENT TRIGGER",
   CreateStatsStmt: "CREATE STATISTICS",
-  CreateRangeStmt: "CREATE TYPE … AS RANGE",
   DefineStmt: "CREATE AGGREGATE, COLLATION, OPERATOR or a base type",
   GrantStmt: "GRANT or REVOKE",
   GrantRoleStmt: "GRANT or REVOKE",

@@ -67,7 +67,7 @@ export interface SqlType {
   readonly sqlName: string;
   /** The schema of the type: `pg_catalog` for built-in ones. */
   readonly schema: string;
-  readonly kind: "base" | "array" | "enum" | "composite" | "pseudo" | "range" | "multirange";
+  readonly kind: "base" | "array" | "enum" | "composite" | "pseudo" | "range" | "multirange" | "domain";
   readonly representation: Representation;
   readonly category: TypeCategory;
   /** Whether ambiguous calls prefer this type within its category: text, float8, timestamptz. */
@@ -80,6 +80,9 @@ export interface SqlType {
   readonly arrayOid: number;
   /** json, xml and point have no order and no equality: comparing them is 42883. */
   readonly isComparable: boolean;
+  /** For a domain: the type at the bottom of its chain of base types, and the typmod that the chain gives it. */
+  readonly base?: SqlType | undefined;
+  readonly baseTypmod?: number | undefined;
   /** Present exactly for the representation "custom". */
   readonly codec?: ValueCodec | undefined;
   /** Casts from or to this type, in addition to those in `functions/casts.ts`. */
@@ -129,6 +132,8 @@ export interface SqlTypes {
    */
   byName(name: string, schema?: string): SqlType | undefined;
 }
+
+export const baseTypeOf = (type: SqlType): SqlType => type.base ?? type;
 
 export function requireType(types: SqlTypes, oid: number): SqlType {
   const type = types.byOid(oid);

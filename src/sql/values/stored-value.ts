@@ -4,7 +4,7 @@ import type { EnumType } from "./enum-type.ts";
 import { isList, isNumber, isObject } from "./jsonb-text.ts";
 import { Numeric } from "./numeric.ts";
 import { type CompositeField, isComposite } from "./record-type.ts";
-import type { SqlType, SqlTypes, ValueCodec } from "./sql-type.ts";
+import { baseTypeOf, type SqlType, type SqlTypes, type ValueCodec } from "./sql-type.ts";
 import {
   type EnumValue,
   Interval,
@@ -76,7 +76,7 @@ export function writeStored(out: ByteWriter, value: SqlValue, type: SqlType, typ
       writeArray(out, value as SqlArray, type.element as SqlType, types); // array types have an element type
       return;
     case "record":
-      writeRecord(out, value as SqlRecord, type, types);
+      writeRecord(out, value as SqlRecord, baseTypeOf(type), types);
       return;
     case "custom":
       (type.codec as ValueCodec).write(out, value);
@@ -263,7 +263,8 @@ export function storedReader(type: SqlType, types: SqlTypes): StoredReader {
       return (bytes, at) => readArray(new ByteReader(bytes, at), readItem);
     }
     case "record": {
-      const fields = isComposite(type) ? type.fields : undefined;
+      const base = baseTypeOf(type);
+      const fields = isComposite(base) ? base.fields : undefined;
       return (bytes, at) => readRecord(new ByteReader(bytes, at), fields, types);
     }
     case "custom": {

@@ -3,6 +3,7 @@
  * j['key'] = '5'`.
  * Source  PostgreSQL 15, src/backend/parser/parse_target.c, and chapter 8.15.4 of its documentation.
  */
+
 import type { MultiAssignRef, Node } from "@pgsql/types";
 import { checkItemCount } from "../../budget/size-limits.ts";
 import { assignAt } from "../../functions/jsonb-updates.ts";
@@ -17,6 +18,7 @@ import type { Computed, Expression } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, coerceTo, recordOf } from "./coercion.ts";
+import { asBaseType } from "./domain-checks.ts";
 import { expandRow } from "./expressions.ts";
 import type { NameScope } from "./scope.ts";
 import { elementTypeOf, fieldOf, fieldsOf, jsonbSubscript, keyedAccess } from "./subscripts.ts";
@@ -72,6 +74,7 @@ export function withPart(
   part: Expression,
 ): Expression {
   const type = old.dataType;
+  if (type.base !== undefined) return withPart(binding, scope, asBaseType(old), path, part); // its caller coerces it
   const name = as(path[0], "String")?.sval;
   if (name === undefined) {
     if (path.some((step) => !("A_Indices" in step))) throw notSupported("assigning to a field of an array element");

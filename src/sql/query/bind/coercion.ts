@@ -4,18 +4,21 @@
  *
  * Quoted literals and parameters are untyped (`unknown`). The first context that requires a type determines it.
  */
+
 import type { Node } from "@pgsql/types";
 import { findCast } from "../../functions/casts.ts";
 import { canCoerce } from "../../functions/common-type.ts";
 import type { CastContext } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
+import { involvesDomain } from "../../values/domain-type.ts";
 import { folded } from "../../values/folding.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";
-import type { SqlType } from "../../values/sql-type.ts";
+import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { startOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
+import { withDomainChecks, withPartChecks } from "./domain-checks.ts";
 import type { Clause, NameScope } from "./scope.ts";
 
 export const isUnknown = (e: Expression): boolean => e.dataType.name === "unknown";
@@ -24,9 +27,21 @@ type CoerceOptions = { readonly typmod?: number; readonly context?: CastContext 
 
 /** Coerces the expression to this type. Returns undefined if there is no such cast. */
 export function coerce(binding: Binding, e: Expression, to: SqlType, options?: CoerceOptions): Expression | undefined {
-  const coerced = convert(binding, e, to, options);
+  const isNew = e.dataType.oid !== to.oid && involvesDomain(to);
+  const coerced = (isNew ? convertChecked : convert)(binding, e, to, options);
+  if (isNew && isUnknown(e) && to.base !== undefined) return coerced; // the literal has the base type
   if (coerced !== undefined && coerced.dataType.oid !== e.dataType.oid) binding.trace?.coercions.set(e, coerced);
   return coerced;
+}
+
+/** domain/checked-on-entry */
+function convertChecked(binding: Binding, e: Expression, to: SqlType, options?: CoerceOptions): Expression | undefined {
+  if (to.base !== undefined) {
+    const base = coerce(binding, e, to.base, { ...options, typmod: to.baseTypmod ?? -1 });
+    return base && withDomainChecks(binding, base, to);
+  }
+  const converted = convert(binding, e, to, options);
+  return converted === undefined || converted.type === "row" ? converted : withPartChecks(binding, converted);
 }
 
 function convert(
@@ -167,9 +182,11 @@ export function commonType(binding: Binding, expressions: readonly Expression[],
   const known = expressions.filter((e) => !isUnknown(e));
   const [first, ...rest] = known;
   if (first === undefined) return binding.type("text");
-  let type = first.dataType;
+  const { oid, base } = first.dataType;
+  if (base !== undefined && expressions.every(({ dataType }) => dataType.oid === oid)) return first.dataType;
+  let type = base ?? first.dataType;
   for (const e of rest) {
-    const next = e.dataType;
+    const next = baseTypeOf(e.dataType);
     if (next.oid === type.oid) continue;
     if (next.category !== type.category)
       throw binding.error(

@@ -2,11 +2,13 @@
  * Binds the parse tree of an expression.
  * Source  PostgreSQL 15, src/backend/parser/parse_expr.c, for the rules and the messages.
  */
+
 import type {
   A_ArrayExpr,
   A_Const,
   CaseExpr,
   ColumnRef,
+  FuncCall,
   Node,
   SQLValueFunction,
   SubLink,
@@ -14,12 +16,14 @@ import type {
 } from "@pgsql/types";
 import { notSupported } from "../../sql-error.ts";
 import { as, nameOf, namesOf, tagOf } from "../../syntax/node-tag.ts";
+import { baseTypeOf } from "../../values/sql-type.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
 import { constantOf, nullTest, some, startOf, variableOf } from "../bound/expression.ts";
 import { hasLocks } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { bindCall, bindGrouping, namedCall } from "./calls.ts";
 import { coerce, coerceTo, commonTypmod, recordOf, resolveUnknown, toBoolean, unify } from "./coercion.ts";
+import { checkedInput, isPopulating } from "./domain-checks.ts";
 import { findColumn, findQualified, findTable, missingColumn, missingTable } from "./names.ts";
 import { bindOperation, compareRows, operation } from "./operations.ts";
 import type { NameScope, ScopeTable } from "./scope.ts";
@@ -38,14 +42,14 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   if ("ColumnRef" in node) return bindColumn(binding, scope, node.ColumnRef);
   if ("A_Const" in node) return bindConstant(binding, node.A_Const);
   if ("A_Expr" in node) return bindOperation(binding, scope, node.A_Expr);
-  if ("FuncCall" in node) return bindCall(binding, scope, node.FuncCall);
+  if ("FuncCall" in node) return checkedResult(binding, node.FuncCall, bindCall(binding, scope, node.FuncCall));
   if ("TypeCast" in node) return bindCast(binding, scope, node.TypeCast);
   if ("ParamRef" in node) {
     const { number = 0, location } = node.ParamRef;
     binding.checkParameter(number, location);
     while (binding.parameters.length < number) binding.parameters.push(undefined);
     const dataType = binding.parameters[number - 1] ?? binding.type("unknown");
-    return { type: "parameter", index: number - 1, dataType, typmod: -1, location };
+    return checkedInput(binding, { type: "parameter", index: number - 1, dataType, typmod: -1, location });
   }
   if ("BoolExpr" in node) {
     const { boolop = "AND_EXPR", args = [] } = node.BoolExpr;
@@ -107,6 +111,10 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   }
   throw notSupported(featureOf(node));
 }
+
+/** These functions build their rows from text. */
+const checkedResult = (binding: Binding, { funcname }: FuncCall, e: Expression): Expression =>
+  e.dataType.representation === "record" && isPopulating(nameOf(funcname?.at(-1))) ? checkedInput(binding, e) : e;
 
 const features: Readonly<Record<string, string>> = {
   XmlExpr: "XML",
@@ -253,7 +261,10 @@ function bindConstant(binding: Binding, constant: A_Const): Expression {
 function bindCast(binding: Binding, scope: NameScope, { arg, typeName, location }: TypeCast): Expression {
   const { type, typmod } = typeOf(binding, typeName);
   const array = type.element !== undefined ? as(arg, "A_ArrayExpr") : undefined;
-  const e = array === undefined ? bindExpression(binding, scope, arg as Node) : bindArray(binding, scope, array, type);
+  const e =
+    array === undefined
+      ? bindExpression(binding, scope, arg as Node)
+      : bindArray(binding, scope, array, baseTypeOf(type));
   // PostgreSQL reports the position of `::` or of the keyword CAST
   const at = location === undefined || location < 0 ? startOf(e) : location;
   const coerced = binding.at(at, () => coerce(binding, e, type, { typmod, context: "explicit" }));
@@ -280,7 +291,7 @@ function bindArray(
       hint: "Explicitly cast to the desired type, for example ARRAY[]::integer[].",
     });
   }
-  const isNested = bound.some((e) => e.dataType.element !== undefined);
+  const isNested = bound.some(({ dataType }) => dataType.element !== undefined && dataType.base === undefined);
   const target = isNested ? targetType : targetType?.element;
   const args =
     target === undefined

@@ -4,18 +4,21 @@
  *     FROM jsonb_to_recordset('[{"a": 1, "b": "x"}]') AS t(a int, b text)
  *     FROM jsonb_populate_recordset(NULL::users, $1)
  */
+
 import type { Node } from "@pgsql/types";
 import { recordOfJson, recordsOfJson } from "../../functions/json-records.ts";
 import type { ResolvedSetCall } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import { type CompositeField, isComposite } from "../../values/record-type.ts";
+import { baseTypeOf } from "../../values/sql-type.ts";
 import type { Jsonb } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { passThrough, variableOf } from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { coerce } from "./coercion.ts";
+import { checkedInput, isPopulating } from "./domain-checks.ts";
 import { typeOf } from "./type-names.ts";
 
 export function bindRecords(
@@ -54,22 +57,36 @@ export function bindRecords(
   };
   const functions = [{ call, args: [value], variables: [record], columns }];
   const input: QueryNode = { type: "functions", functions, ordinality: undefined, alias: name };
-  return { type: "project", input, outputs: fieldColumns(binding, record, fields) };
+  return { type: "project", input, outputs: fieldColumns(binding, record, fields, true) };
 }
 
 /** Expands each of `results` that has a composite type into one column per field. */
 export function withFields(binding: Binding, input: QueryNode, results: readonly Variable[]): QueryNode {
-  if (!results.some(({ type }) => isComposite(type))) return input;
-  const outputs = variablesOf(input).flatMap((variable) =>
-    results.includes(variable) && isComposite(variable.type)
-      ? fieldColumns(binding, variable, variable.type.fields)
-      : passThrough(variable),
-  );
+  if (!results.some(({ type }) => isComposite(baseTypeOf(type)))) return input;
+  const inputs = input.type === "functions" ? input.functions.filter(({ call }) => isPopulating(call.name)) : [];
+  const outputs = variablesOf(input).flatMap((variable) => {
+    const type = baseTypeOf(variable.type);
+    if (!results.includes(variable) || !isComposite(type)) return passThrough(variable);
+    const isInput = inputs.some(({ variables }) => variables.includes(variable));
+    return fieldColumns(binding, variable, type.fields, isInput);
+  });
   return { type: "project", input, outputs };
 }
 
-const fieldColumns = (binding: Binding, record: Variable, fields: readonly CompositeField[]): readonly Computed[] =>
-  fields.map(({ name, type, typmod }, index) => ({
-    variable: binding.variable(name, type, typmod),
-    expression: { type: "field", argument: variableOf(record), index, dataType: type, typmod },
-  }));
+/** `isInput`: the record was built from text (domain/checked-on-entry). */
+function fieldColumns(
+  binding: Binding,
+  record: Variable,
+  fields: readonly CompositeField[],
+  isInput = false,
+): readonly Computed[] {
+  const argument =
+    isInput && record.type.base !== undefined ? checkedInput(binding, variableOf(record)) : variableOf(record);
+  return fields.map(({ name, type, typmod }, index) => {
+    const field: Expression = { type: "field", argument, index, dataType: type, typmod };
+    return {
+      variable: binding.variable(name, type, typmod),
+      expression: isInput ? checkedInput(binding, field) : field,
+    };
+  });
+}

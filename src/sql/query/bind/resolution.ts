@@ -1,4 +1,5 @@
 /** Resolves calls for the binder, among the built-ins in `functions/` and the session functions. */
+
 import type { Node } from "@pgsql/types";
 import { visibleExtensions } from "../../catalog/extensions.ts";
 import { findCast } from "../../functions/casts.ts";
@@ -11,9 +12,11 @@ import {
   resolveFunction,
   resolveOperator,
 } from "../../functions/function-resolution.ts";
+import { constructorsOf } from "../../functions/range-functions.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { namesOf } from "../../syntax/node-tag.ts";
+import { isRangeType } from "../../values/range-types.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { SessionFunction } from "../query-plan.ts";
@@ -32,9 +35,21 @@ function visibleDefinitions(
   name: string,
   builtins: readonly FunctionDefinition[],
 ): readonly FunctionDefinition[] {
-  const system = isUserSchema(binding, schema) ? [] : builtins;
+  const system = withConstructors(binding, schema, name, isUserSchema(binding, schema) ? [] : builtins);
   const extensions = visibleExtensions(binding.catalog, binding.searchPath, schema);
   return extensions.length === 0 ? system : [...system, ...extensions.flatMap(({ contents }) => contents.named(name))];
+}
+
+/** Adds the constructors of a user-defined range or multirange type with this name. */
+function withConstructors(
+  { catalog, searchPath }: Binding,
+  schema: string | undefined,
+  name: string,
+  others: readonly FunctionDefinition[],
+): readonly FunctionDefinition[] {
+  const found = catalog.userType(name, schema === undefined ? searchPath : [schema]);
+  const type = found && catalog.types.byOid(found.oid);
+  return type !== undefined && isRangeType(type) ? [...others, ...constructorsOf(type)] : others;
 }
 
 const isUserSchema = ({ catalog }: Binding, schema: string | undefined): boolean =>

@@ -11,6 +11,7 @@ import type { Expression, Subscript } from "../bound/bound-tree.ts";
 import type { Binding } from "./binding.ts";
 import { namedCall } from "./calls.ts";
 import { coerce } from "./coercion.ts";
+import { asBaseType } from "./domain-checks.ts";
 import type { NameScope } from "./scope.ts";
 
 export function bindSubscripts(
@@ -30,7 +31,7 @@ export function bindSubscripts(
     if (!("A_Indices" in node)) throw notSupported("row expansion here");
     let end = i;
     while (end < indirection.length && as(indirection[end], "A_Indices") !== undefined) end++;
-    e = subscripted(binding, scope, e, indirection.slice(i, end));
+    e = subscripted(binding, scope, asBaseType(e), indirection.slice(i, end));
     i = end;
   }
   return e;
@@ -122,6 +123,7 @@ function isOptionalRow({ branches: [first], otherwise }: Expression & { readonly
 }
 
 export function fieldOf(binding: Binding, e: Expression, name: string): Expression {
+  if (e.dataType.base !== undefined) return fieldOf(binding, asBaseType(e), name);
   if (e.type === "case" && isOptionalRow(e)) return fieldOf(binding, e.otherwise, name);
   if (e.type === "row") {
     const index = e.names?.indexOf(name) ?? (/^f\d+$/.test(name) ? Number(name.slice(1)) - 1 : -1);

@@ -2,6 +2,7 @@
  * OVER and WINDOW.
  * Source  PostgreSQL 15, src/backend/parser/parse_clause.c, transformWindowDefinitions(), and parse_agg.c.
  */
+
 import type { Node, WindowDef } from "@pgsql/types";
 import { rangeSupport } from "../../functions/range-limits.ts";
 import { as } from "../../syntax/node-tag.ts";
@@ -10,6 +11,7 @@ import { keyOf, variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, coerceTo, isUnknown, resolveUnknown } from "./coercion.ts";
+import { asBaseType } from "./domain-checks.ts";
 import type { Clause, NameScope, ScopeWindow } from "./scope.ts";
 import { checkSortable, keyOfSort, sortKey } from "./sort-keys.ts";
 
@@ -60,7 +62,7 @@ export function windowOf(
   });
   const order = (definition.orderClause ?? []).map((node) => {
     const sort = as(node, "SortBy") ?? {};
-    return sortKey(binding, sort, bind(sort.node, "window ORDER BY"));
+    return sortKey(binding, sort, asBaseType(bind(sort.node, "window ORDER BY")));
   });
   const { frameOptions = 0 } = definition;
   const hasOffset = (frameOptions & offsetBits) !== 0 && (frameOptions & (frameBits.rows | frameBits.groups)) === 0;

@@ -53,6 +53,7 @@ const stringTypes = new Set(["text", "varchar"]);
 
 /** Whether equal values of the two types have the same key encoding. */
 export function hasSameEncoding(a: SqlType, b: SqlType): boolean {
+  if (a.base !== undefined || b.base !== undefined) return hasSameEncoding(a.base ?? a, b.base ?? b);
   return (
     a.oid === b.oid ||
     (integers.has(a.name) && integers.has(b.name)) ||
@@ -80,7 +81,7 @@ function comparisonsOf(
   tableIds: ReadonlySet<number>,
 ): readonly Comparison[] {
   spend(2);
-  const { dataType: type } = column.expression;
+  const type = column.expression.dataType.base ?? column.expression.dataType;
   const isColumn = (e: Expression): boolean =>
     keyOf(e) === column.key || (e.type === "relabel" && isColumn(e.argument));
   const isConstant = (e: Expression): boolean => isRowIndependent(e, tableIds);

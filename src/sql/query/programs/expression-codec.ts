@@ -13,13 +13,14 @@ import { findCast } from "../../functions/casts.ts";
 import { resolveFunction, resolveOperator } from "../../functions/function-resolution.ts";
 import type { CallOrigin, ResolvedAggregate, ResolvedCall, ResolvedCast } from "../../functions/resolved-call.ts";
 import { decodeConstant, encodeConstant } from "../../values/row-codec.ts";
-import type { SqlType } from "../../values/sql-type.ts";
+import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { childrenOf, constantOf, isVolatile, mapChildren, some } from "../bound/expression.ts";
 
 /** pushdown/portable-expressions. Records may contain user-defined types. */
 export function isBuiltIn(type: SqlType): boolean {
+  if (type.base !== undefined) return isBuiltIn(type.base); // a domain is sent as its base type
   const { kind, representation, oid } = type.element ?? type;
   return kind !== "pseudo" && representation !== "record" && portableTypes.byOid(oid) !== undefined;
 }
@@ -77,13 +78,13 @@ type StoredOrigin = Omit<CallOrigin, "types"> & { readonly types: readonly numbe
 export function serialize(data: object): string {
   return JSON.stringify(data, (field, value: unknown) => {
     if (value === undefined || field === "location") return undefined;
-    if (field === "dataType") return (value as SqlType).oid;
+    if (field === "dataType") return baseTypeOf(value as SqlType).oid;
     if (field === "variable") return (value as Variable).id;
     if (field === "cast") return [(value as ResolvedCast).from.oid, (value as ResolvedCast).to.oid];
     if (field === "call" || field === "equal" || field === "aggregate") {
       const { origin } = value as ResolvedCall;
       assert(origin !== undefined, "pushdown/portable-expressions: only calls that the receiver can resolve are sent");
-      return { ...origin, types: origin.types.map(({ oid }) => oid) } satisfies StoredOrigin;
+      return { ...origin, types: origin.types.map((type) => baseTypeOf(type).oid) } satisfies StoredOrigin;
     }
     if (!isConstant(value)) return value;
     const { dataType, value: constant } = value as Expression & { readonly type: "constant" };

@@ -1,0 +1,57 @@
+/** Builds the types that a catalog's objects define, each after the types that it is made of. */
+import { assert } from "../../base/assert.ts";
+import { domainType } from "../values/domain-type.ts";
+import { RangeAlgebra } from "../values/range.ts";
+import { rangeTypesOf, type TypeIdentity } from "../values/range-types.ts";
+import { requireType } from "../values/sql-type.ts";
+import type { TypeRegistry } from "../values/type-registry.ts";
+import type { CatalogObject, Oid, UserType } from "./relation.ts";
+
+type Definition = Omit<UserType, "kind">;
+
+function definitionOf(object: CatalogObject): readonly Definition[] {
+  if (object.kind === "table")
+    return [{ ...object, oid: object.rowType, arrayOid: object.rowArrayType, fields: object.columns }];
+  return isUserType(object) && object.kind !== "multirange" ? [object] : [];
+}
+
+export const isUserType = (object: CatalogObject | undefined): object is UserType =>
+  object !== undefined && ["enum", "composite", "domain", "range", "multirange"].includes(object.kind);
+
+const partsOf = ({ fields = [], domain, range }: Definition): readonly Oid[] =>
+  domain === undefined ? (range === undefined ? fields.map(({ type }) => type) : [range.subtype]) : [domain.base];
+
+export function addUserTypes(types: TypeRegistry, objects: ReadonlyMap<Oid, CatalogObject>): void {
+  const identityOf = ({ oid, arrayOid, name, schema }: Definition): TypeIdentity => {
+    return { oid, arrayOid, name, schema: objects.get(schema)?.name ?? "public" };
+  };
+  const add = (definition: Definition): void => {
+    const { labels, fields = [], domain, range } = definition;
+    const identity = identityOf(definition);
+    const multirange = objects.get(range?.multirange ?? 0);
+    if (labels !== undefined) types.addEnum({ ...identity, labels });
+    else if (domain !== undefined)
+      types.addBaseType(domainType(identity, requireType(types, domain.base), domain.typmod));
+    else if (range === undefined)
+      types.addComposite({
+        ...identity,
+        fields: fields.map(({ name, type, typmod }) => ({ name, type: requireType(types, type), typmod })),
+      });
+    else {
+      // DROP removes the two types one after the other.
+      const other = isUserType(multirange) ? identityOf(multirange) : identity;
+      const algebra = new RangeAlgebra(requireType(types, range.subtype));
+      for (const type of rangeTypesOf(identity, other, algebra, types).toReversed()) types.addBaseType(type);
+    }
+  };
+  const waiting = new Set([...objects.values()].sort((a, b) => a.oid - b.oid).flatMap(definitionOf));
+  for (let before = -1; waiting.size !== before; ) {
+    before = waiting.size;
+    for (const definition of waiting) {
+      if (partsOf(definition).some((oid) => types.byOid(oid) === undefined)) continue;
+      add(definition);
+      waiting.delete(definition);
+    }
+  }
+  assert(waiting.size === 0, "the types of columns exist", { types: Array.from(waiting, ({ oid }) => oid) });
+}

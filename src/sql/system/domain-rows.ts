@@ -1,0 +1,87 @@
+/** Domains and range types in `pg_type`, `pg_constraint`, `pg_range` and `information_schema`. */
+import type { Catalog } from "../catalog/catalog.ts";
+import { type Domain, isDomain } from "../catalog/domains.ts";
+import { defaultClassOf } from "../catalog/operator-classes.ts";
+import type { DomainCheck } from "../catalog/relation.ts";
+import { expressionText } from "../definitions/expression-text.ts";
+import type { SessionExecution } from "../execution/session-context.ts";
+import { isRangeType } from "../values/range-types.ts";
+import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
+import { allBuiltinTypes } from "../values/type-registry.ts";
+import { collationOid } from "./class-rows.ts";
+import { definitionOptions } from "./definition-functions.ts";
+import { descriptionRows } from "./description-rows.ts";
+import { nodeTree } from "./node-tree.ts";
+import type { CatalogRows, SystemPart, SystemRow } from "./system-part.ts";
+import { layoutOf, objectsOf, typeRows } from "./type-rows.ts";
+
+const BTREE = 403;
+
+const domainsOf = (catalog: Catalog): readonly Domain[] => objectsOf(catalog).filter(isDomain);
+
+function domainColumns(catalog: Catalog, { domain }: Domain): SystemRow {
+  const base = requireType(catalog.types, domain.base);
+  const { isByValue, align, storage } = layoutOf(baseTypeOf(base));
+  const value = domain.default;
+  return {
+    ...{ typbyval: isByValue, typalign: align, typstorage: storage, typelem: 0 },
+    typbasetype: base.oid,
+    typtypmod: domain.typmod,
+    typndims: base.kind === "array" ? 1 : 0,
+    typnotnull: domain.isNotNull,
+    typcollation: collationOid(baseTypeOf(base), domain.collation),
+    typdefaultbin: value && nodeTree({ expressions: [value], type: base.oid }),
+    typdefault: value && ((execution) => expressionText(definitionOptions(execution), value, { type: base.oid })),
+  };
+}
+
+function* userTypeRows(catalog: Catalog): Iterable<SystemRow> {
+  for (const object of objectsOf(catalog)) {
+    if (isDomain(object)) yield* typeRows(catalog, object.oid, object, domainColumns(catalog, object));
+    else if (object.kind === "range" || object.kind === "multirange") yield* typeRows(catalog, object.oid, object);
+  }
+}
+
+function checkRow({ oid, schema, domain }: Domain, check: DomainCheck): SystemRow {
+  const definition = (isPretty: boolean) => (execution: SessionExecution) => {
+    const text = expressionText(definitionOptions(execution, isPretty), check.expression, { value: domain.base });
+    return `CHECK (${text})${check.isValidated ? "" : " NOT VALID"}`;
+  };
+  return {
+    ...{ oid: check.oid, conname: check.name, connamespace: schema, contype: "c", contypid: oid, conislocal: true },
+    ...{ confupdtype: " ", confdeltype: " ", confmatchtype: " ", convalidated: check.isValidated },
+    conbin: nodeTree({ expressions: [check.expression], value: domain.base }),
+    definition: definition(false),
+    prettyDefinition: definition(true),
+  };
+}
+
+function rangeRows(type: SqlType | undefined, own: SystemRow = {}): readonly SystemRow[] {
+  if (type === undefined || !isRangeType(type) || type.kind !== "range") return [];
+  const { subtype } = type.algebra;
+  return [{ rngtypid: type.oid, rngsubtype: subtype.oid, rngmultitypid: type.multirangeOid, ...own }];
+}
+
+function* userRangeRows(catalog: Catalog, rows: CatalogRows): Iterable<SystemRow> {
+  for (const object of objectsOf(catalog)) {
+    if (object.kind !== "range" || object.range === undefined) continue;
+    const { subtype, collation, difference } = object.range;
+    const type = requireType(catalog.types, subtype);
+    const rngcollation = collationOid(type, collation);
+    const classes = rows.where("pg_opclass", "opcname", defaultClassOf("btree", type)?.name);
+    const rngsubopc = classes.find(({ opcmethod }) => opcmethod === BTREE)?.["oid"];
+    yield* rangeRows(catalog.types.byOid(object.oid), { rngcollation, rngsubopc, rngsubdiff: difference });
+  }
+}
+
+export const domainPart: SystemPart = {
+  builtinRows: { pg_range: () => allBuiltinTypes().flatMap((type) => rangeRows(type)) },
+  rows: {
+    pg_type: userTypeRows,
+    pg_range: userRangeRows,
+    pg_constraint: (catalog) =>
+      domainsOf(catalog).flatMap((it) => it.domain.checks.map((check) => checkRow(it, check))),
+    pg_description: (catalog) =>
+      domainsOf(catalog).flatMap(({ domain }) => domain.checks.flatMap((it) => descriptionRows("pg_constraint", it))),
+  },
+};
