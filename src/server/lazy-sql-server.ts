@@ -1,7 +1,9 @@
 /** Loads SQL for the first client. Otherwise most of a node's startup time would go to modules it may never use. */
+import type { ActivityRequest } from "../sql/contract/activity.ts";
 import type { RelationOutline } from "../sql/contract/outline.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../sql/contract/sql-session.ts";
+import type { LocalSqlServer } from "../sql/session/sql-server.ts";
 
 interface LazySqlOptions extends SqlServerOptions {
   readonly beforeLoad?: (() => void) | undefined;
@@ -9,16 +11,16 @@ interface LazySqlOptions extends SqlServerOptions {
 
 export class LazySqlServer implements SqlServer {
   readonly #options: LazySqlOptions;
-  #server: Promise<SqlServer> | undefined;
+  #server: Promise<LocalSqlServer> | undefined;
 
   constructor(options: LazySqlOptions) {
     this.#options = options;
   }
 
-  #load(): Promise<SqlServer> {
+  #load(): Promise<LocalSqlServer> {
     if (this.#server === undefined) this.#options.beforeLoad?.();
     return (this.#server ??= import("../sql/session/sql-server.ts").then(
-      ({ LocalSqlServer }) => new LocalSqlServer(this.#options),
+      (module) => new module.LocalSqlServer(this.#options),
     ));
   }
 
@@ -39,6 +41,11 @@ export class LazySqlServer implements SqlServer {
       (server) => server.close(),
       () => undefined,
     );
+  }
+
+  /** If the server is not loaded, it has nothing to report. */
+  async answer(request: ActivityRequest): Promise<readonly unknown[]> {
+    return (await this.#server)?.answer(request) ?? [];
   }
 
   /** If the server is not loaded, there is no session to cancel. */

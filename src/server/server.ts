@@ -46,6 +46,7 @@ import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
+import { activityCalls } from "./activity-calls.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
 import { createFirstAdministrator, type FirstAdministrator } from "./first-administrator.ts";
@@ -291,10 +292,17 @@ function dataServices(
   const budget = sqlBudget(options.node, () => node.group.members.length);
   const sqlCounts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
   const catalogLeaseCounts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
-  const sql: SqlServer = scope.own(
+  const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
+  const sql: LazySqlServer = scope.own(
     new LazySqlServer({
       beforeLoad: options.beforeSql,
       cancelRemote: (processId, key) => cancels.send(processId, key),
+      askPeers: activityCalls({
+        self: node.group.nodeId,
+        calls: keyspace.calls,
+        nodes,
+        answer: (it) => sql.answer(it),
+      }),
       transactions: keyspace.service,
       clock: ports.clock,
       random: ports.random,
@@ -328,7 +336,6 @@ function dataServices(
     nodes: () => node.group.members.map(({ id }) => id),
     cancel: (processId, key) => sql.cancel(processId, key),
   });
-  const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
   return {
     keyspace,
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),

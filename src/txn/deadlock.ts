@@ -32,6 +32,7 @@
 import { keyName } from "./key-name.ts";
 import type { LockStrength, TransactionId } from "./tablet-protocol.ts";
 import { compareAges, processOf } from "./transaction-id.ts";
+import type { LockStatus } from "./transaction-service.ts";
 
 /** deadlock/confirmed-edge: a transaction's locks as its own gateway knows them. */
 export interface OwnLocks {
@@ -230,6 +231,10 @@ export class DeadlockDetector {
     const message: DeadlockMessage = { type: "victim", transaction: youngest, cycle };
     if (this.#waits.has(youngest)) return this.#message(message, nowMs);
     return [{ type: "message", process: processOf(youngest), message }];
+  }
+
+  waitsOf(transaction: TransactionId, nowMs: number): LockStatus["waits"] {
+    return this.#waitsNow(transaction, nowMs);
   }
 
   #waitsNow(transaction: TransactionId, nowMs: number): readonly Edge[] {

@@ -183,6 +183,8 @@ export interface PlainTransaction {
    * between statements and during the commit. Absent in clients of a remote gateway.
    */
   cancel?(): void;
+  /** For monitoring. undefined: it has no id yet. Absent in clients of a remote gateway. */
+  lockStatus?(): LockStatus | undefined;
   /** Marks the locks that the transaction has now, for `abandonLocks`. Absent in clients of a remote gateway. */
   lockPosition?(): number;
   /**
@@ -196,6 +198,16 @@ export interface PlainTransaction {
    * Absent: the transaction must not be given a lease.
    */
   transferLocks?(): Promise<boolean>;
+}
+
+export interface LockStatus {
+  readonly id: TransactionId;
+  /** A tablet reports a wait only after `BLOCKED_MS`. `holders` may be requests that are ahead in the queue. */
+  readonly waits: readonly {
+    readonly key: Uint8Array;
+    readonly strength: LockStrength;
+    readonly holders: readonly TransactionId[];
+  }[];
 }
 
 export interface PlainWrite {

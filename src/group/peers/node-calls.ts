@@ -37,6 +37,7 @@ export const CallService = {
   blobs: 4,
   jobRuns: 5,
   sessionCancels: 6,
+  sqlActivity: 7,
   freshReads: 20,
   terms: 21,
   audit: 30,

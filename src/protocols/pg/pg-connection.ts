@@ -48,6 +48,7 @@ import type { SqlValue } from "../../sql/values/sql-value.ts";
 import { securityOf } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
 import { hasLongParameter, longParametersOf, parametersOf } from "./bind-parameters.ts";
+import { connectionOf } from "./client-connection.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import { ClientStream, Fatal, type IdleTimeout } from "./client-stream.ts";
 import { readLongText, sendLongLine, sendLongRow } from "./long-messages.ts";
@@ -199,6 +200,7 @@ export class PgConnection {
       database,
       settings: settingsOf(parameters),
       acceptsDataRows: true,
+      connection: connectionOf(this.#socket),
       listener: {
         notice: (notice) => this.#stream.writer.notice(notice),
         notification: (notification) => this.#notified(notification),

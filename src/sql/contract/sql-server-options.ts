@@ -14,6 +14,7 @@ import type { MemoryPool } from "../budget/memory-pool.ts";
 import type { CatalogLeaseCounts, CatalogLeaseTuning } from "../catalog/catalog-leases.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
+import type { AskPeers } from "./activity.ts";
 import type { QueryThreadOptions } from "./query-threads.ts";
 
 export interface SqlServerOptions {
@@ -67,6 +68,8 @@ export interface SqlServerOptions {
   readonly catalogLeases?: Partial<CatalogLeaseTuning> | undefined;
   /** Incremented by the server, for metrics. */
   readonly catalogLeaseCounts?: CatalogLeaseCounts | undefined;
+  /** If absent, the activity views show only this node. */
+  readonly askPeers?: AskPeers;
   /** Cancels a session of another node. */
   readonly cancelRemote?: (processId: number, key: number) => void;
 }

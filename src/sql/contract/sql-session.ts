@@ -18,6 +18,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlNotice, SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import type { ClientConnection } from "./activity.ts";
 import type { RelationOutline } from "./outline.ts";
 
 export interface SqlServer {
@@ -38,6 +39,8 @@ export interface SqlSessionOptions {
   /** The settings of the startup message: `application_name`, `search_path`, … Unknown ones fail with 42704. */
   readonly settings: ReadonlyMap<string, string>;
   readonly listener: SqlListener;
+  /** Default: the client is in this process. */
+  readonly connection?: ClientConnection;
   /** Results may have rows that are already in the wire format (`ENCODED_ROW`). Default false. */
   readonly acceptsDataRows?: boolean;
   /** Default: the session may do everything, as an application in the node's own process may. */

@@ -35,6 +35,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { RowNumbers } from "./row-numbers.ts";
+import type { NodeActivity, SessionActivity } from "./session-activity.ts";
 import type { SessionRoles } from "./session-roles.ts";
 import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
 
@@ -52,6 +53,7 @@ export interface SharedServices extends SqlServerOptions {
   readonly rowNumbers: RowNumbers;
   readonly logLanes: LogLanes;
   readonly notifications: Notifications;
+  readonly activity: NodeActivity;
   readonly threads: HeavyQueries | undefined;
   readonly system: SystemServices;
   temporaryFiles(): TemporaryFiles | undefined;
@@ -89,6 +91,7 @@ export interface SessionContext {
   /** Assigning notifies the client. Inside a transaction, changes roll back with it. */
   settings: SessionSettings;
   readonly advisoryLocks: AdvisoryLocks;
+  readonly activity: SessionActivity;
   /** The channels subscribed with LISTEN. */
   readonly channels: Set<string>;
   readonly cursors: Map<string, Cursor>;

@@ -16,9 +16,10 @@ import { serverVersion } from "../state/settings.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
+import { signalSession } from "./cluster-activity.ts";
 import { crypt } from "./crypt-function.ts";
 import { queueNotification, warn } from "./notices.ts";
-import type { SessionContext, SessionExecution } from "./session-context.ts";
+import type { SessionExecution } from "./session-context.ts";
 import { checkWritable } from "./statement-permissions.ts";
 import { changeSetting, formatSetting, resetSetting } from "./transaction-settings.ts";
 
@@ -105,14 +106,6 @@ function lastValue({ owner }: SessionExecution): SqlValue {
   const value = owner.sequenceValues.get(owner.lastSequence);
   if (value !== undefined) return value;
   throw new SqlError("55000", "lastval is not yet defined in this session");
-}
-
-/** Needs `ddl` on the other session's database, or `connect` if that session has the same user. Fails with 42501. */
-function sessionToSignal(owner: SessionContext, id: SqlValue): SessionContext | undefined {
-  const found = [...owner.services.sessions()].find(({ processId }) => processId === id);
-  if (found !== undefined)
-    owner.permissions?.require(found.roles.login === owner.roles.login ? "connect" : "ddl", found.database.name);
-  return found;
 }
 
 function setting({ owner }: SessionExecution, name: SqlValue, isOptional: boolean): SqlValue {
@@ -221,15 +214,12 @@ const all: readonly SessionFunction[] = [
     }
     return "";
   }),
-  define("pg_cancel_backend(int4)", "bool", ({ owner }, id) => {
-    const found = sessionToSignal(owner, id);
-    found?.cancel();
-    return found !== undefined;
-  }),
-  define("pg_terminate_backend(int4)", "bool", ({ owner }, id) => {
-    const found = sessionToSignal(owner, id);
-    found?.terminate(new SqlError("57P01", "terminating connection due to administrator command"));
-    return found !== undefined;
+  define("pg_cancel_backend(int4)", "bool", ({ owner }, id) => signalSession(owner, Number(id), "cancel")),
+  define("pg_terminate_backend(int4)", "bool", ({ owner }, id) => signalSession(owner, Number(id), "terminate")),
+  // A session has ended when its node responds, so there is nothing to wait for.
+  define("pg_terminate_backend(int4,int8)", "bool", ({ owner }, id, timeoutMs) => {
+    if (Number(timeoutMs) < 0) throw new SqlError("22003", '"timeout" must not be negative');
+    return signalSession(owner, Number(id), "terminate");
   }),
   define("txid_current()", "int8", ({ block }) => block.startedAt),
   define("pg_get_serial_sequence(text,text)", "text", ({ environment, catalog }, tableName, columnName) => {

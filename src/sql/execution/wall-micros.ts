@@ -6,6 +6,9 @@ const EPOCH = 946_684_800_000_000n;
 /** The last result: bigint arithmetic costs more than reading the clock, and many statements see the same time. */
 let last = { ms: 0, micros: -EPOCH };
 
+/** The inverse of `wallMicros`. */
+export const wallMsOf = (micros: bigint): number => Number(micros + EPOCH) / 1_000;
+
 /** The wall clock as PostgreSQL counts it: microseconds since 2000. */
 export function wallMicros(clock: Pick<Clock, "wallMs">): bigint {
   const ms = clock.wallMs();

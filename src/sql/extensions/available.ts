@@ -50,6 +50,14 @@ export const availableExtensions: readonly AvailableExtension[] = [
     settings: vectorSettings,
     build: vector,
   },
+  // Its view and functions are in `system/statement-rows.ts`.
+  {
+    name: "pg_stat_statements",
+    version: "1.10",
+    comment: "track planning and execution statistics of all SQL statements executed",
+    firstOid: range(6),
+    isTrusted: false,
+  },
 ];
 
 export const availableExtension = (name: string): AvailableExtension | undefined =>

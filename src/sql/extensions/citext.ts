@@ -13,6 +13,7 @@ import { hashBytes } from "../functions/hash-text.ts";
 import { lowerCase, upperCase } from "../functions/letter-case.ts";
 import type { Evaluate } from "../functions/resolved-call.ts";
 import { withoutPadding } from "../values/comparison.ts";
+import { fullText, type Inet } from "../values/network-types.ts";
 import type { SqlArray, SqlValue } from "../values/sql-value.ts";
 import { readText } from "../values/stored-value.ts";
 import { compareText } from "../values/text-order.ts";
@@ -145,6 +146,7 @@ export const citext = (): ExtensionContents => ({
     { from: "text", to: "citext", context: "assignment", convert: unchanged },
     { from: "varchar", to: "citext", context: "assignment", convert: unchanged },
     { from: "bpchar", to: "citext", context: "assignment", convert: (_, text: string) => withoutPadding(text) },
+    { from: "inet", to: "citext", context: "assignment", convert: (_, value: Inet) => fullText(value) },
     { from: "bool", to: "citext", context: "assignment", convert: (_, value: boolean) => String(value) },
   ],
   functions: [

@@ -77,7 +77,7 @@ export interface StarColumn {
 /** A possibly asynchronous function that reads or changes state. If strict, it receives no null arguments. */
 export interface SessionFunction {
   /** The extension that it belongs to, without which it does not exist. */
-  readonly extension?: string;
+  readonly extension?: string | undefined;
   readonly name: string;
   readonly argumentTypes: readonly SqlType[];
   readonly resultType: SqlType;

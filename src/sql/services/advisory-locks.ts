@@ -82,6 +82,8 @@ const REMOVAL_WAIT_MS = 1_000;
 
 export class AdvisoryLocks implements SessionWaits {
   readonly clock: Clock;
+  /** The lock that the running call waits for. */
+  awaited: AdvisoryLock | undefined;
   readonly #session: LockingSession;
   readonly #held = new Map<string, Held>();
   /** The locks that the open transaction has acquired, in order. */
@@ -106,6 +108,10 @@ export class AdvisoryLocks implements SessionWaits {
     const own = [this.#session.block?.transaction.holder, this.#presence?.holder];
     for (const { queue } of this.#held.values()) own.push(queue?.holder);
     return own.filter((holder) => holder !== undefined);
+  }
+
+  get held(): Iterable<AdvisoryLock> {
+    return this.#held.values();
   }
 
   newKey(): Uint8Array {
@@ -142,6 +148,7 @@ export class AdvisoryLocks implements SessionWaits {
     const limitMs = waits ? session.settings.number("lock_timeout") : 0;
     const untilMs = limitMs === 0 ? Number.POSITIVE_INFINITY : this.clock.monotonicMs() + limitMs;
     const wait: Wait = { waits, untilMs, absences: new Map(), hasTried: false };
+    if (waits) this.awaited = lock;
     try {
       if (!(await this.#retry(wait, () => this.#enqueue(held, wait)))) return undefined;
       if (!(await this.#retry(wait, () => this.#claim(held, wait)))) return undefined;
@@ -150,6 +157,7 @@ export class AdvisoryLocks implements SessionWaits {
       this.#scheduleHeartbeat();
       return held;
     } finally {
+      this.awaited = undefined;
       if (!wait.hasTried) held.queue?.rollBack();
       else if (this.#held.get(nameOf(lock)) !== held) this.#removeClaim(held);
     }

@@ -24,6 +24,7 @@ import type {
   StatementDescription,
 } from "../contract/sql-session.ts";
 import { internalError } from "../execution/notices.ts";
+import { SessionActivity } from "../execution/session-activity.ts";
 import type { RunOptions, SessionContext, SharedServices } from "../execution/session-context.ts";
 import { SessionRoles } from "../execution/session-roles.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
@@ -73,6 +74,7 @@ export class Session implements SqlSession, SessionContext {
   readonly acceptsDataRows: boolean;
   readonly runner: StatementRunner;
   readonly advisoryLocks: AdvisoryLocks;
+  readonly activity: SessionActivity;
   readonly budget: Budget;
   readonly channels: Set<string> = new Set();
   readonly cursors: Map<string, Cursor> = new Map();
@@ -112,11 +114,14 @@ export class Session implements SqlSession, SessionContext {
     this.processId = identity.processId;
     this.cancelKey = identity.cancelKey;
     this.#closed = identity.closed;
-    this.#settings = SessionSettings.begin(options.user, services.timeZones, options.settings, this.roles);
+    const hasTls = options.connection?.tls !== undefined;
+    this.#settings = SessionSettings.begin(options.user, services.timeZones, options.settings, this.roles, hasTls);
     this.budget = new Budget(services);
     this.#memory = new SessionMemory(services.pool);
     this.prepared = new PreparedStatements(this.#memory);
     this.advisoryLocks = new AdvisoryLocks(this);
+    const call = () => ({ isRunning: this.#isRunning, other: this.#otherTransaction });
+    this.activity = new SessionActivity(this, options.connection, call);
     this.runner = new StatementRunner(this);
     this.#queries = new SimpleQueries(this, {
       start: () => this.#start(),
@@ -229,6 +234,7 @@ export class Session implements SqlSession, SessionContext {
       this.rollBack();
       throw error;
     }
+    this.activity.counts.commits++;
     this.#end(block.state.settings);
     const { channels } = block.state;
     if (channels !== undefined) {
@@ -244,6 +250,7 @@ export class Session implements SqlSession, SessionContext {
     const block = this.#block;
     if (block === undefined) return this.#closeUnheld();
     block.transaction.rollBack();
+    this.activity.counts.rollbacks++;
     this.closePortals(block.portals); // including cursors WITH HOLD
     this.#end(this.#settings); // settings roll back too
   }
@@ -280,6 +287,7 @@ export class Session implements SqlSession, SessionContext {
 
   executeDirect(name: string, parametersOf: ParameterReader): MaybePromise<DirectResult | undefined> {
     const prepared = this.prepared.get(name);
+    if (prepared !== undefined) this.activity.begin(prepared.text);
     return prepared && this.#executeDirect(prepared, parametersOf);
   }
 
@@ -287,7 +295,9 @@ export class Session implements SqlSession, SessionContext {
   #executeDirect(statement: DirectStatement, parametersOf: ParameterReader): MaybePromise<DirectResult | undefined> {
     if (this.#block !== undefined || this.#isClosed || this.#idleTimer !== undefined) return undefined;
     this.#beginBudget();
-    const result = this.runner.executeDirect(statement, parametersOf);
+    const result = this.activity.runDirect(statement.statement, () =>
+      this.runner.executeDirect(statement, parametersOf),
+    );
     return result instanceof Promise ? this.#awaitDirect(result) : result;
   }
 
@@ -451,7 +461,8 @@ export class Session implements SqlSession, SessionContext {
         const { statement, parameterTypes, description } = prepared;
         this.checkNotFailed(statement);
         portal.isFailed = true; // until it has started
-        const run = this.runner.run(statement, {
+        this.activity.begin(prepared.text);
+        const run = this.activity.run(statement, {
           index: 0,
           parameters,
           parameterTypes,
@@ -541,6 +552,7 @@ export class Session implements SqlSession, SessionContext {
   /** Called when the client has its response. Starts the idle timer, so that a lost client cannot keep locks. */
   #ended(): void {
     this.#isRunning = false;
+    this.activity.end();
     if (this.#isClosed) return;
     if (this.#block === undefined && this.portals.size === 0) this.budget.release();
     const { idleMs, idleInTransactionMs } = this.settings.timeouts;

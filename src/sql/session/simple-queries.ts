@@ -54,6 +54,7 @@ export class SimpleQueries {
   async *run(text: string): AsyncGenerator<SqlResult> {
     const session = this.#session;
     this.#start();
+    session.activity.begin(text);
     let heldBytes = 0;
     try {
       const statements = await session.guarded(() => parseText(session, text, true));
@@ -87,6 +88,7 @@ export class SimpleQueries {
     if (block !== undefined && (block.isFailed || !block.isExplicit)) return undefined;
     const found = services.statements.find(text);
     if (found === undefined) return undefined;
+    this.#session.activity.begin(text);
     return runCoroutine(
       "template" in found ? this.#runCached(found.template.statement, found) : this.#runCached(found),
     );
@@ -150,7 +152,7 @@ export class SimpleQueries {
       match,
       formats: NONE,
     };
-    return this.#session.runner.run(statement, options);
+    return this.#session.activity.run(statement, options, this.isInScript);
   }
 
   async *#deliver(run: StatementRun, isLast: boolean): AsyncGenerator<SqlResult> {

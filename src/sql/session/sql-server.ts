@@ -13,13 +13,16 @@ import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
 import { MemoryRoles } from "../catalog/memory-roles.ts";
 import { RoleCatalog } from "../catalog/roles.ts";
+import type { ActivityRequest } from "../contract/activity.ts";
 import { outlineOf, type RelationOutline } from "../contract/outline.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
 import { LogLanes } from "../dml/change-log.ts";
+import { answerActivity } from "../execution/cluster-activity.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import { PlanCache } from "../execution/plan-cache.ts";
 import { RowNumbers } from "../execution/row-numbers.ts";
+import { NodeActivity } from "../execution/session-activity.ts";
 import type { SharedServices } from "../execution/session-context.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
@@ -81,6 +84,7 @@ export class LocalSqlServer implements SqlServer {
       analyzer,
       plans: new PlanCache(),
       statements,
+      activity: new NodeActivity(),
       sequences: new SequenceValues(transactions),
       rowNumbers: new RowNumbers(clock, options.random),
       logLanes: new LogLanes(options.node, random),
@@ -139,6 +143,11 @@ export class LocalSqlServer implements SqlServer {
     const session = this.#sessions.get(processId);
     if (session?.cancelKey === key) session.cancel();
     else if (!isSessionOf(processId, this.#services.node)) this.#services.cancelRemote?.(processId, key);
+  }
+
+  /** The reports of this node, for the activity views of another. */
+  answer(request: ActivityRequest): readonly unknown[] {
+    return answerActivity(this.#services, request);
   }
 
   async close(): Promise<void> {

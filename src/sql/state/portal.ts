@@ -23,6 +23,9 @@ export interface Prepared {
   readonly statement: ParsedStatement | undefined;
   readonly parameterTypes: readonly number[];
   readonly description: StatementDescription;
+  /** For `pg_prepared_statements`: the time, and the text of PREPARE. */
+  readonly preparedAtMs?: number;
+  readonly sqlText?: string;
 }
 
 /** A running or completed statement. */
@@ -65,6 +68,8 @@ export class Portal {
   formats: readonly number[] = TEXT_FORMATS;
   /** WITH HOLD: outlives its transaction. */
   readonly isHeld: boolean;
+  /** For `pg_cursors`. */
+  declared: { readonly text: string; readonly atMs: number; readonly isScrollable: boolean } | undefined;
   /** Its statement has failed, so it cannot be run again, even after ROLLBACK TO. */
   isFailed = false;
   /** Releases what was charged to the budget for it: its parameters, or the rows of its cursor. */

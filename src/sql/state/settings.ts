@@ -142,6 +142,7 @@ const definitions: readonly Definition[] = [
   define("server_version", text, serverVersion, "The PostgreSQL version that Althing follows.", reportedFixed),
   define("server_version_num", integer(0, INT_MAX), "150000", "The server version as an integer.", fixed),
   define("session_authorization", text, "", "The session user.", reported),
+  define("ssl", boolean, "off", "Whether this connection uses TLS.", fixed),
   define("standard_conforming_strings", boolean, "on", "A backslash in '…' is a backslash. Always on.", reported),
   define("statement_timeout", integer(0, INT_MAX, "ms"), "0", "Maximum duration of a statement; 0: no limit."),
   define("synchronize_seqscans", boolean, "on"),
@@ -246,6 +247,7 @@ export class SessionSettings {
     zones: TimeZones,
     startup: ReadonlyMap<string, string>,
     rules: RoleRules,
+    isEncrypted = false,
   ): SessionSettings {
     let settings = new SessionSettings({
       rules,
@@ -253,6 +255,7 @@ export class SessionSettings {
       initial: new Map([
         ["session_authorization", user],
         ["is_superuser", rules.isSuperuser(user) ? "on" : "off"],
+        ["ssl", isEncrypted ? "on" : "off"],
       ]),
       session: empty,
       local: empty,

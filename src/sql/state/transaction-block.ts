@@ -10,6 +10,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { CatalogDraft } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
@@ -42,6 +43,8 @@ export interface BlockState {
   readonly deferredEvents?: DeferredEvents | undefined;
   /** Storage ids of the tables that are locked against schema changes until the transaction ends. */
   readonly lockedTables: ReadonlySet<number>;
+  /** The locks of LOCK TABLE, for `pg_locks`. */
+  readonly explicitLocks?: readonly { readonly table: number; readonly strength: LockStrength }[];
   /** The modes from SET CONSTRAINTS, keyed by constraint OID. */
   readonly constraintModes: ReadonlyMap<number, "deferred" | "immediate">;
   /** The number of locks acquired with `pg_advisory_xact_lock` and related functions. */

@@ -13,14 +13,10 @@ import type { SessionExecution, SystemServices } from "../execution/session-cont
 import { sessionFunctions } from "../execution/session-functions.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { SessionFunction, VirtualTable } from "../query/query-plan.ts";
-import { notSupported } from "../sql-error.ts";
 import { IndexedRows, joined, VersionRows } from "./row-cache.ts";
 import type { SystemCall, SystemFunction, SystemRow } from "./system-part.ts";
 import { parts } from "./system-parts.ts";
 import { SystemTable, typeOfColumn } from "./system-table.ts";
-
-/** Without rows from a part, these would wrongly show that nothing is happening. */
-const NEVER_EMPTY = /^pg_(stat_activity|locks|prepared_statements|cursors)$/;
 
 let builtinRows: VersionRows | undefined;
 /** system/rows-of-version */
@@ -94,8 +90,6 @@ function tableOf(relation: SystemRelation): SystemTable {
   let table = tables.get(relation);
   if (table !== undefined) return table;
   const key = relation.schema === "information_schema" ? `information_schema.${relation.name}` : relation.name;
-  if (NEVER_EMPTY.test(key) && parts.every(({ liveRows }) => liveRows?.[key] === undefined))
-    throw notSupported(`the view ${key}`);
   const filters = parts.flatMap((part) => part.filters?.[key] ?? []);
   table = new SystemTable(relation, {
     segments: (execution) => andThen(verified(execution), (rows) => rows.segments(key)),
@@ -122,6 +116,7 @@ function sessionFunctionOf(definition: SystemFunction): SessionFunction {
     name,
     argumentTypes: list === "" ? [] : list.split(", ").map(typeOfColumn),
     resultType: typeOfColumn(result),
+    extension: definition.extension,
     isStrict: definition.isStrict ?? true,
     evaluate: (execution, ...args) =>
       // The cast is safe: the session creates every execution.

@@ -37,6 +37,8 @@ export interface ViewInput extends CatalogRows {
 export interface SystemFunction {
   /** `pg_get_viewdef(oid, bool) text`. Of several overloads, a call takes the first that accepts its arguments. */
   readonly signature: string;
+  /** The extension without which it does not exist. */
+  readonly extension?: string;
   /** Default: true. */
   readonly isStrict?: boolean;
   /** The catalog has been verified for the statement's snapshot. Arguments may be declared with their exact types. */

@@ -1,6 +1,7 @@
 /** The parts of the system catalog. A feature adds its own here. */
 
 import { accessMethodPart } from "./access-method-rows.ts";
+import { activityPart } from "./activity-rows.ts";
 import { classPart } from "./class-rows.ts";
 import { clusterPart } from "./cluster-rows.ts";
 import { constraintPart } from "./constraint-rows.ts";
@@ -9,6 +10,7 @@ import { descriptionPart } from "./description-rows.ts";
 import { domainPart } from "./domain-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
 import { rolePart } from "./role-rows.ts";
+import { statementPart } from "./statement-rows.ts";
 import { statisticsPart } from "./statistics-rows.ts";
 import type { SystemPart } from "./system-part.ts";
 import { triggerPart } from "./trigger-rows.ts";
@@ -17,6 +19,7 @@ import { visibilityPart } from "./visibility.ts";
 
 export const parts: readonly SystemPart[] = [
   accessMethodPart,
+  activityPart,
   classPart,
   clusterPart,
   constraintPart,
@@ -25,6 +28,7 @@ export const parts: readonly SystemPart[] = [
   domainPart,
   extensionPart,
   rolePart,
+  statementPart,
   statisticsPart,
   triggerPart,
   typePart,

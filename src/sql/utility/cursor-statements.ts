@@ -35,6 +35,8 @@ export async function declareCursor(
   const run = await session.runner.run(statement, { index: 0, ...bound, mayCommit: false, rowsRequested: 0 });
   if (run.type !== "rows") throw new SqlError("42P11", "cannot open a statement without rows as cursor");
   const portal = new Portal(name, run, { isHeld });
+  const atMs = session.services.clock.wallMs();
+  portal.declared = { text: enclosing.text, atMs, isScrollable: (options & NO_SCROLL) === 0 };
   const cursor = new Cursor(portal, run.columns, {
     isForwardOnly: (options & NO_SCROLL) !== 0,
     budget: session.budget,

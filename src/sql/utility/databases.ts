@@ -1,11 +1,15 @@
 /** CREATE DATABASE and DROP DATABASE. */
 import type { CreatedbStmt, DropdbStmt } from "@pgsql/types";
 import { checkRole } from "../ddl/ddl-context.ts";
+import { checkSignal, sendSignal, sessionsIn } from "../execution/cluster-activity.ts";
 import { warn } from "../execution/notices.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
+
+/** How long DROP DATABASE waits for the sessions of clients that are disconnecting. */
+const DISCONNECT_MS = 1_000;
 
 const plainLocale = /^(c|posix|c\.utf-?8)$/i;
 
@@ -43,7 +47,7 @@ export async function createDatabase(session: SessionContext, node: CreatedbStmt
 
 export async function dropDatabase(
   session: SessionContext,
-  { dbname = "", missing_ok: isOptional }: DropdbStmt,
+  { dbname = "", missing_ok: isOptional, options = [] }: DropdbStmt,
 ): Promise<string> {
   checkOutsideBlock(session, "DROP DATABASE");
   if (dbname === session.database.name) throw new SqlError("55006", "cannot drop the currently open database");
@@ -53,7 +57,11 @@ export async function dropDatabase(
     warn(session, "00000", `database "${dbname}" does not exist, skipping`, "NOTICE");
     return "DROP DATABASE";
   }
-  const others = [...session.services.sessions()].filter((other) => other.database.oid === database.oid).length;
+  // FORCE is the only option.
+  const terminated = options.length > 0 ? await sessionsIn(session, database.oid, 0) : [];
+  for (const other of terminated) checkSignal(session, other, "terminate");
+  for (const other of terminated) await sendSignal(session, other, "terminate");
+  const { length: others } = await sessionsIn(session, database.oid, DISCONNECT_MS);
   if (others > 0) {
     throw new SqlError("55006", `database "${dbname}" is being accessed by other users`, {
       detail: `There ${others === 1 ? "is 1 other session" : `are ${others} other sessions`} using the database.`,

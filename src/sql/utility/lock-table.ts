@@ -62,6 +62,9 @@ async function lockTable(
     try {
       const [state] = await statement.lock([key], strength, isNoWait ? "nowait" : "wait");
       if (state === "changed") throw new CatalogOutdated("the table has been changed, and may have another storage");
+      const others =
+        block.state.explicitLocks?.filter((it) => it.table !== table.oid || it.strength !== strength) ?? [];
+      block.state = { ...block.state, explicitLocks: [...others, { table: table.oid, strength }] };
     } catch (error) {
       if (!isNoWait || !hasState(error, "55P03")) throw error;
       throw new SqlError("55P03", `could not obtain lock on relation "${table.name}"`, error.fields);

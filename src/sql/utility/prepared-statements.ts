@@ -77,7 +77,7 @@ export class PreparedStatements extends Map<string, Prepared> {
  * Fails with 42P05 if the name is taken, and with 53400 if the session has too many. The unnamed statement always fits,
  * because it replaces the previous one.
  */
-export function storePrepared({ prepared }: SessionContext, statement: Prepared): void {
+export function storePrepared({ prepared, services }: SessionContext, statement: Prepared): void {
   if (statement.name !== "") {
     if (prepared.has(statement.name))
       throw new SqlError("42P05", `prepared statement "${statement.name}" already exists`);
@@ -90,7 +90,10 @@ export function storePrepared({ prepared }: SessionContext, statement: Prepared)
       });
     }
   }
-  prepared.set(statement.name, statement);
+  prepared.set(
+    statement.name,
+    statement.name === "" ? statement : { ...statement, preparedAtMs: services.clock.wallMs() },
+  );
 }
 
 export async function prepare(session: SessionContext, node: PrepareStmt, enclosing: ParsedStatement): Promise<string> {
@@ -102,7 +105,8 @@ export async function prepare(session: SessionContext, node: PrepareStmt, enclos
   const own = text.length > SHARED_CHARACTERS_MAX ? tryDeparse(query) : undefined;
   const statement = parseStatements(own ?? "")[0] ?? innerStatement(query, enclosing);
   const description = await session.runner.describe(statement, types);
-  storePrepared(session, { name, text: statement.text, statement, parameterTypes: types, description });
+  const sqlText = own === undefined ? text : `PREPARE ${quotedName(name)} AS ${own}`;
+  storePrepared(session, { name, text: statement.text, sqlText, statement, parameterTypes: types, description });
   return "PREPARE";
 }
 

@@ -146,7 +146,7 @@ function ipv6Text(value: Inet, wordCount: number, runMin: number, octetCount: nu
 export const hostText = (value: Inet): string =>
   value.width === 32 ? partsOf(value, 8).join(".") : ipv6Text(value, 8, 2, 4);
 
-const fullText = (value: Inet): string => `${hostText(value)}/${value.prefix}`;
+export const fullText = (value: Inet): string => `${hostText(value)}/${value.prefix}`;
 export const inetText = (value: Inet): string => (value.prefix === value.width ? hostText(value) : fullText(value));
 
 /** Only the parts that the prefix covers: `10.1/16`. */

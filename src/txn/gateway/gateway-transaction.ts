@@ -22,6 +22,7 @@ import type { Routing } from "../tablet-link.ts";
 import type { ReadRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import type {
   Ingest,
+  LockStatus,
   PlainTransaction,
   PlainWrite,
   Statement,
@@ -46,6 +47,7 @@ export interface GatewayContext extends LocalAccess {
   /** Creates the transaction's id and state machine. From now on the transaction gets ticks until it has ended. */
   register(transaction: GatewayTransaction, start: Timestamp, options: TransactionOptions): Transaction;
   unblocked(id: TransactionId, key: Uint8Array): void;
+  waitsOf(id: TransactionId): LockStatus["waits"];
   ended(id: TransactionId): void;
   /** Sends a request and passes the response to `onResponse`. Returns a function that cancels a lock request. */
   send(transaction: GatewayTransaction, effect: SendEffect): () => void;
@@ -115,6 +117,11 @@ export class GatewayTransaction implements PlainTransaction {
 
   get hasId(): boolean {
     return this.#machine !== undefined;
+  }
+
+  lockStatus(): LockStatus | undefined {
+    const id = this.#machine?.id;
+    return id === undefined ? undefined : { id, waits: this.#gateway.waitsOf(id) };
   }
 
   get isLarge(): boolean {

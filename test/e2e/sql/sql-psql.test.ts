@@ -85,7 +85,7 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
     const activity = `select analyze_count, last_analyze > now() - interval '1 hour', n_live_tup
       from pg_stat_user_tables where relname = 'big'`;
     expect(await psql("shop", activity)).toBe("1|t|3\n");
-    await expect(psql("shop", "select * from pg_locks")).rejects.toThrow("the view pg_locks is not supported");
+    expect(await psql("shop", "select count(*) from pg_locks where not granted")).toBe("0\n");
 
     const dumpOf = async (database: string): Promise<string> =>
       (await tool("pg_dump", database)).replaceAll(/^\\(un)?restrict .*$/gm, ""); // a random key

@@ -1,0 +1,129 @@
+/**
+ * Collects reports from the sessions of all nodes, and signals them (ADR 131).
+ *
+ * activity/partial-results. A node that does not respond delays a request by at most the timeout of its call. The
+ *     client gets a warning that names the node, so that a missing session is not mistaken for an ended one.
+ * activity/own-sessions. A role sees the statements of a session, and may signal it, only if it has the privileges of
+ *     that session's user or is an administrator. A narrowed token limits this to its databases.
+ */
+import { sleep } from "../../ports/clock.ts";
+import type { ActivityReports, ActivityRequest, SessionReport } from "../contract/activity.ts";
+import { SqlError } from "../sql-error.ts";
+import { warn } from "./notices.ts";
+import type { SessionContext, SharedServices } from "./session-context.ts";
+import { reportOf } from "./session-reports.ts";
+
+export type Signal = Extract<ActivityRequest, { readonly type: "signal" }>["signal"];
+
+const POLL_MS = 50;
+
+/** The reports of this node. */
+export function answerActivity(services: SharedServices, request: ActivityRequest): readonly unknown[] {
+  const sessions = (): readonly SessionContext[] =>
+    [...services.sessions()].filter(({ processId }) => (request.processId ?? processId) === processId);
+  switch (request.type) {
+    case "sessions":
+      return sessions().map((session) => reportOf(session, request.withLocks === true));
+    case "signal": {
+      const found = sessions().filter(({ activity }) => activity.startedAtMs === request.startedAtMs);
+      for (const session of found) signalLocal(session, request.signal);
+      return found.map(({ processId }) => processId);
+    }
+    case "databases":
+      return Array.from(services.activity.databases.values(), (counts) => ({ ...counts }));
+    case "statements":
+      return services.activity.statements.reports();
+    case "reset-statements":
+      services.activity.statements.reset(request.filter);
+      return [];
+  }
+}
+
+function signalLocal(session: SessionContext, signal: Signal): void {
+  if (signal === "cancel") return session.cancel();
+  session.activity.counts.terminated++;
+  session.terminate(new SqlError("57P01", "terminating connection due to administrator command"));
+}
+
+/** The reports of all nodes that respond (activity/partial-results). `isQuiet`: the caller has been warned before. */
+export async function askCluster<R extends ActivityRequest>(
+  session: SessionContext,
+  request: R,
+  isQuiet = false,
+): Promise<readonly ActivityReports[R["type"]][]> {
+  const { services } = session;
+  const { askPeers } = services;
+  const responses = askPeers === undefined ? [] : await session.abortable((signal) => askPeers(request, signal));
+  session.check();
+  for (const { node, reports } of responses) {
+    if (reports === undefined && !isQuiet)
+      warn(session, "01000", `node ${node} did not respond, so its sessions are not included`);
+  }
+  const all = [answerActivity(services, request), ...responses.map(({ reports }) => reports ?? [])];
+  session.check(); // it may have signalled itself
+  return all.flat() as ActivityReports[R["type"]][]; // each node has answered this type of request
+}
+
+/** activity/own-sessions. `role`: the predefined role that extends the right to all sessions. */
+export function accessTo(
+  { roles, permissions }: SessionContext,
+  user: string,
+  database: string,
+  role: "pg_read_all_stats" | "pg_signal_backend",
+): "owner" | "administrator" | "member" | undefined {
+  const { authority } = roles;
+  if (permissions?.isWithinToken("connect", database) === false) return undefined;
+  if (authority.inherited.has(user)) return "owner";
+  // The name of a guest counts as a superuser, whatever guests are allowed to do.
+  const isAllowed = roles.usesPrivileges
+    ? permissions?.isWithinToken("ddl", database)
+    : permissions?.allows("ddl", database);
+  if (isAllowed !== false && (authority.isSuperuser || roles.catalog.holds(authority.user, "ddl", database)))
+    return "administrator";
+  return authority.inherited.has(role) ? "member" : undefined;
+}
+
+/** Fails with 42501. */
+export function checkSignal(session: SessionContext, { user, database }: SessionReport, signal: Signal): void {
+  const access = accessTo(session, user, database.name, "pg_signal_backend");
+  if (access === "owner" || access === "administrator") return;
+  const [ofSuperuser, ofRole] =
+    signal === "cancel"
+      ? ["cancel superuser query", "query is being canceled"]
+      : ["terminate superuser process", "process is being terminated"];
+  if (session.roles.isSuperuser(user)) throw new SqlError("42501", `must be a superuser to ${ofSuperuser}`);
+  if (access === undefined)
+    throw new SqlError("42501", `must be a member of the role whose ${ofRole} or member of pg_signal_backend`);
+}
+
+/** Call `checkSignal` first. False: the session has ended, or its node did not respond. */
+export async function sendSignal(session: SessionContext, target: SessionReport, signal: Signal): Promise<boolean> {
+  const { processId, startedAtMs } = target;
+  return (await askCluster(session, { type: "signal", processId, startedAtMs, signal })).length > 0;
+}
+
+/** `pg_cancel_backend` and `pg_terminate_backend`. */
+export async function signalSession(session: SessionContext, processId: number, signal: Signal): Promise<boolean> {
+  const [target] = await askCluster(session, { type: "sessions", processId });
+  if (target !== undefined) checkSignal(session, target, signal);
+  if (target !== undefined && (await sendSignal(session, target, signal))) return true;
+  warn(session, "01000", `PID ${processId} is not a PostgreSQL backend process`);
+  return false;
+}
+
+/** The sessions in a database. Waits up to `limitMs` for them to end, because clients disconnect asynchronously. */
+export async function sessionsIn(
+  session: SessionContext,
+  database: number,
+  limitMs: number,
+): Promise<readonly SessionReport[]> {
+  const { clock } = session.services;
+  const untilMs = clock.monotonicMs() + limitMs;
+  for (let isRepeated = false; ; isRepeated = true) {
+    const found = (await askCluster(session, { type: "sessions" }, isRepeated)).filter(
+      (it) => it.database.oid === database,
+    );
+    if (found.length === 0 || clock.monotonicMs() >= untilMs) return found;
+    await sleep(clock, POLL_MS);
+  }
+}

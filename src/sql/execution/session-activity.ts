@@ -1,0 +1,134 @@
+/**
+ * What a session is doing, for the activity views. A statement costs two readings of the clock and a few assignments;
+ * everything else is derived when a view is read (`session-reports.ts`).
+ */
+import type { Catalog } from "../catalog/catalog.ts";
+import { findExtension } from "../catalog/extensions.ts";
+import type { ClientConnection, DatabaseReport } from "../contract/activity.ts";
+import type { DirectResult } from "../contract/sql-session.ts";
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import type { QueryRows } from "../query/query-plan.ts";
+import { StatementStatistics } from "../services/statement-statistics.ts";
+import type { StatementRun } from "../state/portal.ts";
+import type { SqlTransaction } from "../storage/sql-transaction.ts";
+import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { RunOptions, SessionContext } from "./session-context.ts";
+
+/** As PostgreSQL's default `track_activity_query_size`. */
+export const QUERY_LENGTH_MAX = 1_023;
+/** An idle session retains its last text, so the start of a longer one is copied. */
+const RETAINED_LENGTH_MAX = 16 * 1024;
+
+/** The counters that the sessions of a node share. */
+export class NodeActivity {
+  readonly statements: StatementStatistics = new StatementStatistics();
+  readonly databases: Map<number, DatabaseReport> = new Map();
+
+  countsOf(database: number): DatabaseReport {
+    let counts = this.databases.get(database);
+    if (counts === undefined)
+      this.databases.set(database, (counts = { database, commits: 0, rollbacks: 0, sessions: 0, terminated: 0 }));
+    return counts;
+  }
+}
+
+/** `other`: a transaction beside the session's own, in which the running call may wait. */
+type CallState = () => { readonly isRunning: boolean; readonly other: SqlTransaction | undefined };
+
+export class SessionActivity {
+  readonly client: ClientConnection;
+  readonly call: CallState;
+  readonly counts: DatabaseReport;
+  readonly startedAtMs: number;
+  query = "";
+  queryAtMs: number | undefined;
+  /** The end of the last statement. Undefined while one runs. */
+  idleAtMs: number | undefined;
+  readonly #session: SessionContext;
+  /** The catalog version for which `#isMeasured` was determined. */
+  #version: Catalog["version"] | undefined;
+  #isMeasured = false;
+
+  constructor(session: SessionContext, client: ClientConnection | undefined, call: CallState) {
+    this.#session = session;
+    this.client = client ?? {};
+    this.call = call;
+    this.counts = session.services.activity.countsOf(session.database.oid);
+    this.counts.sessions++;
+    this.idleAtMs = this.startedAtMs = session.services.clock.wallMs();
+  }
+
+  /** `text` is the client's own, and never that of a shared template. */
+  begin(text: string): void {
+    this.query = text.length > RETAINED_LENGTH_MAX ? Array.from(text.slice(0, QUERY_LENGTH_MAX)).join("") : text;
+    this.queryAtMs = this.#session.services.clock.wallMs();
+    this.idleAtMs = undefined;
+  }
+
+  end(): void {
+    this.idleAtMs ??= this.#session.services.clock.wallMs();
+  }
+
+  /** Runs a statement of the client. `isInScript`: its text has other statements too. */
+  run(statement: ParsedStatement, options: RunOptions, isInScript = false): MaybePromise<StatementRun> {
+    const record = this.#recorder(statement, isInScript);
+    const run = this.#session.runner.run(statement, options);
+    return record === undefined ? run : andThen(run, (started) => measured(started, record));
+  }
+
+  /** Runs `read`, a statement without a transaction. If that returns undefined, the statement has not run. */
+  runDirect(
+    statement: ParsedStatement | undefined,
+    read: () => MaybePromise<DirectResult | undefined>,
+  ): MaybePromise<DirectResult | undefined> {
+    const record = statement && this.#recorder(statement, false);
+    const result = read();
+    return result instanceof Promise ? result.then((it) => this.#ended(it, record)) : this.#ended(result, record);
+  }
+
+  #ended(result: DirectResult | undefined, record: Recorder | undefined): DirectResult | undefined {
+    if (result === undefined) return undefined;
+    this.counts.commits++;
+    this.end();
+    record?.(result.rows.length);
+    return result;
+  }
+
+  /** Undefined unless the database has the extension pg_stat_statements. */
+  #recorder(statement: ParsedStatement, isInScript: boolean): Recorder | undefined {
+    const { services, database } = this.#session;
+    const catalog = services.store.newest(database.oid);
+    if (catalog !== undefined && catalog.version !== this.#version) {
+      this.#version = catalog.version;
+      this.#isMeasured = findExtension(catalog, "pg_stat_statements") !== undefined;
+    }
+    if (!this.#isMeasured) return undefined;
+    const origin = { database: database.oid, user: this.#session.user, isInScript };
+    const startMs = services.clock.monotonicMs();
+    return (rows) =>
+      services.activity.statements.record(statement, origin, services.clock.monotonicMs() - startMs, rows);
+  }
+}
+
+type Recorder = (rows: number) => void;
+
+/** Records the statement when it has produced its last row. As in PostgreSQL, one that fails is not recorded. */
+function measured(run: StatementRun, record: Recorder): StatementRun {
+  if (run.type === "rows" && run.all === undefined) return { ...run, rows: counted(run.rows, record) };
+  if (run.type === "rows") record(run.all?.length ?? 0);
+  else if (run.type === "done") record(Number(/ (\d+)$/.exec(run.tag)?.[1] ?? 0));
+  return run;
+}
+
+function counted(rows: QueryRows, record: Recorder): QueryRows {
+  let count = 0;
+  return {
+    next: (maxRows) =>
+      andThen(rows.next(maxRows), (batch) => {
+        if (batch === undefined) record(count);
+        else count += batch.length;
+        return batch;
+      }),
+    close: () => rows.close(),
+  };
+}

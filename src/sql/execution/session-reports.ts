@@ -1,0 +1,105 @@
+/** Describes a session of this node, with its locks, for the activity views. */
+import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import type { LockStatus } from "../../txn/transaction-service.ts";
+import type { Catalog } from "../catalog/catalog.ts";
+import type { LockReport, SessionReport } from "../contract/activity.ts";
+import type { AdvisoryLock } from "../services/advisory-locks.ts";
+import type { TransactionBlock } from "../state/transaction-block.ts";
+import { CATALOG_STORAGE, PREFIX_BYTES, storageOfKey } from "../storage/row-keys.ts";
+import { QUERY_LENGTH_MAX } from "./session-activity.ts";
+import type { SessionContext } from "./session-context.ts";
+import { wallMsOf } from "./wall-micros.ts";
+
+/** For the lock on a table's key (ADR 71). */
+const tableModes: Readonly<Partial<Record<LockStrength, string>>> = {
+  "access-share": "AccessShareLock",
+  "row-share": "RowShareLock",
+  "key-share": "RowExclusiveLock",
+  "no-key-update": "ShareUpdateExclusiveLock",
+  "table-share": "ShareLock",
+  "share-row-exclusive": "ShareRowExclusiveLock",
+  exclusive: "ExclusiveLock",
+};
+
+const tableLock = (relation: number | undefined, strength: LockStrength, isGranted: boolean): LockReport => ({
+  type: "relation",
+  relation,
+  mode: tableModes[strength] ?? "AccessExclusiveLock",
+  isGranted,
+});
+
+const advisoryLock = ({ key, isShared }: AdvisoryLock, isGranted: boolean): LockReport => ({
+  type: "advisory",
+  key,
+  mode: isShared ? "ShareLock" : "ExclusiveLock",
+  isGranted,
+});
+
+const tableOf = (catalog: Catalog | undefined, storage: number): number | undefined =>
+  catalog?.tables().find(({ rows }) => rows.storage === storage)?.oid;
+
+function awaitedLock(session: SessionContext, wait: LockStatus["waits"][number] | undefined): LockReport | undefined {
+  const { awaited } = session.advisoryLocks;
+  if (awaited !== undefined) return advisoryLock(awaited, false);
+  if (wait === undefined) return undefined;
+  const storage = storageOfKey(wait.key);
+  if (wait.key.length === PREFIX_BYTES && storage !== CATALOG_STORAGE)
+    return tableLock(tableOf(session.services.store.newest(session.database.oid), storage), wait.strength, false);
+  return { type: "transactionid", transaction: wait.holders[0] ?? "", mode: "ShareLock", isGranted: false };
+}
+
+/** The tables that the transaction has written, locked with LOCK TABLE, or altered. Reading takes no lock. */
+function tableLocks({ services, database }: SessionContext, { state }: TransactionBlock): readonly LockReport[] {
+  const committed = services.store.newest(database.oid);
+  const draft = state.draft?.catalog;
+  const altered = committed?.tables().filter((table) => draft !== undefined && draft.tableOf(table.oid) !== table);
+  return [
+    ...Array.from(state.lockedTables, (storage) => tableLock(tableOf(draft ?? committed, storage), "key-share", true)),
+    ...(state.explicitLocks ?? []).map(({ table, strength }) => tableLock(table, strength, true)),
+    ...(altered ?? []).map(({ oid }) => tableLock(oid, "update", true)),
+  ];
+}
+
+function heldLocks(session: SessionContext, transaction: string | undefined): readonly LockReport[] {
+  const { block, advisoryLocks } = session;
+  const locks = Array.from(advisoryLocks.held, (lock) => advisoryLock(lock, true));
+  if (transaction !== undefined)
+    locks.push({ type: "transactionid", transaction, mode: "ExclusiveLock", isGranted: true });
+  return block === undefined || block.transaction.hasEnded ? locks : [...locks, ...tableLocks(session, block)];
+}
+
+function stateOf({ block }: SessionContext, isRunning: boolean): SessionReport["state"] {
+  if (isRunning) return "active";
+  if (block === undefined) return "idle";
+  return block.isFailed ? "idle in transaction (aborted)" : "idle in transaction";
+}
+
+export function reportOf(session: SessionContext, withLocks: boolean): SessionReport {
+  const { activity, block, database } = session;
+  const { isRunning, other } = activity.call();
+  const transaction = block?.transaction.holder?.lockStatus?.()?.id;
+  const statuses = [...session.advisoryLocks.holders(), other?.holder].flatMap((it) => it?.lockStatus?.() ?? []);
+  const holders: readonly string[] = statuses.map(({ id }) => id);
+  // A session's transactions also wait for each other (`storage/session-waits.ts`).
+  const waits = statuses
+    .flatMap((status) => status.waits)
+    .filter((it) => it.holders.some((id) => !holders.includes(id)));
+  const awaited = awaitedLock(session, waits[0]);
+  return {
+    processId: session.processId,
+    database: { oid: database.oid, name: database.name },
+    user: session.roles.login,
+    application: session.settings.get("application_name").slice(0, 63).toWellFormed(),
+    client: activity.client,
+    state: stateOf(session, isRunning),
+    query: activity.query.slice(0, QUERY_LENGTH_MAX).toWellFormed(),
+    startedAtMs: activity.startedAtMs,
+    transactionAtMs: block && wallMsOf(block.startedAt),
+    queryAtMs: activity.queryAtMs,
+    stateAtMs: (isRunning ? undefined : activity.idleAtMs) ?? activity.queryAtMs ?? activity.startedAtMs,
+    transaction,
+    holders,
+    blockers: waits.flatMap((wait) => wait.holders),
+    locks: [...(withLocks ? heldLocks(session, transaction) : []), ...(awaited === undefined ? [] : [awaited])],
+  };
+}

@@ -1,0 +1,130 @@
+/** The activity views and signals, with sessions on two nodes. */
+import { describe, expect, it } from "vitest";
+import type { ActivityRequest } from "../contract/activity.ts";
+import { ENTRIES_MAX, StatementStatistics } from "../services/statement-statistics.ts";
+import type { LocalSqlServer } from "./sql-server.ts";
+import { MemoryServer, type TestSession } from "./testing/memory-server.ts";
+
+async function setUp() {
+  const memory = new MemoryServer();
+  const silent = new Set<number>();
+  const overJson = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T;
+  const nodeOf = (node: number, peer: number): LocalSqlServer =>
+    memory.newServer(node, {
+      askPeers: (request: ActivityRequest) => {
+        const reports = silent.has(peer) ? undefined : overJson((peer === 2 ? here : there).answer(overJson(request)));
+        return Promise.resolve([{ node: peer, reports }]);
+      },
+    });
+  const [here, there] = [nodeOf(2, 3), nodeOf(3, 2)];
+  const [a, b, observer] = [await memory.connect(here), await memory.connect(there), await memory.connect(here)];
+  await a.run("create table t (id int primary key, n int); insert into t values (1, 0)");
+  const idOf = ({ session }: TestSession): number => session.processId;
+  const ask = async (text: string): Promise<string> => (await observer.run(text)).join();
+  return { memory, here, there, silent, a, b, observer, idOf, ask };
+}
+
+describe("pg_stat_activity", () => {
+  it("shows the state and the client's own text of sessions on all nodes", async () => {
+    const { a, b, idOf, ask } = await setUp();
+    const stateOf = (session: TestSession): Promise<string> =>
+      ask(`select state, query, xact_start is null, wait_event from pg_stat_activity where pid = ${idOf(session)}`);
+    for (const id of [7, 8, 9]) await b.run(`select n from t where id = ${id}`);
+    expect(await stateOf(b)).toBe("idle|select n from t where id = 9|t|ClientRead");
+    await a.run("begin");
+    expect(await stateOf(a)).toBe("idle in transaction|begin|f|ClientRead");
+    await a.run("select 1 / 0");
+    expect(await stateOf(a)).toBe("idle in transaction (aborted)|select 1 / 0|f|ClientRead");
+    expect(await ask("select count(*) from pg_stat_activity where state = 'active'")).toBe("1");
+    expect(await ask("select numbackends, sessions from pg_stat_database where datname = 'althing'")).toBe("3|3");
+  });
+
+  it.each([
+    ["update t set n = 1", "update t set n = 2", "transactionid|ShareLock|∅|∅"],
+    ["lock t in share mode", "lock t", "relation|AccessExclusiveLock|t|∅"],
+    ["select pg_advisory_xact_lock(7)", "select pg_advisory_lock_shared(7)", "advisory|ShareLock|∅|7"],
+  ])("and pg_locks show a wait for `%s` on another node, which a cancel ends", async (holds, waits, lock) => {
+    const { memory, a, b, idOf, ask } = await setUp();
+    await a.run(`begin; ${holds}`);
+    await b.run("begin");
+    const waiting = b.start(waits);
+    await memory.cluster.pass(400);
+    expect(await ask("select pid, pg_blocking_pids(pid) from pg_stat_activity where wait_event_type = 'Lock'")).toBe(
+      `${idOf(b)}|{${idOf(a)}}`,
+    );
+    expect(await ask("select locktype, mode, relation::regclass, objid from pg_locks where not granted")).toBe(lock);
+    const holders = `select held.pid from pg_locks held, pg_locks wanted where held.granted and not wanted.granted
+      and (held.locktype, held.relation, held.transactionid, held.objid)
+        is not distinct from (wanted.locktype, wanted.relation, wanted.transactionid, wanted.objid)`;
+    expect(await ask(holders)).toBe(String(idOf(a)));
+    expect(await ask(`select pg_cancel_backend(${idOf(b)})`)).toBe("t");
+    expect(await memory.until(waiting)).toEqual(["57014 canceling statement due to user request"]);
+    expect(await ask("select count(*) from pg_locks where not granted")).toBe("0");
+  });
+
+  it("warns about a node that does not respond (activity/partial-results)", async () => {
+    const { silent, b, observer, idOf, ask } = await setUp();
+    silent.add(3);
+    expect(await ask("select count(*) from pg_stat_activity")).toBe("2");
+    expect(observer.received.notices.map(({ message }) => message)).toEqual([
+      expect.stringContaining("node 3 did not"),
+    ]);
+    expect(await ask(`select pg_terminate_backend(${idOf(b)})`)).toBe("f");
+  });
+
+  it("hides and protects the sessions of other users (activity/own-sessions)", async () => {
+    const { b, observer, idOf, ask } = await setUp();
+    await b.run("create extension pg_stat_statements; select 'secret'");
+    await b.run("select 'secret'");
+    await observer.run("set role pg_read_all_data");
+    expect(await ask(`select query, state from pg_stat_activity where pid = ${idOf(b)}`)).toBe(
+      "<insufficient privilege>|∅",
+    );
+    expect(await ask("select distinct query from pg_stat_statements where userid = 10")).toBe(
+      "<insufficient privilege>",
+    );
+    expect(await ask("select pg_stat_statements_reset()")).toMatch(/^42501/);
+    for (const name of ["cancel", "terminate"])
+      expect(await ask(`select pg_${name}_backend(${idOf(b)})`)).toMatch(/^42501/);
+    await observer.run("set role pg_read_all_stats");
+    expect(await ask(`select query from pg_stat_activity where pid = ${idOf(b)}`)).toBe("select 'secret'");
+  });
+});
+
+describe("DROP DATABASE", () => {
+  it("is refused while another node has a session, which FORCE ends", async () => {
+    const { memory, there, ask } = await setUp();
+    await ask("create database shop");
+    const client = await memory.connect(there, "shop");
+    expect(await ask("drop database shop")).toBe('55006 database "shop" is being accessed by other users');
+    expect(await ask("drop database shop with (force)")).toBe("DROP DATABASE");
+    expect(await client.run("select 1")).toEqual(["57P01 terminating connection due to administrator command"]);
+  });
+});
+
+describe("pg_stat_statements", () => {
+  it("sums the executions of a statement with any constants on all nodes, until the reset", async () => {
+    const { a, b, ask } = await setUp();
+    await a.run("create extension pg_stat_statements");
+    await b.run("select from t");
+    for (const id of [1, 1, 2]) await a.run(`select n from t where id = ${id}`);
+    await b.run("SELECT n /* the count */ FROM t WHERE id=1;");
+    await b.run("insert into t select g, length($$a$$ || e'\\'') from generate_series(5, 7) g");
+    const query = "select query, calls, rows from pg_stat_statements where query ~ '^(select n|insert)' order by calls";
+    expect(await ask(query)).toBe(
+      "insert into t select g, length($1 || $2) from generate_series($3, $4) g|1|3\nselect n from t where id = $1|4|3",
+    );
+    await ask("select pg_stat_statements_reset()");
+    await a.run("select n from t where id = 1");
+    expect(await ask(query)).toBe("select n from t where id = $1|1|1");
+  });
+
+  it("evicts the least executed statements (statement-statistics/bounded)", () => {
+    const statistics = new StatementStatistics();
+    const record = (text: string): void =>
+      statistics.record({ node: { SelectStmt: {} }, text }, { database: 1, user: "a", isInScript: false }, 1, 0);
+    for (let i = -2; i < ENTRIES_MAX; i++) record(i < 0 ? "often" : `t${i}`);
+    expect(statistics.reports().length).toBeLessThanOrEqual(ENTRIES_MAX);
+    expect(statistics.reports()[0]).toMatchObject({ query: "often", calls: 2 });
+  });
+});
