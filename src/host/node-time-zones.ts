@@ -45,6 +45,7 @@ const UTC: ZoneOffset = { eastSeconds: 0, abbreviation: "UTC" };
 let allNames: Map<string, string> | undefined;
 
 export const nodeTimeZones: TimeZones = {
+  names: () => [...new Set([...Intl.supportedValuesOf("timeZone"), "UTC"])],
   nameOf(text) {
     if (text.toUpperCase() === "UTC") return "UTC";
     allNames ??= new Map(Intl.supportedValuesOf("timeZone").map((name) => [name.toLowerCase(), name]));

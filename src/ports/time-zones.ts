@@ -2,6 +2,8 @@
 export interface TimeZones {
   /** The zone's own spelling of a name, matched case-insensitively; undefined: there is no such zone. */
   nameOf(text: string): string | undefined;
+  /** The names that `nameOf` returns, without aliases. */
+  names(): readonly string[];
   /** The offset of a zone at an instant. The zone is a result of `nameOf`. */
   at(zone: string, unixSeconds: number): ZoneOffset;
 }

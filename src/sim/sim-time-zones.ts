@@ -38,6 +38,7 @@ const zones: Readonly<Record<string, Zone>> = {
 };
 
 export const simTimeZones: TimeZones = {
+  names: () => Object.keys(zones),
   nameOf: (text) => Object.keys(zones).find((name) => name.toLowerCase() === text.toLowerCase()),
   at(name, unixSeconds) {
     const zone = zones[name] ?? (zones["UTC"] as Zone); // it is in the table above

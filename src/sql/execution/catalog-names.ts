@@ -129,6 +129,7 @@ export class SessionNames implements CatalogNames {
     const object = catalog?.objectOf(oid);
     if (kind === "regnamespace") return quotedIfAny(object?.kind === "schema" ? object.name : undefined);
     if (kind === "regtype") {
+      if (object?.kind === "view") return this.#ownText("regclass", oid); // its row type
       const type = catalog?.types.byOid(oid);
       if (type === undefined || type.schema === "pg_catalog") return type?.sqlName;
       const element = type.kind === "array" ? type.element : undefined;
@@ -138,6 +139,7 @@ export class SessionNames implements CatalogNames {
       return names.map(quoteIdentifier).join(".") + (element === undefined ? "" : "[]");
     }
     if (kind !== "regclass") return undefined;
+    if (object?.kind === "composite") return this.#ownText("regtype", oid);
     if (object?.kind === "table" || object?.kind === "view" || object?.kind === "sequence")
       return this.#withSchema(object, this.#relationOid(object.name, undefined) === oid);
     const system = oid < FIRST_OID ? systemRelationOf(oid) : undefined;

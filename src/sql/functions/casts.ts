@@ -182,6 +182,10 @@ function domainCast(from: SqlType, to: SqlType, context: CastContext): ResolvedC
   return { ...cast, isRelabel: false, convert };
 }
 
+/** Whether pg_cast has a row for the two types. Other casts go through text or are those of array items. */
+export const hasCastEntry = (from: SqlType, to: SqlType): boolean =>
+  from.oid !== to.oid && (declaredCast(from, to) ?? entryOf(from, to)) !== undefined;
+
 function arrayCast(
   from: SqlType,
   to: SqlType,

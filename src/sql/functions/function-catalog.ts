@@ -17,6 +17,7 @@ import { patternFunctions } from "./pattern-functions.ts";
 import { rangeFunctions } from "./range-functions.ts";
 import { seriesFunctions } from "./series-functions.ts";
 import { statisticsAggregates } from "./statistics-aggregates.ts";
+import { systemFunctions } from "./system-functions.ts";
 import { textFunctions } from "./text-functions.ts";
 import { typeFunctions } from "./type-functions.ts";
 import { windowFunctions } from "./window-functions.ts";
@@ -47,6 +48,7 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   bitFunctions,
   rangeFunctions,
   // One family per line.
+  systemFunctions,
 ];
 
 interface Index {

@@ -5,6 +5,7 @@ import type { EnumType } from "../values/enum-type.ts";
 import type { Numeric } from "../values/numeric.ts";
 import { truncateNumeric } from "../values/numeric-arithmetic.ts";
 import { numericText } from "../values/numeric-text.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { type EnumValue, SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { type FunctionDefinition, fn, generic, lax, laxStable, stable } from "./define-function.ts";
@@ -55,6 +56,21 @@ function identifiersOf(text: string, isStrict: boolean): SqlArray {
   return new SqlArray(names);
 }
 
+/** With a typmod of −1 these names keep their meaning, whereas `character` and `bit` would imply a length of 1. */
+const UNLIMITED: Readonly<Record<string, string>> = { bpchar: "bpchar", bit: '"bit"' };
+
+/** Qualifies a type that is not visible in the search path. */
+function formatType(environment: SqlEnvironment, oid: number, typmod: number | null): string {
+  if (oid === 0) return "-";
+  const type = environment.types.byOid(oid);
+  if (type === undefined) return environment.names.textOf("regtype", oid) ?? "???";
+  if (type.kind === "array" && type.element !== undefined)
+    return `${formatType(environment, type.element.oid, typmod)}[]`;
+  const text = type.nameWith(typmod ?? -1);
+  if (type.schema === "pg_catalog") return (typmod === -1 ? UNLIMITED[type.name] : undefined) ?? text;
+  return (environment.names.textOf("regtype", oid) ?? type.sqlName) + text.slice(type.sqlName.length);
+}
+
 /** `to_regclass` and related functions. Unlike the casts, they return null for a missing or ambiguous object. */
 const lookups = (
   [
@@ -94,12 +110,8 @@ export const typeFunctions: readonly FunctionDefinition[] = [
   ),
   fn(
     "format_type(oid, int4) text",
-    ({ types }, oid, typmod) => {
-      if (oid === null) return null;
-      if (oid === 0) return "-";
-      const type = types.byOid(oid as number); // declared as oid
-      return type === undefined ? "???" : type.nameWith((typmod as number | null) ?? -1); // declared as int4
-    },
+    (environment, oid, typmod) =>
+      oid === null ? null : formatType(environment, oid as number, typmod as number | null), // as declared
     laxStable,
   ),
   fn("num_nulls(variadic any) int4", (_, ...values) => values.filter((value) => value === null).length, lax),

@@ -16,7 +16,7 @@ import { booleanOf } from "../values/number-types.ts";
 import type { ValueSettings } from "../values/value-environment.ts";
 import { zoneSetting } from "./zone-setting.ts";
 
-type Kind =
+export type Kind =
   | { readonly type: "boolean" }
   | { readonly type: "text" }
   | { readonly type: "choice"; readonly values: readonly string[] }
@@ -25,14 +25,14 @@ type Kind =
   | { readonly type: "real"; readonly min: number; readonly max: number }
   | { readonly type: "zone" | "date-style" | "path" };
 
-interface Flags {
+export interface Flags {
   /** Each change is reported to the client. */
   readonly isReported?: boolean;
   /** Read-only for clients. */
   readonly isReadOnly?: boolean;
 }
 
-interface Definition extends Flags {
+export interface Definition extends Flags {
   readonly name: string;
   readonly kind: Kind;
   readonly value: string;
@@ -180,6 +180,8 @@ const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
 
 const byName: ReadonlyMap<string, Definition> = new Map(definitions.map((it) => [it.name.toLowerCase(), it]));
 
+export const settingDefinitions: readonly Definition[] = definitions;
+
 export const reportedSettings: readonly string[] = definitions.flatMap((it) =>
   it.isReported === true ? [it.name] : [],
 );
@@ -287,6 +289,13 @@ export class SessionSettings {
     const value = this.get(name);
     const kind = byName.get(keyOf(name))?.kind;
     return kind?.type === "integer" && kind.unit !== undefined ? withUnit(Number(value), kind.unit) : value;
+  }
+
+  /** As `pg_settings.source`. */
+  sourceOf(name: string): "session" | "client" | "default" {
+    const { local, session, initial } = this.#state;
+    const key = keyOf(name);
+    return local.has(key) || session.has(key) ? "session" : initial.has(key) ? "client" : "default";
   }
 
   all(): readonly SettingRow[] {

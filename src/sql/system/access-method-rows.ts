@@ -1,7 +1,15 @@
-/** `pg_am`. */
+/** `pg_am`, `pg_opclass` and `pg_opfamily`. Each operator class has a family of its own. */
 import { builtins } from "../catalog/builtin-names.ts";
-import type { AccessMethod, Oid } from "../catalog/relation.ts";
-import type { SystemPart } from "./system-part.ts";
+import type { Catalog } from "../catalog/catalog.ts";
+import { findExtension } from "../catalog/extensions.ts";
+import { accessMethods, classOfPart, type OperatorClass, operatorClasses } from "../catalog/operator-classes.ts";
+import type { AccessMethod, Extension, IndexPart, Oid } from "../catalog/relation.ts";
+import { oidOfRole } from "../catalog/roles.ts";
+import { PG_CATALOG } from "../catalog/system-relations.ts";
+import { requireType } from "../values/sql-type.ts";
+import { builtinTypes } from "../values/type-registry.ts";
+import { BOOTSTRAP_USER, classOid } from "./object-ids.ts";
+import type { SystemPart, SystemRow } from "./system-part.ts";
 
 /** The access method of all tables. */
 export const HEAP: Oid = 2;
@@ -24,6 +32,80 @@ const handlerOf = (name: string): Oid => builtins("functions").byName.get(name)?
 
 const HANDLERS = { btree: "bt", hash: "hash", gist: "gist", gin: "gin", spgist: "spg", brin: "brin" } as const;
 
+/** PostgreSQL numbers most classes from here, in an order of its own. */
+const FIRST_CLASS = 10_000;
+
+const oidOf = (operatorClass: OperatorClass): Oid => FIRST_CLASS + operatorClasses().indexOf(operatorClass);
+
+/** By method, class name and type. */
+const classOids = new Map<string, Oid>();
+
+/** For `pg_index.indclass`. */
+export function operatorClassOid(
+  catalog: Catalog,
+  method: AccessMethod,
+  part: Pick<IndexPart, "type" | "operatorClass">,
+): Oid {
+  const type = requireType(catalog.types, part.type);
+  const key = type.schema === "pg_catalog" ? `${method} ${part.operatorClass ?? ""} ${type.oid}` : "";
+  let oid = classOids.get(key);
+  if (oid !== undefined) return oid;
+  const found = classOfPart(method, part, type);
+  oid = found === undefined ? 0 : oidOf(found);
+  if (key !== "") classOids.set(key, oid);
+  return oid;
+}
+
+/** Serves for both tables. Omits a class for a type that Althing does not implement. */
+function classRow(operatorClass: OperatorClass, catalog?: Catalog, extension?: Extension): readonly SystemRow[] {
+  const { method, name, type, isDefault } = operatorClass;
+  const own = builtinTypes.byName(type) ?? catalog?.types.byName(type, catalog.schemaOf(extension?.schema ?? 0)?.name);
+  const opcintype = own?.oid ?? (type.startsWith("any") ? builtins("types").byName.get(type)?.[0]?.oid : undefined);
+  if (opcintype === undefined) return [];
+  const oid = oidOf(operatorClass);
+  const [schema, owner] = [extension?.schema ?? PG_CATALOG, extension ? oidOfRole(extension.owner) : BOOTSTRAP_USER];
+  return [
+    {
+      ...{ oid, opcmethod: METHODS[method], opcname: name, opcnamespace: schema, opcowner: owner },
+      ...{ opfmethod: METHODS[method], opfname: name, opfnamespace: schema, opfowner: owner },
+      ...{ opcfamily: oid, opcintype, opcdefault: isDefault, extension: extension?.oid },
+    },
+  ];
+}
+
+const builtinClassRows = (): readonly SystemRow[] =>
+  operatorClasses().flatMap((it) => (it.extension === undefined ? classRow(it) : []));
+
+function extensionClassRows(catalog: Catalog): readonly SystemRow[] {
+  const byExtension = Map.groupBy(operatorClasses(), ({ extension }) => extension);
+  return [...byExtension].flatMap(([name, classes]) => {
+    const extension = name === undefined ? undefined : findExtension(catalog, name);
+    return extension === undefined ? [] : classes.flatMap((it) => classRow(it, catalog, extension));
+  });
+}
+
+const extensionMethodRows = (catalog: Catalog): readonly SystemRow[] =>
+  Object.entries(accessMethods).flatMap(
+    ([amname, { extension }]) =>
+      extension === undefined || findExtension(catalog, extension) === undefined
+        ? []
+        : { oid: METHODS[amname as AccessMethod], amname, amtype: "i" }, // the keys of `accessMethods`
+  );
+
+/** Without these rows, pg_dump would write the classes of an extension. */
+const memberRows = (catalog: Catalog): readonly SystemRow[] =>
+  extensionClassRows(catalog).flatMap(({ oid, extension }) =>
+    ["pg_opclass", "pg_opfamily"].map((table) => ({
+      classid: classOid(table),
+      objid: oid,
+      objsubid: 0,
+      refclassid: classOid("pg_extension"),
+      refobjid: extension,
+      refobjsubid: 0,
+      deptype: "e",
+    })),
+  );
+
 export const accessMethodPart: SystemPart = {
   builtinRows: {
     pg_am: () => [
@@ -35,5 +117,13 @@ export const accessMethodPart: SystemPart = {
         amtype: "i",
       })),
     ],
+    pg_opclass: builtinClassRows,
+    pg_opfamily: builtinClassRows,
+  },
+  rows: {
+    pg_am: extensionMethodRows,
+    pg_opclass: extensionClassRows,
+    pg_opfamily: extensionClassRows,
+    pg_depend: memberRows,
   },
 };

@@ -12,6 +12,9 @@ const GLOBAL_TABLESPACE = 1664;
 /** `pg_language.oid` by name. */
 export const LANGUAGES = { internal: 12, c: 13, sql: 14, plpgsql: 13_561 } as const;
 
+/** psql lists only languages that have a handler. */
+const PLPGSQL_HANDLER = 13_558;
+
 async function databaseRows({ execution }: SystemCall): Promise<readonly SystemRow[]> {
   const { services, settings } = execution.owner;
   return (await services.store.databases()).map(({ oid, name, owner }) => ({
@@ -64,6 +67,7 @@ export const clusterPart: SystemPart = {
         lanname,
         lanowner: BOOTSTRAP_USER,
         lanispl: lanname === "plpgsql",
+        lanplcallfoid: lanname === "plpgsql" ? PLPGSQL_HANDLER : 0,
         lanpltrusted: lanname.endsWith("sql"),
       })),
     pg_collation: collationRows,

@@ -1,11 +1,20 @@
 /** `pg_index` and `pg_constraint`. */
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Constraint, ForeignKey, Index, Oid, ReferenceAction, Table } from "../catalog/relation.ts";
+import {
+  accessMethodOf,
+  type Constraint,
+  type ForeignKey,
+  type Index,
+  type Oid,
+  type ReferenceAction,
+  type Table,
+} from "../catalog/relation.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { parseStored } from "../query/bind/stored-expressions.ts";
 import { planTableExpression } from "../query/table-expressions.ts";
 import { requireType } from "../values/sql-type.ts";
+import { operatorClassOid } from "./access-method-rows.ts";
 import { collationOid } from "./class-rows.ts";
 import { nodeTree, treeOf } from "./node-tree.ts";
 import { planContextOf } from "./plan-context.ts";
@@ -40,7 +49,7 @@ function indexRow(catalog: Catalog, table: Table, index: Index): SystemRow {
     indcollation: key.map(({ type, collation, column }) =>
       collationOid(requireType(catalog.types, type), collation ?? collationOf(column)),
     ),
-    indclass: key.map(() => 0),
+    indclass: key.map((part) => operatorClassOid(catalog, accessMethodOf(index), part)),
     indoption: key.map(
       ({ isDescending, nullsFirst }) => (isDescending ? DESCENDING : 0) | (nullsFirst ? NULLS_FIRST : 0),
     ),
@@ -84,6 +93,24 @@ function foreignKeyColumns(catalog: Catalog, table: Table, key: ForeignKey): Sys
   };
 }
 
+const checkedColumns = new WeakMap<Constraint, readonly number[]>();
+
+/** The numbers of the columns that a check reads. */
+export function checkColumns(
+  execution: SessionExecution,
+  table: Table,
+  check: Constraint & { readonly type: "check" },
+): readonly number[] {
+  let columns = checkedColumns.get(check);
+  if (columns !== undefined) return columns;
+  const context = { ...planContextOf(execution), searchPath: check.expression.searchPath };
+  columns = planTableExpression(context, table, parseStored(check.expression.sql), {
+    clause: "check constraints",
+  }).columns;
+  checkedColumns.set(check, columns);
+  return columns;
+}
+
 const KINDS = { "primary-key": "p", unique: "u", exclusion: "x" } as const;
 
 function ownColumns(catalog: Catalog, table: Table, constraint: Constraint): SystemRow {
@@ -94,12 +121,8 @@ function ownColumns(catalog: Catalog, table: Table, constraint: Constraint): Sys
     return { contype: KINDS[constraint.type], conindid: constraint.index, conkey };
   }
   const { expression } = constraint;
-  let columns: readonly number[] | undefined;
   const conkey = (execution: SessionExecution): readonly number[] | undefined => {
-    const context = { ...planContextOf(execution), searchPath: expression.searchPath };
-    columns ??= planTableExpression(context, table, parseStored(expression.sql), {
-      clause: "check constraints",
-    }).columns;
+    const columns = checkColumns(execution, table, constraint);
     return columns.length === 0 ? undefined : columns;
   };
   return { contype: "c", connoinherit: false, conkey, conbin: treeOf(expression) };

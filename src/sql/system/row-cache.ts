@@ -63,7 +63,7 @@ export class VersionRows implements CatalogRows {
     };
     const own: Segment = new Segment((relation) =>
       parts.flatMap(({ builtinRows, rows, views }) => [
-        ...((builtin === undefined ? builtinRows?.[relation]?.() : rows?.[relation]?.(catalog, this)) ?? []),
+        ...((builtin === undefined ? builtinRows?.[relation]?.(input) : rows?.[relation]?.(catalog, this)) ?? []),
         ...(views?.[relation]?.(input) ?? []),
       ]),
     );

@@ -13,16 +13,22 @@ import type { SessionExecution, SystemServices } from "../execution/session-cont
 import { sessionFunctions } from "../execution/session-functions.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { SessionFunction, VirtualTable } from "../query/query-plan.ts";
+import { functionPart } from "./function-rows.ts";
 import { IndexedRows, joined, VersionRows } from "./row-cache.ts";
-import type { SystemCall, SystemFunction, SystemRow } from "./system-part.ts";
-import { parts } from "./system-parts.ts";
+import type { SystemCall, SystemFunction, SystemPart, SystemRow } from "./system-part.ts";
+import { parts as featureParts } from "./system-parts.ts";
 import { SystemTable, typeOfColumn } from "./system-table.ts";
+
+const parts: readonly SystemPart[] = [
+  ...featureParts,
+  functionPart(() => [...systemCatalog.functions.values()].flat()),
+];
 
 let builtinRows: VersionRows | undefined;
 /** system/rows-of-version */
 const versions = new WeakMap<Catalog, VersionRows>();
 
-export function rowsOf(catalog: Catalog): VersionRows {
+function rowsOf(catalog: Catalog): VersionRows {
   let rows = versions.get(catalog);
   if (rows !== undefined) return rows;
   builtinRows ??= new VersionRows(parts, new CatalogVersion(0, new Map()));
@@ -30,6 +36,8 @@ export function rowsOf(catalog: Catalog): VersionRows {
   versions.set(catalog, rows);
   return rows;
 }
+
+const liveIndexes = new WeakMap<Iterable<SystemRow>, IndexedRows>();
 
 class StatementRows implements SystemCall {
   readonly execution: SessionExecution;
@@ -65,7 +73,10 @@ class StatementRows implements SystemCall {
     const segments = [...cached];
     for (const { liveRows } of parts) {
       const rows = await liveRows?.[relation]?.(this);
-      if (rows !== undefined) segments.push(new IndexedRows([...rows]));
+      if (rows === undefined) continue;
+      const indexed = liveIndexes.get(rows) ?? new IndexedRows([...rows]);
+      liveIndexes.set(rows, indexed);
+      segments.push(indexed);
     }
     this.#segments.set(relation, segments);
     return segments;

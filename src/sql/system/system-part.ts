@@ -56,12 +56,12 @@ type ByRelation<T> = Readonly<Record<string, T>>;
 
 export interface SystemPart {
   /** The same in every database. Computed once. */
-  readonly builtinRows?: ByRelation<() => Iterable<SystemRow>>;
+  readonly builtinRows?: ByRelation<(input: ViewInput) => Iterable<SystemRow>>;
   /** Computed once for each catalog version, so they must depend on nothing else (system/rows-of-version). */
   readonly rows?: ByRelation<(catalog: Catalog, rows: CatalogRows) => Iterable<SystemRow>>;
   /** Derived from the rows of other relations, whichever part adds them. */
   readonly views?: ByRelation<(input: ViewInput) => Iterable<SystemRow>>;
-  /** Computed once for each statement that reads the relation. */
+  /** Computed once for each statement that reads the relation. Returning the same array again reuses its indexes. */
   readonly liveRows?: ByRelation<(call: SystemCall) => MaybePromise<Iterable<SystemRow>>>;
   /** Hides rows from a session. */
   readonly filters?: ByRelation<(row: SystemRow, call: SystemCall) => boolean>;

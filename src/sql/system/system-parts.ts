@@ -6,15 +6,21 @@ import { classPart } from "./class-rows.ts";
 import { clusterPart } from "./cluster-rows.ts";
 import { constraintPart } from "./constraint-rows.ts";
 import { definitionPart } from "./definition-functions.ts";
+import { dependencyPart } from "./dependency-rows.ts";
 import { descriptionPart } from "./description-rows.ts";
 import { domainPart } from "./domain-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
 import { rolePart } from "./role-rows.ts";
+import { settingPart } from "./setting-rows.ts";
+import { sizePart } from "./size-functions.ts";
+import { standardConstraintPart } from "./standard-constraints.ts";
+import { standardRelationPart } from "./standard-relations.ts";
 import { statementPart } from "./statement-rows.ts";
 import { statisticsPart } from "./statistics-rows.ts";
 import type { SystemPart } from "./system-part.ts";
 import { triggerPart } from "./trigger-rows.ts";
 import { typePart } from "./type-rows.ts";
+import { viewPart } from "./view-rows.ts";
 import { visibilityPart } from "./visibility.ts";
 
 export const parts: readonly SystemPart[] = [
@@ -24,13 +30,19 @@ export const parts: readonly SystemPart[] = [
   clusterPart,
   constraintPart,
   definitionPart,
+  dependencyPart,
   descriptionPart,
   domainPart,
   extensionPart,
   rolePart,
   statementPart,
+  settingPart,
+  sizePart,
+  standardConstraintPart,
+  standardRelationPart,
   statisticsPart,
   triggerPart,
   typePart,
+  viewPart,
   visibilityPart,
 ];

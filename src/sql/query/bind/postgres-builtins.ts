@@ -6,10 +6,7 @@ import { builtins } from "../../catalog/builtin-names.ts";
 import { canCoerce, isPolymorphic, matchGenerics } from "../../functions/common-type.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 
-const INFORMATION_SCHEMA_TYPES = /^(cardinal_number|character_data|sql_identifier|time_stamp|yes_or_no)$/;
-
 export function isPostgresType(schema: string | undefined, name: string): boolean {
-  if (schema === "information_schema") return INFORMATION_SCHEMA_TYPES.test(name);
   if (schema !== undefined && schema !== "pg_catalog") return false;
   return builtins("types").byName.has(name) || builtins("relations").byName.has(name);
 }

@@ -8,10 +8,12 @@ import { as, nameOf } from "../../syntax/node-tag.ts";
 import type { CompositeType } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression, Subscript } from "../bound/bound-tree.ts";
+import { constantOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { namedCall } from "./calls.ts";
 import { coerce } from "./coercion.ts";
 import { asBaseType } from "./domain-checks.ts";
+import { operation } from "./operations.ts";
 import type { NameScope } from "./scope.ts";
 
 export function bindSubscripts(
@@ -50,7 +52,8 @@ function subscripted(binding: Binding, scope: NameScope, e: Expression, nodes: r
   }
   const keyed = keyedAccess(binding, scope, e, nodes);
   if (keyed !== undefined) return keyed;
-  const element = elementTypeOf(binding, e);
+  const isName = e.dataType.name === "name" && nodes.length === 1 && as(nodes[0], "A_Indices")?.is_slice !== true;
+  const element = isName ? binding.type("char") : elementTypeOf(binding, e);
   const index = (node: Node | undefined): Expression | undefined => {
     const bound = bind(node);
     if (bound === undefined) return undefined;
@@ -62,6 +65,7 @@ function subscripted(binding: Binding, scope: NameScope, e: Expression, nodes: r
     const { is_slice: isSlice = false, lidx, uidx } = as(node, "A_Indices") ?? {};
     return { isSlice, lower: index(lidx), upper: index(uidx) };
   });
+  if (isName) return characterOf(binding, scope, e, subscripts[0]?.upper as Expression); // it is no slice
   // A slice of an int2vector is an ordinary array.
   const array = e.dataType.kind === "base" ? binding.catalog.types.byOid(element.arrayOid) : undefined;
   const dataType = subscripts.some(({ isSlice }) => isSlice) ? (array ?? e.dataType) : element;
@@ -93,6 +97,19 @@ export function keyedAccess(
   const evaluate = meteredCall(info, item === undefined ? access.get : access.set);
   const call = { ...info, evaluate, volatility: "immutable" } as const;
   return { type: "call", call, args, dataType: resultType, typmod: -1, location };
+}
+
+/** `typname[0]`, which pg_dump uses: the characters of a name count from 0. */
+function characterOf(binding: Binding, scope: NameScope, name: Expression, index: Expression): Expression {
+  const one = constantOf(1, binding.type("int4"));
+  const text = namedCall(
+    binding,
+    scope,
+    "substr",
+    [name, operation(binding, "+", index, one, undefined), one],
+    name.location,
+  );
+  return coerce(binding, text, binding.type("char"), { context: "explicit" }) ?? text;
 }
 
 export function elementTypeOf(binding: Binding, { dataType, location }: Expression): SqlType {

@@ -40,8 +40,18 @@ const isUnsupported = ({ catalog, searchPath }: Binding, schema: string | undefi
   isPostgresType(schema, name) ||
   visibleExtensions(catalog, searchPath, schema).some(({ contents }) => contents.unsupported.includes(name));
 
+/** The base types of the domains of `information_schema`, which its columns have too. */
+const STANDARD_DOMAINS: ReadonlyMap<string, string> = new Map([
+  ["cardinal_number", "int4"],
+  ["character_data", "varchar"],
+  ["sql_identifier", "name"],
+  ["time_stamp", "timestamptz"],
+  ["yes_or_no", "varchar"],
+]);
+
 export function findType(binding: Binding, schema: string | undefined, name: string): SqlType | undefined {
   const { types } = binding.catalog;
+  if (schema === "information_schema") return types.byName(STANDARD_DOMAINS.get(name) ?? "");
   if (schema !== undefined) return types.byName(name, schema);
   for (const path of ["pg_catalog", ...binding.searchPath]) {
     const type = types.byName(name, path);

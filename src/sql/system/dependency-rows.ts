@@ -1,0 +1,70 @@
+/** `pg_depend`, from the dependency graph of DDL. pg_dump orders its output by it. */
+import type { Catalog } from "../catalog/catalog.ts";
+import type { Oid } from "../catalog/relation.ts";
+import { allDependencies, type DependencyRow } from "../ddl/dependency-graph.ts";
+import { classOid, partOid, viewArrayOid } from "./object-ids.ts";
+import { planContextOf } from "./plan-context.ts";
+import type { SystemCall, SystemPart, SystemRow } from "./system-part.ts";
+
+type Address = readonly [table: string, oid: Oid, column?: number | undefined];
+
+const row = (from: Address, to: Address, deptype: string): SystemRow => ({
+  classid: classOid(from[0]),
+  objid: from[1],
+  objsubid: from[2] ?? 0,
+  refclassid: classOid(to[0]),
+  refobjid: to[1],
+  refobjsubid: to[2] ?? 0,
+  deptype,
+});
+
+const LETTERS: Readonly<Record<DependencyRow["type"], string>> = {
+  normal: "n",
+  auto: "a",
+  internal: "i",
+  extension: "e",
+  partition: "P",
+};
+
+/** In PostgreSQL, the dependencies of an expression or a query belong to its row in `pg_attrdef` or `pg_rewrite`. */
+function dependentOf(catalog: Catalog, { catalog: table, object, referencedCatalog }: DependencyRow): Address {
+  const { oid, column } = object;
+  const relation = table === "pg_class" ? catalog.relationOf(oid) : undefined;
+  const isGenerated = relation?.kind === "table" && column !== undefined && referencedCatalog !== "pg_type";
+  if (table === "pg_attrdef" || isGenerated) return ["pg_attrdef", partOid(oid, column ?? 0)];
+  const hasRule = relation?.kind === "view" || (relation?.kind === "table" && relation.materialized !== undefined);
+  return hasRule && referencedCatalog !== "pg_namespace" ? ["pg_rewrite", oid] : [table, oid, column];
+}
+
+/** The dependencies of the rows that exist only in the system catalog (`object-ids.ts`). */
+function* derivedRows(catalog: Catalog): Iterable<SystemRow> {
+  for (const object of catalog.objects()) {
+    const { oid } = object;
+    if (object.kind === "composite") yield row(["pg_class", oid], ["pg_type", oid], "i");
+    if (object.kind === "view") {
+      yield row(["pg_type", oid], ["pg_class", oid], "i");
+      yield row(["pg_type", viewArrayOid(oid)], ["pg_type", oid], "i");
+    }
+    if (object.kind === "view" || (object.kind === "table" && object.materialized !== undefined))
+      yield row(["pg_rewrite", oid], ["pg_class", oid], "i");
+    for (const { number, generated } of object.kind === "table" ? object.columns : [])
+      if (generated !== undefined) yield row(["pg_attrdef", partOid(oid, number)], ["pg_class", oid, number], "i");
+  }
+}
+
+/** Binding stored SQL needs a session, but the result depends only on the catalog. */
+const cache = new WeakMap<Catalog, readonly SystemRow[]>();
+
+function dependencyRows({ catalog, execution }: SystemCall): readonly SystemRow[] {
+  let rows = cache.get(catalog);
+  rows ??= allDependencies(planContextOf(execution))
+    .map((it) => {
+      const referenced = [it.referencedCatalog, it.referenced.oid, it.referenced.column] as const;
+      return row(dependentOf(catalog, it), referenced, LETTERS[it.type]);
+    })
+    .concat([...derivedRows(catalog)]);
+  cache.set(catalog, rows);
+  return rows;
+}
+
+export const dependencyPart: SystemPart = { liveRows: { pg_depend: dependencyRows } };
