@@ -162,7 +162,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       name: "assigning to an array element, a field or a JSON member",
       sql: "create table a (l int[], p people, j jsonb); update a set l[1] = 1, p.age = 2, j['k'] = '3'",
     },
-    { name: "updatable views", sql: "create view v as table orders; delete from v", ...later },
+    { name: "updatable views", sql: "create view v as table orders; delete from v" },
     {
       name: "WHERE CURRENT OF",
       sql: "declare o cursor for table orders; fetch o; delete from orders where current of o",

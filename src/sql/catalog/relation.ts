@@ -309,7 +309,7 @@ export type ReferenceAction = "no-action" | "restrict" | "cascade" | "set-null" 
 export interface View extends Relation {
   readonly kind: "view";
   readonly query: StoredExpression;
-  readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod" | "comment" | "acl">[];
+  readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod" | "default" | "comment" | "acl">[];
   readonly triggers?: readonly Trigger[];
   /** Relations that it reads: they cannot be dropped before it. */
   readonly reads: readonly Oid[];

@@ -1,10 +1,14 @@
 /** ALTER VIEW, ALTER INDEX, and ALTER TABLE on a relation that is not a table. */
+
 import type { AlterTableCmd, AlterTableStmt } from "@pgsql/types";
 import { accessMethodOf, type Sequence, type View } from "../catalog/relation.ts";
+import { viewAsTable } from "../query/view-targets.ts";
 import { notSupported } from "../sql-error.ts";
 import { nodesOf } from "../syntax/node-tag.ts";
+import { checkDefault } from "./column-definitions.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { alterParameters, checkTablespace } from "./storage-options.ts";
+import { checkCheckOption } from "./views.ts";
 
 const isOfParameters = ({ subtype }: AlterTableCmd): boolean =>
   subtype === "AT_SetRelOptions" || subtype === "AT_ResetRelOptions";
@@ -15,11 +19,21 @@ export function alterRelation(ddl: DdlContext, found: View | Sequence, statement
     const { subtype = "" } = command;
     if (subtype === "AT_ChangeOwner") relation = { ...relation, owner: ddl.owner(command.newowner) };
     else if (relation.kind === "view" && isOfParameters(command)) relation = alterParameters("view", relation, command);
-    else if (relation.kind === "view" && subtype === "AT_ColumnDefault") throw notSupported("a default in a view");
+    else if (relation.kind === "view" && subtype === "AT_ColumnDefault") relation = withDefault(ddl, relation, command);
     else if (relation.kind === "sequence" && subtype.endsWith("Logged")) throw notSupported("an unlogged sequence");
     else throw ddl.error("42809", `"${found.name}" is not a table`);
   }
+  if (relation.kind === "view") checkCheckOption(ddl, relation);
   ddl.change.put(relation);
+}
+
+function withDefault(ddl: DdlContext, view: View, { name = "", def }: AlterTableCmd): View {
+  const found = view.columns.find((it) => it.name === name);
+  if (found === undefined) throw ddl.error("42703", `column "${name}" of relation "${view.name}" does not exist`);
+  if (def !== undefined) checkDefault(ddl, viewAsTable(view), def, found);
+  const { default: _, ...plain } = found;
+  const column = def === undefined ? plain : { ...plain, default: ddl.stored(def) };
+  return { ...view, columns: view.columns.map((it) => (it === found ? column : it)) };
 }
 
 /** Returns false if the statement does not name an index. */

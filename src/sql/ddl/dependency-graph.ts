@@ -41,9 +41,11 @@ export class DependencyGraph {
     }
   }
 
-  /** A column and its default have the same address. The column comes first in `objectKinds`. */
+  /** A default has the address of its column, so it cannot be found. Nothing depends on a default. */
   find({ oid, column }: ObjectAddress): GraphObject | undefined {
-    return this.#objects.get(oid)?.find(({ object }) => object.column === column);
+    return this.#objects
+      .get(oid)
+      ?.find(({ object, kind }) => object.column === column && kind.catalog !== "pg_attrdef");
   }
 
   /** For a relation, this includes the dependents of its columns. */

@@ -16,7 +16,11 @@ import { optionText } from "../syntax/option-value.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
-type Rule = "boolean" | "on-off-auto" | { readonly min: number; readonly max: number; readonly isReal?: boolean };
+type Rule =
+  | "boolean"
+  | "on-off-auto"
+  | "local-cascaded"
+  | { readonly min: number; readonly max: number; readonly isReal?: boolean };
 
 const count = { min: 0, max: 2_147_483_647 };
 const percentage = { min: 0, max: 100, isReal: true };
@@ -48,12 +52,12 @@ const rules: Readonly<Record<Kind, Readonly<Record<string, Rule>>>> = {
   brin: { pages_per_range: { min: 1, max: 131_072 }, autosummarize: "boolean" },
   hnsw: { m: { min: 2, max: 100 }, ef_construction: { min: 4, max: 1_000 } },
   ivfflat: { lists: { min: 1, max: 32_768 } },
-  view: { security_barrier: "boolean", security_invoker: "boolean" },
+  view: { security_barrier: "boolean", security_invoker: "boolean", check_option: "local-cascaded" },
 };
 
 /** PostgreSQL has these too. */
 const unsupportedParameters =
-  /^(toast\.|autovacuum_\w*freeze|log_autovacuum_|vacuum_index_cleanup$|user_catalog_table$|check_option$|oids$)/;
+  /^(toast\.|autovacuum_\w*freeze|log_autovacuum_|vacuum_index_cleanup$|user_catalog_table$|oids$)/;
 
 /** Merges the parameters of `WITH (…)` or `SET (…)` into `before`. Returns an empty object if there are none. */
 export function withParameters(
@@ -112,6 +116,10 @@ function checkValue(name: string, value: string, rule: Rule): void {
   if (rule === "on-off-auto") {
     if (/^(on|off|auto)$/i.test(value)) return;
     throw invalid("enum").with({ detail: 'Valid values are "on", "off", and "auto".' });
+  }
+  if (rule === "local-cascaded") {
+    if (/^(local|cascaded)$/i.test(value)) return;
+    throw invalid("enum").with({ detail: 'Valid values are "local" and "cascaded".' });
   }
   const isReal = rule.isReal === true;
   if (!(isReal ? /^-?(\d+\.?\d*|\.\d+)(e-?\d)?$/ : /^-?(0|[1-9]\d*)$/).test(value))

@@ -7,6 +7,7 @@ import type { CatalogObject, Column, Oid, StoredExpression, Table } from "../cat
 import { quotedName } from "../functions/quote.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext } from "../query/query-plan.ts";
+import { viewAsTable } from "../query/view-targets.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, firstTarget, nameOf, namesOf, visit } from "../syntax/node-tag.ts";
@@ -275,7 +276,12 @@ export function putChanged(
   for (const object of [...ddl.change.catalog.objects()]) {
     if (object.kind === "view") {
       const query = mapQuery(object.query);
-      if (query !== object.query) ddl.change.put({ ...object, query });
+      const columns = object.columns.map((column) => {
+        const now = column.default && map(column.default, viewAsTable(object), { ...column, isNotNull: false });
+        return now === undefined || now === column.default ? column : { ...column, default: now };
+      });
+      if (query !== object.query || columns.some((it, i) => it !== object.columns[i]))
+        ddl.change.put({ ...object, query, columns });
     } else if (object.kind === "table") {
       const changed: StoredExpression[] = [];
       const table = mapExpressions(object, (expression, column) => {

@@ -2,10 +2,12 @@
  * CREATE VIEW.
  * Source  PostgreSQL 15, DefineView() and checkViewColumns() in src/backend/commands/view.c.
  */
+
 import type { Node, ViewStmt } from "@pgsql/types";
 import { isTemporary, type View } from "../catalog/relation.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { StarColumn } from "../query/query-plan.ts";
+import { whyNotUpdatable } from "../query/view-targets.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -15,9 +17,6 @@ import { putWithViews } from "./view-columns.ts";
 export function createView(ddl: DdlContext, statement: ViewStmt): string {
   const { view: name, query, aliases, replace } = statement;
   if (query === undefined || !("SelectStmt" in query)) throw notSupported("a view that is not a query");
-  if (statement.withCheckOption !== undefined && statement.withCheckOption !== "NO_CHECK_OPTION") {
-    throw notSupported("WITH CHECK OPTION");
-  }
   const plain = name?.relname ?? "";
   const stars = new Map<object, readonly StarColumn[]>();
   const onStar = (star: object, found: readonly StarColumn[]): void => void stars.set(star, found);
@@ -52,9 +51,9 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
     checkColumns(ddl, before, columns);
   }
   ddl.checkNoType(schema, plain);
-  const comments = before?.kind === "view" ? before.columns.map(({ comment }) => comment) : [];
-  putWithViews(ddl, {
-    ...withParameters("view", statement.options),
+  const old = before?.kind === "view" ? before.columns : [];
+  const view: View = {
+    ...withParameters("view", [...(statement.options ?? []), ...checkOptionOf(statement)]),
     ...commented(before?.comment),
     oid: before?.oid ?? ddl.change.newOid(),
     kind: "view",
@@ -62,11 +61,26 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
     name: plain,
     owner: before?.owner ?? ddl.user,
     query: ddl.stored(withoutStars(query, stars)),
-    columns: columns.map((column, i) => ({ ...column, ...commented(comments[i]) })),
+    columns: columns.map((column, i) => ({ ...old[i], ...column })),
     reads: plan.reads,
     ...(before?.kind === "view" && before.triggers !== undefined ? { triggers: before.triggers } : {}),
-  });
+  };
+  putWithViews(ddl, view);
+  checkCheckOption(ddl, view);
   return "CREATE VIEW";
+}
+
+/** WITH CHECK OPTION is stored as a parameter, as in PostgreSQL. */
+function checkOptionOf({ withCheckOption = "NO_CHECK_OPTION" }: ViewStmt): readonly Node[] {
+  if (withCheckOption === "NO_CHECK_OPTION") return [];
+  const sval = withCheckOption === "LOCAL_CHECK_OPTION" ? "local" : "cascaded";
+  return [{ DefElem: { defname: "check_option", arg: { String: { sval } } } }];
+}
+
+export function checkCheckOption(ddl: DdlContext, view: View): void {
+  const hint = view.parameters?.["check_option"] && whyNotUpdatable(ddl.binding(), view);
+  if (hint === undefined) return;
+  throw ddl.error("0A000", "WITH CHECK OPTION is supported only on automatically updatable views").with({ hint });
 }
 
 const commented = (comment: string | undefined): Pick<View, "comment"> => (comment === undefined ? {} : { comment });

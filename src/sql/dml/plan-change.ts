@@ -76,10 +76,13 @@ function planNode(node: Node, change: ChangeBinding, context: PlanContext): Plan
   return { ...planned, run: change.within(counted(planned, growth)) };
 }
 
+/** WITH CHECK OPTION produces empty rows if there is no RETURNING. */
+const ignoreRows = (): undefined => undefined;
+
 /** `growth`: by how many rows each changed row grows the table. An upsert counts as an insert. */
-function counted({ run, table }: PlannedChange, growth: number): PlannedChange["run"] {
+function counted({ run, table, columns }: PlannedChange, growth: number): PlannedChange["run"] {
   return (execution, emit) =>
-    andThen(run(execution, emit), (count) => {
+    andThen(run(execution, columns === undefined ? ignoreRows : emit), (count) => {
       changing(execution).session.countChanges(table, count, growth * count);
       return count;
     });

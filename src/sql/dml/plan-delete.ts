@@ -3,6 +3,7 @@
 import type { DeleteStmt } from "@pgsql/types";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
+import { changeInstead } from "./instead-of.ts";
 import { changeLocked } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
 import { withStatementTriggers } from "./relation-triggers.ts";
@@ -10,6 +11,7 @@ import { TableWriter } from "./table-writer.ts";
 
 export function planDelete(statement: DeleteStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
   const targets = change.delete(statement);
+  if (change.instead !== undefined) return changeInstead(context, change.instead, "DELETE", targets);
   const { table, returning } = targets;
   const writer = new TableWriter(context, table);
   return {

@@ -15,6 +15,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
+import { insertInstead } from "./instead-of.ts";
 import { spillWrites } from "./large-writes.ts";
 import { planConflict } from "./on-conflict.ts";
 import { assignedNames } from "./plan-update.ts";
@@ -26,16 +27,20 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   const relation = statement.relation ?? {};
   const table = change.table(relation);
   const isListed = (statement.cols ?? []).length > 0;
-  const columns = isListed ? listedColumns(statement, change, table) : table.columns;
+  const columns = isListed ? listedColumns(statement, change, table) : change.allColumns(table);
   const source = statement.selectStmt === undefined ? undefined : change.insert(statement, columns, isListed);
-  const writer = new TableWriter(context, table, assignedNames(statement.onConflictClause?.targetList));
+  const view = change.instead;
+  if (view !== undefined) {
+    if (statement.onConflictClause?.infer !== undefined)
+      throw new SqlError("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification");
+    const returning = change.returning(statement.returningClause?.exprs, relation);
+    return insertInstead(context, { view, table, columns, source, returning });
+  }
+  const writer = new TableWriter(context, table, assignedNames(change, table, statement.onConflictClause?.targetList));
   const complete = rowCompletion(writer, columns, statement.override, context);
   const conflict =
     statement.onConflictClause && planConflict(statement.onConflictClause, relation, change, writer, context);
-  const returning =
-    statement.returningClause === undefined
-      ? undefined
-      : change.returning(statement.returningClause.exprs ?? [], relation);
+  const returning = change.returning(statement.returningClause?.exprs, relation);
   const isOnlyChange = !change.binding.locksRows;
   const allDefaults = columns.map(() => DEFAULT_VALUE);
   const plan = { writer, source, allDefaults, complete, conflict, returning, isOnlyChange };
@@ -131,10 +136,7 @@ function listedColumns({ cols = [] }: InsertStmt, change: ChangeBinding, table: 
   for (const node of cols) {
     const { name = "", location, indirection } = as(node, "ResTarget") ?? {};
     if (indirection !== undefined) throw notSupported("INSERT into a field or an item of a column");
-    const column = table.columns.find((candidate) => candidate.name === name);
-    if (column === undefined) {
-      throw change.binding.error("42703", `column "${name}" of relation "${table.name}" does not exist`, location);
-    }
+    const column = change.column(table, name, location);
     if (columns.includes(column)) {
       throw change.binding.error("42701", `column "${name}" specified more than once`, location);
     }

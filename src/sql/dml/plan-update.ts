@@ -2,6 +2,7 @@
 
 import type { Node, UpdateStmt } from "@pgsql/types";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import type { Table } from "../catalog/relation.ts";
 import { type MaybePromise } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { Assigned, PlanContext } from "../query/query-plan.ts";
@@ -11,6 +12,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { ColumnDefaults } from "./column-defaults.ts";
+import { changeInstead } from "./instead-of.ts";
 import { changeLocked } from "./lock-targets.ts";
 import type { PlannedChange } from "./planned-change.ts";
 import { withStatementTriggers } from "./relation-triggers.ts";
@@ -19,8 +21,9 @@ import { TableWriter } from "./table-writer.ts";
 
 export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context: PlanContext): PlannedChange {
   const targets = change.update(statement);
+  if (change.instead !== undefined) return changeInstead(context, change.instead, "UPDATE", targets);
   const { table, returning, assigned, assignedAt } = targets;
-  const writer = new TableWriter(context, table, assignedNames(statement.targetList));
+  const writer = new TableWriter(context, table, assignedNames(change, table, statement.targetList));
   const assign = assignments(writer, assigned, context);
   // As in PostgreSQL, the lock strength depends on the values, because many applications assign every column.
   const keys = assignedKeys(writer, assigned);
@@ -46,8 +49,13 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
   };
 }
 
-export const assignedNames = (list: readonly Node[] | undefined): readonly string[] =>
-  nodesOf(list, "ResTarget").map(({ name = "" }) => name);
+/** The names that the columns of SET have in the table. */
+export const assignedNames = (
+  change: ChangeBinding,
+  table: Table,
+  list: readonly Node[] | undefined,
+): readonly string[] =>
+  nodesOf(list, "ResTarget").map(({ name = "", location }) => change.column(table, name, location).name);
 
 /** The assigned columns that a foreign key could refer to: their `position` in the row, and their index `at` in SET. */
 export function assignedKeys(

@@ -13,7 +13,8 @@ import type {
   SelectStmt,
   UpdateStmt,
 } from "@pgsql/types";
-import type { Column, Index, StoredExpression, Table } from "../catalog/relation.ts";
+import type { Column, Index, StoredExpression, Table, View } from "../catalog/relation.ts";
+import type { RowOperation } from "../catalog/trigger.ts";
 import { notSupported } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { partOfRow, withPart } from "./bind/assignments.ts";
@@ -21,7 +22,7 @@ import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
 import { bindCondition, coerce, resolveUnknown, toBoolean } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
-import { bindFrom, bindTable, findRelation, join } from "./bind/from.ts";
+import { bindFrom, findRelation, join } from "./bind/from.ts";
 import { NameScope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery } from "./bind/select.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
@@ -29,6 +30,7 @@ import { bindWith, referencesName } from "./bind/with.ts";
 import type { Computed, Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 import { conjunctsOf, constantOf, keyOf, passThrough, some, variableOf, variablesInAll } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
+import { withCheckOptions } from "./check-options.ts";
 import { givenRowsTable, runOnGivenRows } from "./given-rows.ts";
 import { implies } from "./plan/implies.ts";
 import { planNode } from "./plan-query.ts";
@@ -44,6 +46,7 @@ import {
 } from "./query-plan.ts";
 import { returningRows, rowExpression } from "./row-expressions.ts";
 import { mapInOrder, type Operator, start } from "./run/operator.ts";
+import { type BoundTarget, basePositions, bindTarget, computedColumn, tableOfTarget } from "./view-targets.ts";
 
 /** Binds one DML statement. All its parts share the parameter types, so they use one instance. */
 export class ChangeBinding {
@@ -58,12 +61,16 @@ export class ChangeBinding {
   /** Plans the statement again with given rows as its target. */
   readonly #planRecheck: TargetRows["planRecheck"];
   #isRecheck = false;
+  readonly #operation: RowOperation;
+  /** Set by `table` if the statement names a view. */
+  #view: BoundTarget | undefined;
 
   /** `outer`: the binding passed to `ChangePlanner.plan`, for a statement inside WITH. */
   constructor(context: PlanContext, text: string, statement: InsertStmt | UpdateStmt | DeleteStmt, outer?: unknown) {
     const parent = outer as { readonly binding: Binding; readonly scope: NameScope } | undefined;
     this.binding = parent?.binding ?? new Binding(context, text, binders);
     this.binding.isWriting = true;
+    this.#operation = "override" in statement ? "INSERT" : "targetList" in statement ? "UPDATE" : "DELETE";
     this.#planRecheck = ChangeBinding.#recheckOf(context, text, statement);
     this.scope = new NameScope(undefined);
     if (parent !== undefined) this.scope.ctes = parent.scope.ctes;
@@ -101,12 +108,41 @@ export class ChangeBinding {
     };
   }
 
-  /** Resolves the target table. Fails with 0A000 for a view and 42809 for a sequence. */
-  table({ schemaname, relname = "", location }: RangeVar): Table {
+  /** Resolves the target table, through views (`view-targets.ts`). Fails with 42809 for a sequence. */
+  table(range: RangeVar): Table {
+    const { schemaname, relname = "", location } = range;
     const relation = findRelation(this.binding, schemaname, relname, location);
     if (relation.kind === "table") return relation as Table;
-    if (relation.kind === "view") throw notSupported(`changing rows through the view "${relname}"`);
+    if (relation.kind === "view") {
+      this.#view = bindTarget(this.binding, range, this.#operation);
+      return tableOfTarget(this.#view, this.#operation);
+    }
     throw this.binding.error("42809", `cannot change sequence "${relname}"`);
+  }
+
+  /** The view whose INSTEAD OF triggers receive the rows. `table` has then returned it in the shape of a table. */
+  get instead(): View | undefined {
+    return this.#view?.base.kind === "view" ? this.#view.base : undefined;
+  }
+
+  /** Resolves the name of an assigned column to a column of the result of `table`. */
+  column(table: Table, name: string, location: number | undefined): Column {
+    const view = this.#view;
+    const [named] = view?.tables ?? [table];
+    const position = named?.columns.findIndex((it) => it.name === name) ?? -1;
+    const column = table.columns[view === undefined ? position : (basePositions(view)[position] ?? -1)];
+    if (column !== undefined) return column;
+    if (view !== undefined && position >= 0) throw computedColumn(view, position, this.#operation);
+    const relation = view?.levels.at(-1)?.view ?? table;
+    throw this.binding.error("42703", `column "${name}" of relation "${relation.name}" does not exist`, location);
+  }
+
+  /** The columns of an INSERT that lists none. Those of a view end before the first that cannot be assigned. */
+  allColumns(table: Table): readonly Column[] {
+    if (this.#view === undefined) return table.columns;
+    const positions = basePositions(this.#view);
+    const end = positions.findIndex((at, i) => at < 0 || positions.indexOf(at) < i);
+    return positions.slice(0, end < 0 ? undefined : end).flatMap((at) => table.columns[at] ?? []);
   }
 
   update(statement: UpdateStmt): TargetRows {
@@ -129,15 +165,10 @@ export class ChangeBinding {
     const { binding, scope } = this;
     const range = relation ?? {};
     const table = this.table(range);
-    const { ctes } = scope;
-    scope.ctes = new Map(); // a CTE never shadows the target table
-    const target = bindTable(binding, scope, range);
-    scope.ctes = ctes;
-    if (target.node.type !== "scan") throw new TypeError("the target of a DML statement must be a table");
+    const target = this.#view ?? bindTarget(binding, range, this.#operation);
     const unread = new Set<number>();
-    const scan = { ...target.node, table: this.#isRecheck ? givenRowsTable(table) : target.node.table, unread };
+    const { identity, input } = this.#targetRows(target, unread);
     binding.updatedTables.push(table.oid);
-    const { identity } = scan;
     // FROM does not see the target, but everything after it does
     const others = from === undefined ? undefined : bindFrom(binding, scope, from);
     const otherTables = scope.tables;
@@ -151,13 +182,13 @@ export class ChangeBinding {
     scope.clause = "UPDATE";
     const shared: Computed[] = [];
     const assignments = this.#assignments(table, list, shared);
-    let node: QueryNode = others === undefined ? scan : join("inner", scan, others, undefined);
+    let node: QueryNode = others === undefined ? input : join("inner", input, others, undefined);
     if (condition !== undefined) node = { type: "filter", input: node, condition };
     const presences = otherTables.flatMap(({ isNullable, presence }) =>
       isNullable === true && returning !== undefined ? (presence ?? []) : [],
     );
     const joinedColumns = [...columnsOf(otherTables), ...new Set(presences)];
-    const row = [identity.key, identity.stored, ...scan.columns, ...joinedColumns];
+    const row = [identity.key, identity.stored, ...target.variables, ...joinedColumns];
     const unchanged = row.map(passThrough);
     if (shared.length > 0) node = { type: "project", input: node, outputs: [...unchanged, ...shared] };
     const outputs: Computed[] = [
@@ -169,13 +200,16 @@ export class ChangeBinding {
     ];
     node = { type: "project", input: node, outputs };
     // a row with several matches in FROM is changed once
-    if (others !== undefined) node = { type: "distinct", input: node, on: [variableOf(identity.key)] };
+    if (others !== undefined && this.instead === undefined)
+      node = { type: "distinct", input: node, on: [variableOf(identity.key)] };
     const variables = outputs.map(({ variable }) => variable);
     const operator = planNode(binding, this.#finish(node), variables);
-    const returned = returning && returningRows(binding, scope, returning, row);
+    const listed = returning && returningRows(binding, scope, returning, row);
+    const returned = this.#operation === "DELETE" ? listed : withCheckOptions(binding, target, row, listed);
     const computed = [...shared, ...assignments].map(({ expression }) => expression);
+    computed.push(...target.levels.flatMap((level) => level.condition ?? []));
     const read = variablesInAll(condition === undefined ? computed : [condition, ...computed]);
-    for (const { id, columnNumber } of scan.columns)
+    for (const { id, columnNumber } of target.variables)
       if (!read.has(id) && returned?.variables.has(id) !== true) unread.add(columnNumber);
     return {
       table,
@@ -191,16 +225,44 @@ export class ChangeBinding {
     };
   }
 
+  /** The rows of the target that its views show. Those of a view with INSTEAD OF triggers have no identity. */
+  #targetRows(
+    { node, variables, levels }: BoundTarget,
+    unread: ReadonlySet<number>,
+  ): { readonly input: QueryNode; readonly identity: { readonly key: Variable; readonly stored: Variable } } {
+    const shown = (input: QueryNode): QueryNode =>
+      levels.reduce(
+        (rows, { condition }): QueryNode =>
+          condition === undefined ? rows : { type: "filter", input: rows, condition },
+        input,
+      );
+    if (node.type === "scan") {
+      const table = this.#isRecheck ? givenRowsTable(node.table) : node.table;
+      return { input: shown({ ...node, table, unread }), identity: node.identity };
+    }
+    if (this.instead === undefined) throw new TypeError("the target of a DML statement must be a table");
+    const bytea = this.binding.type("bytea");
+    const identity = { key: this.binding.variable("key", bytea), stored: this.binding.variable("stored", bytea) };
+    const nulls = [identity.key, identity.stored].map((variable) => ({
+      variable,
+      expression: constantOf(null, bytea),
+    }));
+    return {
+      input: shown({ type: "project", input: node, outputs: [...nulls, ...variables.map(passThrough)] }),
+      identity,
+    };
+  }
+
   /** `SET …`. Items of one array (`a[1] = 5, a[2] = 6`) are one assignment. `shared`: as in `partOfRow`. */
   #assignments(table: Table, list: readonly Node[], shared: Computed[]): readonly Assignment[] {
     const { binding, scope } = this;
     const found = new Map<number, Assignment & { readonly isWholeColumn: boolean }>();
     for (const node of list) {
       const { name = "", val, indirection, location } = as(node, "ResTarget") ?? {};
-      const column = columnOf(binding, table, name, location);
+      const column = this.column(table, name, location);
       const before = found.get(column.number);
       if (before !== undefined && (before.isWholeColumn || indirection === undefined)) {
-        throw binding.error("42601", `multiple assignments to same column "${name}"`);
+        throw binding.error("42601", `multiple assignments to same column "${column.name}"`);
       }
       const multi = as(val, "MultiAssignRef");
       let value: Expression | "default" = "default";
@@ -243,6 +305,12 @@ export class ChangeBinding {
   }
 
   #checkWidth(count: number, columns: readonly Column[], isListed: boolean, location: number | undefined): void {
+    const positions = this.#view === undefined || isListed ? [] : basePositions(this.#view);
+    if (this.#view !== undefined && count > columns.length && count <= positions.length) {
+      const twice = this.#view.base.columns[positions[columns.length] ?? -1];
+      if (twice === undefined) throw computedColumn(this.#view, columns.length, "INSERT");
+      throw this.binding.error("42601", `multiple assignments to same column "${twice.name}"`);
+    }
     if (count > columns.length) {
       throw this.binding.error("42601", "INSERT has more expressions than target columns", location);
     }
@@ -360,31 +428,34 @@ export class ChangeBinding {
    * RETURNING of INSERT. The row has the table's columns and then `xmax`, which applications compare with 0 to
    * distinguish inserted rows from rows that ON CONFLICT updated.
    */
-  returning(list: readonly Node[], relation: RangeVar): ReturningRows {
+  returning(list: readonly Node[] | undefined, relation: RangeVar): ReturningRows | undefined {
     const { binding } = this;
-    const { scope, row } = this.#rowScope(relation, false);
+    if (list === undefined && this.#view === undefined) return undefined;
+    const { scope, row, target } = this.#rowScope(relation, false);
     const xmax = binding.variable("xmax", binding.type("xid"));
     const expression = variableOf(xmax);
     scope.tables = scope.tables.map((table) => ({ ...table, systemColumns: [{ name: "xmax", expression }] }));
-    return returningRows(binding, scope, list, [...row, xmax]);
+    return withCheckOptions(
+      binding,
+      target,
+      [...row, xmax],
+      list && returningRows(binding, scope, list, [...row, xmax]),
+    );
   }
 
   #rowScope(
     relation: RangeVar,
     hasExcluded: boolean,
-  ): { readonly scope: NameScope; readonly row: readonly Variable[] } {
+  ): { readonly scope: NameScope; readonly row: readonly Variable[]; readonly target: BoundTarget } {
     const { binding } = this;
     const scope = new NameScope(undefined);
-    const { ctes } = this.scope;
-    const target = bindTable(binding, scope, relation);
-    scope.ctes = ctes;
-    const tables = [...target.tables];
-    if (hasExcluded) {
-      const excluded = bindTable(binding, new NameScope(undefined), { ...relation, alias: { aliasname: "excluded" } });
-      tables.push(...excluded.tables);
-    }
-    scope.tables = tables;
-    return { scope, row: columnsOf(tables) };
+    scope.ctes = this.scope.ctes;
+    const target = bindTarget(binding, relation, "INSERT");
+    const excluded = hasExcluded
+      ? bindTarget(binding, { ...relation, alias: { aliasname: "excluded" } }, "INSERT")
+      : undefined;
+    scope.tables = [...target.tables, ...(excluded?.tables ?? [])];
+    return { scope, row: [...target.variables, ...(excluded?.variables ?? [])], target };
   }
 }
 
@@ -435,12 +506,6 @@ function typeOfColumn(binding: Binding, column: Column): Pick<Variable, "type" |
 function variableFor(binding: Binding, column: Column): Variable {
   const { type, typmod } = typeOfColumn(binding, column);
   return binding.variable(column.name, type, typmod);
-}
-
-function columnOf(binding: Binding, table: Table, name: string, location: number | undefined): Column {
-  const column = table.columns.find((other) => other.name === name);
-  if (column !== undefined) return column;
-  throw binding.error("42703", `column "${name}" of relation "${table.name}" does not exist`, location);
 }
 
 /** Coerces a value to the column's type and typmod. */

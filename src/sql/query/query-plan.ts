@@ -214,7 +214,8 @@ export interface TableExpression extends RowExpression {
 
 /** RETURNING over rows of a given shape. */
 export interface ReturningRows {
-  readonly columns: readonly ResultColumn[];
+  /** undefined: there is no RETURNING, and `evaluate` only checks the row (`check-options.ts`). */
+  readonly columns: readonly ResultColumn[] | undefined;
   readonly evaluate: (row: SqlRow, execution: Execution) => SqlRow | Promise<SqlRow>;
 }
 

@@ -24,7 +24,6 @@ describe("an option that Althing has not", () => {
       "create table x (a int, check (a > 0) not enforced)",
       "create table x (a int, b int, primary key (a, b without overlaps))",
       "create table other.public.x (a int)",
-      "create view x with (check_option = local) as table t",
       "alter table t cluster on t_pkey",
       "alter table t alter id set (n_distinct = 5)",
       "insert into t (id, tags[1]) values (1, '{a}')",

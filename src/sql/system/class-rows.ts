@@ -234,7 +234,9 @@ function* systemAttributeRows(): Iterable<SystemRow> {
 
 function* defaultRows(catalog: Catalog): Iterable<SystemRow> {
   for (const table of objectsOf(catalog)) {
-    for (const { number, type, generated, default: own } of table.kind === "table" ? table.columns : []) {
+    const columns: readonly Pick<Column, "number" | "type" | "generated" | "default">[] =
+      table.kind === "table" || table.kind === "view" ? table.columns : [];
+    for (const { number, type, generated, default: own } of columns) {
       const expression = own ?? generated;
       if (expression === undefined) continue;
       const adbin = nodeTree({ expressions: [expression], type });

@@ -4,10 +4,13 @@
  *
  * A row about a relation also has the property `relid`, and one about a column `attnum`, for the filters by privilege.
  */
+
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { BOOTSTRAP_ROLE, DATABASE_OWNER, oidOfRole } from "../catalog/roles.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
+import type { RowOperation } from "../catalog/trigger.ts";
+import { hasInsteadTrigger } from "../query/view-targets.ts";
 import { treeText, viewDefinition } from "./definition-functions.ts";
 import { classOid, DEFAULT_COLLATION } from "./object-ids.ts";
 import { databaseName, numberIn, schemaName, textIn, yesOrNo } from "./row-values.ts";
@@ -15,6 +18,7 @@ import { dataTypeColumns, standardTypeFunctions } from "./standard-types.ts";
 import type { CatalogRows, Cell, SystemCall, SystemPart, SystemRow, ViewInput } from "./system-part.ts";
 import { objectsOf } from "./type-rows.ts";
 import { relationsOfKind } from "./view-rows.ts";
+import { accepts } from "./view-updatability.ts";
 
 /** `table_catalog`, `table_schema` and `table_name`, for a row of `pg_class`. */
 export const tableColumns = (rows: CatalogRows, relation: SystemRow | undefined, prefix = "table"): SystemRow => ({
@@ -31,14 +35,22 @@ const schemaRows = (input: ViewInput): readonly SystemRow[] =>
     return { nspid: row["oid"], catalog_name: databaseName, schema_name: row["nspname"], schema_owner };
   });
 
-/** Whether INSERT, UPDATE and DELETE work on a relation, as YES or NO. */
-const isUpdatable = (relation: SystemRow): Cell => yesOrNo(relation["relkind"] !== "v");
+/** Whether the operations work on a relation without triggers, as YES or NO. */
+function allows(relation: SystemRow, operations: readonly RowOperation[], column?: number): Cell {
+  if (relation["relkind"] !== "v") return "YES";
+  return (execution) => yesOrNo(accepts(execution, numberIn(relation, "oid"), operations, { column }));
+}
+
+function hasTrigger({ catalog }: ViewInput, relation: SystemRow, operation: RowOperation): Cell {
+  const view = catalog.relationOf(numberIn(relation, "oid"));
+  return yesOrNo(view?.kind === "view" && hasInsteadTrigger(view, operation));
+}
 
 const tableRows = (input: ViewInput): readonly SystemRow[] =>
   relationsOfKind(input, "rvp").map((row) => ({
     ...tableColumns(input, row),
     table_type: row["relpersistence"] === "t" ? "LOCAL TEMPORARY" : row["relkind"] === "v" ? "VIEW" : "BASE TABLE",
-    is_insertable_into: isUpdatable(row),
+    is_insertable_into: allows(row, ["INSERT"]),
     is_typed: "NO",
   }));
 
@@ -51,11 +63,11 @@ const viewRows = (input: ViewInput): readonly SystemRow[] =>
       return isOwner ? viewDefinition(execution, view.oid) : null;
     },
     check_option: input.catalog.relationOf(numberIn(row, "oid"))?.parameters?.["check_option"]?.toUpperCase() ?? "NONE",
-    is_updatable: isUpdatable(row),
-    is_insertable_into: isUpdatable(row),
-    is_trigger_updatable: "NO",
-    is_trigger_deletable: "NO",
-    is_trigger_insertable_into: "NO",
+    is_updatable: allows(row, ["UPDATE", "DELETE"]),
+    is_insertable_into: allows(row, ["INSERT"]),
+    is_trigger_updatable: hasTrigger(input, row, "UPDATE"),
+    is_trigger_deletable: hasTrigger(input, row, "DELETE"),
+    is_trigger_insertable_into: hasTrigger(input, row, "INSERT"),
   }));
 
 /** The columns that describe the type of a row of `pg_attribute`. A domain is described by its base type. */
@@ -115,7 +127,7 @@ function columnsOf(
 function columnRows(input: ViewInput): readonly SystemRow[] {
   const types = new Map<string, SystemRow>();
   return columnsOf(input, "rvp", (relation) => {
-    const [oid, table, updatable] = [numberIn(relation, "oid"), tableColumns(input, relation), isUpdatable(relation)];
+    const [oid, table] = [numberIn(relation, "oid"), tableColumns(input, relation)];
     return (attribute) => {
       const number = numberIn(attribute, "attnum");
       const key = ["atttypid", "atttypmod", "attcollation"].map((column) => numberIn(attribute, column)).join();
@@ -137,7 +149,7 @@ function columnRows(input: ViewInput): readonly SystemRow[] {
         identity_cycle: "NO",
         is_generated: isGenerated ? "ALWAYS" : "NEVER",
         generation_expression: isGenerated ? expression : undefined,
-        is_updatable: updatable,
+        is_updatable: allows(relation, ["UPDATE", "DELETE"], number),
       };
       const identity = attribute["attidentity"] === "" ? undefined : identityColumns(input.catalog, oid, number);
       return Object.assign(own, table, type, identity);

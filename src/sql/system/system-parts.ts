@@ -21,6 +21,7 @@ import type { SystemPart } from "./system-part.ts";
 import { triggerPart } from "./trigger-rows.ts";
 import { typePart } from "./type-rows.ts";
 import { viewPart } from "./view-rows.ts";
+import { updatabilityPart } from "./view-updatability.ts";
 import { visibilityPart } from "./visibility.ts";
 
 export const parts: readonly SystemPart[] = [
@@ -43,6 +44,7 @@ export const parts: readonly SystemPart[] = [
   statisticsPart,
   triggerPart,
   typePart,
+  updatabilityPart,
   viewPart,
   visibilityPart,
 ];

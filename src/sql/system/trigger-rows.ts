@@ -1,6 +1,8 @@
 /** `pg_trigger`, `pg_get_triggerdef`, and the views of triggers in `information_schema`. */
+
 import type { Catalog } from "../catalog/catalog.ts";
 import { namesOfColumns, type Oid, type Table, type View } from "../catalog/relation.ts";
+import { TRIGGER_TYPE } from "../catalog/routine.ts";
 import { builtinTriggerFunctions, type Trigger, triggerBits } from "../catalog/trigger.ts";
 import { expressionText } from "../definitions/expression-text.ts";
 import type { DefinitionOptions } from "../definitions/printer.ts";
@@ -11,6 +13,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { definitionOptions } from "./definition-functions.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { nodeTree } from "./node-tree.ts";
+import { BOOTSTRAP_USER } from "./object-ids.ts";
 import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
 import { objectsOf } from "./type-rows.ts";
 
@@ -161,7 +164,26 @@ function isListed(row: SystemRow, { catalog, execution }: SystemCall): boolean {
   return relation !== undefined && (authority.owns(relation) || privileges.some((it) => authority.has(relation, it)));
 }
 
+const PG_CATALOG = 11;
+const INTERNAL_LANGUAGE = 12;
+
+const functionRow = ([oid, name]: readonly [Oid, string]): SystemRow => ({
+  oid,
+  proname: name,
+  pronamespace: PG_CATALOG,
+  proowner: BOOTSTRAP_USER,
+  prolang: INTERNAL_LANGUAGE,
+  procost: 1,
+  prokind: "f",
+  provolatile: "v",
+  proparallel: "s",
+  prorettype: TRIGGER_TYPE,
+  proargtypes: [],
+  prosrc: name,
+});
+
 export const triggerPart: SystemPart = {
+  builtinRows: { pg_proc: () => [...builtinTriggerFunctions].map(functionRow) },
   rows: {
     pg_trigger: (catalog) => triggersOf(catalog).map(triggerRow),
     pg_constraint: (catalog) => triggersOf(catalog).flatMap(constraintRows),

@@ -1,0 +1,41 @@
+/** WITH CHECK OPTION. It is checked where RETURNING is evaluated: for each row, after the row has been written. */
+import { SqlError } from "../sql-error.ts";
+import type { Binding } from "./bind/binding.ts";
+import type { Variable } from "./bound/bound-tree.ts";
+import { variablesInAll } from "./bound/expression.ts";
+import type { ReturningRows } from "./query-plan.ts";
+import { rowExpression } from "./row-expressions.ts";
+import { type BoundTarget, checkOptions } from "./view-targets.ts";
+
+type Returning = ReturningRows & { readonly variables: ReadonlySet<number> };
+
+/** `row`: the layout of the rows that RETURNING gets. Without RETURNING the result has no `columns`. */
+export function withCheckOptions(
+  binding: Binding,
+  target: BoundTarget,
+  row: readonly Variable[],
+  returning: Returning | undefined,
+): Returning | undefined {
+  const levels = checkOptions(target);
+  if (levels.length === 0) return returning;
+  const checks = levels.map(({ view, condition }) => ({ view, ...rowExpression(binding, condition, row) }));
+  const mayShowRow = binding.context.authority?.has(target.base, "r") !== false;
+  return {
+    columns: returning?.columns,
+    variables: new Set([...(returning?.variables ?? []), ...variablesInAll(levels.map(({ condition }) => condition))]),
+    async evaluate(values, execution) {
+      for (const { view, evaluate } of checks) {
+        if ((await evaluate(values, execution)) === true) continue;
+        const strings = target.variables.map(({ id, type }) => {
+          const value = values[row.findIndex((it) => it.id === id)] ?? null;
+          const text = value === null ? "null" : type.textOf(value, execution.environment);
+          return text.length > 64 ? `${text.slice(0, 64)}...` : text;
+        });
+        throw new SqlError("44000", `new row violates check option for view "${view.name}"`, {
+          detail: mayShowRow ? `Failing row contains (${strings.join(", ")}).` : undefined,
+        });
+      }
+      return (await returning?.evaluate(values, execution)) ?? [];
+    },
+  };
+}
