@@ -1,9 +1,12 @@
 /** The extensions that a database has created, and which of their objects a search path makes visible. */
-import { availableExtension, plpgsql } from "../extensions/available.ts";
+import { availableExtension, extensionOfOid, plpgsql } from "../extensions/available.ts";
 import type { AvailableExtension } from "../extensions/define-extension.ts";
 import { type LoadedExtension, loadExtension } from "../extensions/loaded-extension.ts";
+import type { FunctionDefinition } from "../functions/define-function.ts";
+import { type Builtin, builtins } from "./builtin-names.ts";
 import type { Catalog } from "./catalog.ts";
 import type { Extension, Oid } from "./relation.ts";
+import type { SystemRelation } from "./system-relations.ts";
 
 /** The OID of pg_catalog, which has no object in a catalog. */
 export const SYSTEM_SCHEMA: Oid = 11;
@@ -47,6 +50,22 @@ export const findExtension = (catalog: Catalog, name: string): Extension | undef
   name === plpgsql.name
     ? plpgsqlExtension
     : installedExtensions(catalog).find(({ object }) => object.name === name)?.object;
+
+/** The extension that has this type, function, operator or view. */
+export const extensionOfMember = (catalog: Catalog, oid: Oid): InstalledExtension | undefined =>
+  installedExtensions(catalog).find(({ available }) => available === extensionOfOid(oid));
+
+/** A function or operator in the form of the built-in ones, for `regproc` and similar types. */
+export function builtinOfMember(catalog: Catalog, { oid = 0, name, arguments: names }: FunctionDefinition): Builtin {
+  const types = names.map((type) => catalog.types.byName(type)?.oid ?? builtins("types").byName.get(type)?.[0]?.oid);
+  const isPrefix = types.length === 1 && !/^\w/.test(name);
+  return { oid, name, detail: (isPrefix ? [0, ...types] : types).join(" ") };
+}
+
+export const extensionViews = (catalog: Catalog): readonly SystemRelation[] =>
+  installedExtensions(catalog).flatMap(({ contents: { view }, schemaName }) =>
+    view === undefined ? [] : { ...view, kind: "view", schema: schemaName },
+  );
 
 /** The extensions in which a name is looked up: those in its schema, or without one, those on the search path. */
 export function visibleExtensions(

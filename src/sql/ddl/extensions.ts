@@ -42,6 +42,10 @@ export function createExtension(ddl: DdlContext, statement: CreateExtensionStmt)
   const available = availableExtension(name);
   if (available === undefined) throw notAvailable(name);
   const { version, comment } = available;
+  if (available.isTrusted === false) {
+    const hint = "Must be superuser to create this extension.";
+    ddl.authority.requireAdministrator(`permission denied to create extension "${name}"`, hint);
+  }
   const requested = options.get("new_version") ?? version;
   if (requested !== version) {
     const message = `extension "${name}" has no installation script nor update path for version "${requested}"`;
@@ -108,7 +112,7 @@ export const extensionKind: ObjectKind<Extension> & NamedKind<Extension> = {
   },
 };
 
-/** A type, function or operator of an extension. */
+/** A type, cast, view, function or operator of an extension. */
 interface Member {
   readonly oid: Oid;
   readonly extension: Extension;
@@ -166,6 +170,20 @@ export const extensionMemberKinds: readonly ObjectKind[] = [
     "pg_type",
     ({ types }) => types.map(({ oid }) => oid),
     ({ oid, extension }, context) => `type ${typeName(context, extension, oid)}`,
+  ),
+  memberKind(
+    "pg_class",
+    ({ view }) => (view === undefined ? [] : [view.oid]),
+    ({ extension }, context) =>
+      `view ${visibleName(context, { ...extension, name: contentsOf(extension)?.view?.name ?? "" })}`,
+  ),
+  memberKind(
+    "pg_cast",
+    ({ casts }) => casts.map(({ oid }) => oid),
+    ({ oid, extension }, context) => {
+      const { from = 0, to = 0 } = contentsOf(extension)?.casts.find((cast) => cast.oid === oid) ?? {};
+      return `cast from ${typeName(context, extension, from)} to ${typeName(context, extension, to)}`;
+    },
   ),
   routineKind("pg_proc", false),
   routineKind("pg_operator", true),

@@ -14,6 +14,7 @@ import { as, firstTarget, nameOf, namesOf, visit } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { extensionMoves, followMoves, pathAfterMoves } from "./extension-moves.ts";
 
 /** `column`: the column that receives the expression's value. */
 type MapExpression = (expression: StoredExpression, column?: Column) => StoredExpression;
@@ -190,6 +191,7 @@ export function propagateRenames(
   isAffected?: (stored: StoredExpression) => boolean,
 ): void {
   const after = ddl.change.catalog;
+  const moves = extensionMoves(before, after);
   const schemaNow = (name: string): string => after.schemaOf(before.schema(name)?.oid ?? 0)?.name ?? name;
   /** Returns the schema and name if they changed, or if the text would now resolve to another object. */
   const nowOf = (find: Find, path: readonly string[]): readonly [string, string] | undefined => {
@@ -214,6 +216,7 @@ export function propagateRenames(
         return true;
       }
       const type = typeNameIn(node);
+      if (followMoves(moves, node, type?.names)) return true;
       if (type?.names !== undefined) {
         const now = nowOf((catalog, where) => typeOfName(catalog, namesOf(type.names), where), path);
         if (now === undefined) return false;
@@ -248,7 +251,7 @@ export function propagateRenames(
     };
   const follow = (stored: StoredExpression, table?: Table): StoredExpression => {
     if (isAffected?.(stored) === false) return stored;
-    const searchPath = stored.searchPath.map(schemaNow);
+    const searchPath = pathAfterMoves(moves, stored.searchPath, stored.searchPath.map(schemaNow));
     const isSame = searchPath.every((name, i) => name === stored.searchPath[i]);
     const kind = table === undefined ? "query" : "expression";
     return rewritten(isSame ? stored : { ...stored, searchPath }, kind, change(stored, table));

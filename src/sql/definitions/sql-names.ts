@@ -1,5 +1,5 @@
 /** The names of objects in SQL text: qualified with their schema, unless the current search path finds them. */
-import { installedExtensions, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
+import { extensionOfMember, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { PlanContext } from "../query/query-plan.ts";
@@ -40,10 +40,10 @@ function hiddenSchemaOf(
 ): string | undefined {
   const positionOf = (schema: Oid): number => searchPath.indexOf(catalog.schemaOf(schema)?.name ?? "");
   for (const oid of objects) {
-    const object = catalog.objectOf(oid);
+    const extension = extensionOfMember(catalog, oid);
+    const object = extension?.object ?? catalog.objectOf(oid);
     if (object === undefined || !("schema" in object) || object.schema === SYSTEM_SCHEMA) continue;
-    const extension = installedExtensions(catalog).find((it) => it.object.oid === oid);
-    if (extension === undefined ? object.name !== name : extension.contents.named(name).length === 0) continue;
+    if (extension === undefined ? object.name !== name : extension.contents.functionOf(oid)?.name !== name) continue;
     const position = positionOf(object.schema);
     const isShadowed = catalog
       .routines(name)

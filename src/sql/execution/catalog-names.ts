@@ -5,6 +5,7 @@
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
+import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
 import { oidOfRole } from "../catalog/roles.ts";
 import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
@@ -45,13 +46,48 @@ export class SessionNames implements CatalogNames {
     if (own !== undefined) return own;
     const { byOid, byName } = builtins(listOf[kind]);
     const found = byOid.get(oid);
-    if (found === undefined) return undefined;
+    if (found === undefined) return this.#memberText(kind, oid);
     if (kind === "regtype") return found.detail;
     const name = listOf[kind] === "operators" ? found.name : quoteIdentifier(found.name);
     if (kind !== "regprocedure" && kind !== "regoperator")
       return byName.get(found.name)?.length === 1 ? name : `pg_catalog.${name}`;
-    const types = (found.detail.match(/\d+/g) ?? []).map((type) => this.textOf("regtype", Number(type)) ?? "NONE");
-    return `${name}(${types.join(",")})`;
+    return name + this.#argumentsText(found);
+  }
+
+  #argumentsText({ detail }: Builtin): string {
+    const types = (detail.match(/\d+/g) ?? []).map((type) => this.textOf("regtype", Number(type)) ?? "NONE");
+    return `(${types.join(",")})`;
+  }
+
+  /** For a view, function or operator of an extension. */
+  #memberText(kind: Exclude<NamedKind, "regrole">, oid: number): string | undefined {
+    const catalog = this.#catalog;
+    const extension = catalog && extensionOfMember(catalog, oid);
+    if (catalog === undefined || extension === undefined) return undefined;
+    const { contents, schemaName, object } = extension;
+    if (kind === "regclass" && contents.view?.oid === oid) {
+      const { name } = contents.view;
+      return this.#withSchema({ ...object, name }, this.#relationOid(name, undefined) === oid);
+    }
+    const definition = contents.functionOf(oid);
+    const found =
+      definition && this.#membersNamed(listOf[kind], definition.name, schemaName).find((it) => it.oid === oid);
+    if (found === undefined) return undefined;
+    const hasArguments = kind === "regprocedure" || kind === "regoperator";
+    const visible = this.#builtinsNamed(listOf[kind], found.name, undefined);
+    const [first, second] = visible.filter(({ detail }) => !hasArguments || detail === found.detail);
+    const schema =
+      first?.oid === oid && (hasArguments || second === undefined) ? "" : `${quoteIdentifier(schemaName)}.`;
+    const name = listOf[kind] === "operators" ? found.name : quoteIdentifier(found.name);
+    return schema + name + (hasArguments ? this.#argumentsText(found) : "");
+  }
+
+  #membersNamed(kind: BuiltinKind, name: string, schema: string | undefined): readonly Builtin[] {
+    const catalog = this.#catalog;
+    if (catalog === undefined || kind !== (/^\w/.test(name) ? "functions" : "operators")) return [];
+    return visibleExtensions(catalog, this.#path, schema).flatMap(({ contents }) =>
+      contents.named(name).map((definition) => builtinOfMember(catalog, definition)),
+    );
   }
 
   oidOf(kind: NamedKind, text: string): number | undefined {
@@ -78,8 +114,10 @@ export class SessionNames implements CatalogNames {
 
   /** 3F000 for a schema that does not exist. */
   #builtinsNamed(kind: BuiltinKind, name: string, schema: string | undefined): readonly Builtin[] {
-    if (schema === undefined || schema === "pg_catalog") return builtins(kind).byName.get(name) ?? [];
-    if (this.#catalog?.schema(schema) !== undefined || builtins("schemas").byName.has(schema)) return [];
+    const members = this.#membersNamed(kind, name, schema);
+    if (schema === undefined || schema === "pg_catalog")
+      return [...(builtins(kind).byName.get(name) ?? []), ...members];
+    if (this.#catalog?.schema(schema) !== undefined || builtins("schemas").byName.has(schema)) return members;
     throw new SqlError("3F000", `schema "${schema}" does not exist`);
   }
 
@@ -87,7 +125,9 @@ export class SessionNames implements CatalogNames {
     const where = schema === undefined ? withSystemSchema(this.#path) : [schema];
     const ownIn = (schemas: readonly string[]): number | undefined =>
       this.#catalog?.relation(name, schemas)?.oid ?? this.#catalog?.index(name, schemas)?.index.oid;
-    return findSystemRelation(name, where, (each) => ownIn([each]) !== undefined)?.oid ?? ownIn(where);
+    const found = findSystemRelation(name, where, (each) => ownIn([each]) !== undefined)?.oid ?? ownIn(where);
+    const views = found !== undefined || this.#catalog === undefined ? [] : extensionViews(this.#catalog);
+    return found ?? views.find((view) => view.name === name && where.includes(view.schema))?.oid;
   }
 
   /** Uses the SQL parser, so names such as `character varying(3)[]` work too. */

@@ -3,6 +3,7 @@ import { citext } from "./citext.ts";
 import { type AvailableExtension, EXTENSION_OIDS } from "./define-extension.ts";
 import { hstore } from "./hstore.ts";
 import { pgcrypto } from "./pgcrypto.ts";
+import { statementView } from "./statement-view.ts";
 import { uuidOssp } from "./uuid-ossp.ts";
 import { vector, vectorSettings } from "./vector.ts";
 
@@ -50,13 +51,13 @@ export const availableExtensions: readonly AvailableExtension[] = [
     settings: vectorSettings,
     build: vector,
   },
-  // Its view and functions are in `system/statement-rows.ts`.
   {
     name: "pg_stat_statements",
     version: "1.10",
     comment: "track planning and execution statistics of all SQL statements executed",
     firstOid: range(6),
     isTrusted: false,
+    build: statementView,
   },
 ];
 

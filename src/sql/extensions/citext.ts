@@ -124,6 +124,7 @@ export const citext = (): ExtensionContents => ({
   types: [
     {
       name: "citext",
+      functionPrefix: "citext",
       representation: "custom",
       category: "S",
       codec: {

@@ -4,8 +4,9 @@
  * extension/fixed-oids. The objects of an extension have the same OIDs in every database, from a range that belongs to
  *     the extension. So a tablet, which has no catalog, can resolve its types and calls.
  */
-import type { FunctionDefinition } from "../functions/define-function.ts";
+import { type FunctionDefinition, fn } from "../functions/define-function.ts";
 import type { Evaluate } from "../functions/resolved-call.ts";
+import { notSupported } from "../sql-error.ts";
 import type { TypeDefinition } from "../values/define-type.ts";
 import type { TypeCast } from "../values/sql-type.ts";
 import type { ValueEnvironment } from "../values/value-environment.ts";
@@ -27,7 +28,10 @@ export interface AvailableExtension {
 
 export const EXTENSION_OIDS = 120;
 
-export type ExtensionType = Omit<TypeDefinition, "oid" | "arrayOid" | "schema" | "casts">;
+export type ExtensionType = Omit<TypeDefinition, "oid" | "arrayOid" | "schema" | "casts"> & {
+  /** Of the names of its input and output functions, by which some drivers recognize the type: `hstore_`. */
+  readonly functionPrefix: string;
+};
 
 export interface ExtensionContents {
   /** Their order determines their OIDs, so a new type goes to the end. */
@@ -36,11 +40,23 @@ export interface ExtensionContents {
   readonly functions?: readonly FunctionDefinition[];
   /** One of the two types belongs to the extension. */
   readonly casts?: readonly (Omit<TypeCast, "from" | "to"> & { readonly from: string; readonly to: string })[];
+  /** A virtual table. Its columns are in the format of `SystemRelation`. */
+  readonly view?: { readonly name: string; readonly columns: string };
   /** For a type with text subscripts and text items: `get(value, key)` is strict, `set(value, key, item)` is not. */
   readonly subscripts?: { readonly get: Evaluate; readonly set: Evaluate };
   /** Functions and types of the original extension that fail with 0A000 here. */
   readonly unsupported?: readonly string[];
 }
+
+/** A function that is listed in the catalog, but is a `SessionFunction` or cannot be called at all. */
+export const declared = (signature: string): FunctionDefinition =>
+  fn(
+    signature,
+    () => {
+      throw notSupported(`this call of ${signature.slice(0, signature.indexOf("("))}`);
+    },
+    { volatility: "volatile" },
+  );
 
 export interface ExtensionSetting {
   /** In lower case, with the extension's prefix: `pg_trgm.similarity_threshold`. */

@@ -177,6 +177,7 @@ export function sortKey({ pairs }: Hstore): Uint8Array {
 
 export const hstoreType: ExtensionType = {
   name: "hstore",
+  functionPrefix: "hstore_",
   representation: "custom",
   category: "U",
   codec: { write, read, sortKey },

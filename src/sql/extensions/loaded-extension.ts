@@ -8,6 +8,7 @@ import { builtinTypes, oidInSignature, signatureNameOf } from "../values/type-re
 import { extensionOfOid } from "./available.ts";
 import {
   type AvailableExtension,
+  declared,
   EXTENSION_OIDS,
   type ExtensionContents,
   type ExtensionType,
@@ -18,6 +19,11 @@ const TYPE_OIDS = 8;
 
 type WithOid<T> = T & { readonly oid: number };
 
+const supportFunctions = ({ name, functionPrefix }: ExtensionType): readonly FunctionDefinition[] =>
+  [`in(cstring) ${name}`, `out(${name}) cstring`, `recv(internal) ${name}`, `send(${name}) bytea`].map((signature) =>
+    declared(functionPrefix + signature),
+  );
+
 export class LoadedExtension {
   /** With their array types, in a nominal schema. */
   readonly types: readonly SqlType[];
@@ -26,19 +32,24 @@ export class LoadedExtension {
   readonly casts: readonly WithOid<TypeCast>[];
   readonly unsupported: readonly string[];
   readonly subscripts: ExtensionContents["subscripts"];
+  readonly view: WithOid<NonNullable<ExtensionContents["view"]>> | undefined;
   readonly #firstOid: number;
   readonly #definitions: readonly ExtensionType[];
   readonly #byName: ReadonlyMap<string, readonly FunctionDefinition[]>;
 
   constructor({ name, firstOid, build }: AvailableExtension) {
-    const { types = [], functions = [], casts = [], unsupported = [], subscripts } = build?.() ?? {};
+    const { types = [], functions = [], casts = [], unsupported = [], subscripts, view } = build?.() ?? {};
     this.#firstOid = firstOid;
     this.#definitions = types;
     this.unsupported = unsupported;
     this.subscripts = subscripts;
     let oid = firstOid + TYPE_OIDS;
-    this.functions = functions.map((definition) => ({ ...this.#qualified(definition), oid: oid++ }));
+    this.functions = [...functions, ...types.flatMap(supportFunctions)].map((definition) => ({
+      ...this.#qualified(definition),
+      oid: oid++,
+    }));
     this.casts = casts.map((cast) => ({ ...cast, oid: oid++, from: this.#oidOf(cast.from), to: this.#oidOf(cast.to) }));
+    this.view = view && { ...view, oid: oid++ };
     this.types = this.typesIn("public").flatMap((type) => [type, arrayTypeOf(type)]);
     const isInRange = this.types.length <= TYPE_OIDS && oid <= firstOid + EXTENSION_OIDS;
     assert(isInRange, "extension/fixed-oids: the objects of an extension are within its range", { name });
@@ -52,6 +63,12 @@ export class LoadedExtension {
 
   functionOf(oid: number): FunctionDefinition | undefined {
     return this.functions[oid - this.#firstOid - TYPE_OIDS];
+  }
+
+  /** The OID of the input or output function of one of its types: `in`, `out`, `recv` or `send`. */
+  supportOid(type: SqlType, suffix: string): number | undefined {
+    const prefix = this.#definitions.find(({ name }) => name === type.name)?.functionPrefix ?? "";
+    return this.named(prefix + suffix)[0]?.oid;
   }
 
   typeOf(oid: number): SqlType | undefined {

@@ -10,7 +10,7 @@ import { functionsNamed } from "../functions/function-catalog.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { asciiLower } from "../values/ascii.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import type { ExtensionContents } from "./define-extension.ts";
+import { declared, type ExtensionContents } from "./define-extension.ts";
 
 const volatile: Options = { volatility: "volatile" };
 
@@ -86,6 +86,7 @@ export const pgcrypto = (): ExtensionContents => ({
       volatile,
     ),
     ...functionsNamed("gen_random_uuid"),
+    declared("crypt(text, text) text"),
     fn("gen_salt(text) text", (environment, type: string) => newSalt(environment, type, 0), volatile),
     fn("gen_salt(text, int4) text", newSalt, volatile),
   ],

@@ -118,6 +118,7 @@ export function compareVectors({ items: a }: Vector, { items: b }: Vector): numb
 
 export const vectorType: ExtensionType = {
   name: "vector",
+  functionPrefix: "vector_",
   representation: "custom",
   category: "U",
   codec: {

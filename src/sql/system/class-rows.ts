@@ -30,7 +30,7 @@ export const optionsOf = (parameters: StorageParameters | undefined): readonly s
 type Owned = Pick<Relation, "oid" | "schema" | "name" | "owner" | "parameters">;
 
 /** The columns that all kinds of relations have. */
-function classRow(relation: Owned, relkind: string, relnatts: number, own: SystemRow): SystemRow {
+export function classRow(relation: Owned, relkind: string, relnatts: number, own: SystemRow): SystemRow {
   return {
     oid: relation.oid,
     relname: relation.name,
@@ -139,7 +139,7 @@ export function collationOid(type: SqlType, name: string | undefined): Oid {
   return collation === 0 || name === undefined ? collation : (builtins("collations").byName.get(name)?.[0]?.oid ?? 0);
 }
 
-function attributeRow(relation: Oid, column: Attribute, type: SqlType): SystemRow {
+export function attributeRow(relation: Oid, column: Attribute, type: SqlType): SystemRow {
   const { length, isByValue, align, storage } = layoutOf(type);
   return {
     attrelid: relation,

@@ -85,7 +85,7 @@ export function procRow(
   };
 }
 
-const isOperator = ({ name }: FunctionDefinition): boolean => !/^\w/.test(name);
+export const isOperator = ({ name }: FunctionDefinition): boolean => !/^\w/.test(name);
 
 /** An optional argument is a separate function in PostgreSQL, unless it has a default there too. */
 function* definedRows(): Iterable<SystemRow> {

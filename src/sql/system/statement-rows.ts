@@ -1,48 +1,13 @@
 /** The view of the extension pg_stat_statements, which sums the counters of all nodes (ADR 131). */
 
-import type { Catalog } from "../catalog/catalog.ts";
-import { installedExtensions } from "../catalog/extensions.ts";
+import { extensionViews } from "../catalog/extensions.ts";
 import { oidOfRole } from "../catalog/roles.ts";
-import type { SystemRelation } from "../catalog/system-relations.ts";
 import type { StatementReport } from "../contract/activity.ts";
 import { accessTo, askCluster } from "../execution/cluster-activity.ts";
-import { EXTENSION_OIDS } from "../extensions/define-extension.ts";
 import { SqlError } from "../sql-error.ts";
 import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
 
 const NAME = "pg_stat_statements";
-
-const listOf = (type: string, names: string): readonly string[] => names.split(" ").map((name) => `${name} ${type}`);
-const timesOf = (phase: string): readonly string[] =>
-  ["total", "min", "max", "mean", "stddev"].map((name) => `${name}_${phase}_time float8!`);
-const blocksOf = (kind: string, events: string): readonly string[] =>
-  events.split(" ").map((event) => `${kind}_blks_${event} int8!`);
-
-/** Those of version 1.10. Planning, blocks, WAL and JIT are not measured: they are zero, as when tracking is off. */
-const columns = (): string =>
-  [
-    "userid oid, dbid oid, toplevel bool, queryid int8, query text, plans int8!",
-    ...timesOf("plan"),
-    "calls int8",
-    ...timesOf("exec"),
-    "rows int8",
-    ...["shared", "local"].flatMap((kind) => blocksOf(kind, "hit read dirtied written")),
-    ...blocksOf("temp", "read written"),
-    ...listOf("float8!", "blk_read_time blk_write_time temp_blk_read_time temp_blk_write_time"),
-    "wal_records int8!, wal_fpi int8!, wal_bytes numeric, jit_functions int8!, jit_generation_time float8!",
-    ...["inlining", "optimization", "emission"].map((step) => `jit_${step}_count int8!, jit_${step}_time float8!`),
-  ].join(", ");
-
-const relationsOf = (catalog: Catalog): readonly SystemRelation[] =>
-  installedExtensions(catalog)
-    .filter(({ object }) => object.name === NAME)
-    .map(({ available, schemaName }) => ({
-      oid: available.firstOid + EXTENSION_OIDS - 1,
-      kind: "view",
-      schema: schemaName,
-      name: NAME,
-      columns: columns(),
-    }));
 
 function merged(a: StatementReport, b: StatementReport): StatementReport {
   return {
@@ -104,7 +69,7 @@ async function reset(
 }
 
 export const statementPart: SystemPart = {
-  relations: relationsOf,
+  relations: extensionViews,
   liveRows: { [NAME]: statementRows },
   functions: ["", "oid", "oid, oid", "oid, oid, int8"].map((list) => ({
     ...systemFunction(`${NAME}_reset(${list}) void`, (call, role, database, id) =>

@@ -111,7 +111,7 @@ export function findFunction(
   if (call !== undefined) {
     binding.usesSession = true;
     const owner = extensions.find(({ object }) => object.name === call.extension);
-    if (owner !== undefined) binding.context.onObject?.(owner.object.oid);
+    if (owner !== undefined) binding.context.onObject?.(owner.contents.named(name)[0]?.oid ?? owner.object.oid);
     return { type: "session", call };
   }
   const types = args.map(({ dataType }) => dataType);

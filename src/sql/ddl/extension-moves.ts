@@ -1,0 +1,45 @@
+/** Adjusts stored SQL after ALTER EXTENSION … SET SCHEMA, or after the schema of an extension has been renamed. */
+import type { Node } from "@pgsql/types";
+import type { Catalog } from "../catalog/catalog.ts";
+import { installedExtensions } from "../catalog/extensions.ts";
+import type { LoadedExtension } from "../extensions/loaded-extension.ts";
+import { as, namesOf } from "../syntax/node-tag.ts";
+
+/** `from` and `to` are the names of its schema. */
+export interface ExtensionMove {
+  readonly from: string;
+  readonly to: string;
+  readonly contents: LoadedExtension;
+}
+
+export function extensionMoves(before: Catalog, after: Catalog): readonly ExtensionMove[] {
+  return installedExtensions(after).flatMap(({ object, schemaName: to, contents }) => {
+    const from = installedExtensions(before).find((it) => it.object.oid === object.oid)?.schemaName;
+    return from === undefined || from === to ? [] : { from, to, contents };
+  });
+}
+
+/** Appends the new schemas to the path `now`, if the path `old` has found unqualified names in the former ones. */
+export function pathAfterMoves(
+  moves: readonly ExtensionMove[],
+  old: readonly string[],
+  now: readonly string[],
+): readonly string[] {
+  const added = moves.filter(({ from, to }) => (from === "pg_catalog" || old.includes(from)) && !now.includes(to));
+  return added.length === 0 ? now : [...new Set([...now, ...added.map(({ to }) => to)])];
+}
+
+/** Corrects the schema in a qualified name of a moved object. `typeNames`: the name, if the node is a type name. */
+export function followMoves(moves: readonly ExtensionMove[], node: Node, typeNames: Node[] | undefined): boolean {
+  const range = as(node, "RangeVar");
+  const view = moves.find(({ from, contents }) => from === range?.schemaname && contents.view?.name === range.relname);
+  if (range !== undefined && view !== undefined) range.schemaname = view.to;
+  if (view !== undefined) return true;
+  const names = typeNames ?? as(node, "FuncCall")?.funcname ?? as(node, "A_Expr")?.name ?? [];
+  const [name = "", schema] = moves.length === 0 ? [] : namesOf(names).toReversed();
+  const has = (contents: LoadedExtension): boolean =>
+    contents.named(name).length > 0 || contents.types.some((type) => type.name === name);
+  const move = moves.find(({ from, contents }) => from === schema && has(contents));
+  if (move !== undefined) names.splice(-2, 1, { String: { sval: move.to } });
+  return move !== undefined;
+}
